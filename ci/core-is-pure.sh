@@ -42,10 +42,17 @@ allow cartwheel-scenarios "cartwheel-sim"
 allow cartwheel-app "cartwheel-client cartwheel-core cartwheel-riak cartwheel-scenarios cartwheel-sim"
 allow cartwheel-paper "cartwheel-core cartwheel-plot cartwheel-sim"
 allow cartwheel-node "cartwheel-core cartwheel-wire cartwheel-store cartwheel-flight cartwheel-riak cartwheel-toml"
-allow cartwheel-real "cartwheel-core cartwheel-check cartwheel-wire cartwheel-http cartwheel-sim cartwheel-node"
+allow cartwheel-real "cartwheel-core cartwheel-check cartwheel-wire cartwheel-http cartwheel-sim cartwheel-node cartwheel-riak"
 # The feature `testing` also depends on the node, but it is off here.
 allow cartwheel-client "cartwheel-riak"
 if cargo tree --locked -p cartwheel-sim --edges normal --prefix none | grep -q '^tokio '; then
   echo "crates/sim must not see tokio"
+  exit 1
+fi
+
+# In the command, each audience uses `common`, and `operate` also uses the names of `data`.
+if (cd crates/cartwheel/src && { grep -rnE 'crate::(simulate|operate)' common* data* || grep -rn 'crate::data' common* simulate* ||
+  grep -rn 'crate::operate' simulate* || grep -rn 'crate::simulate' operate*; }); then
+  echo "a module of the command uses that of another audience (above); move what they share to common"
   exit 1
 fi

@@ -8,8 +8,12 @@ fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     // Debug builds have no commit, because each commit would compile the simulator and all its tests again.
     let is_release = env::var("PROFILE").is_ok_and(|profile| profile == "release");
-    let commit = is_release.then(commit).flatten().map(|commit| format!(" ({commit})")).unwrap_or_default();
-    println!("cargo::rustc-env=CARTWHEEL_BUILD={}{commit}", env!("CARGO_PKG_VERSION"));
+    let mut build = env!("CARGO_PKG_VERSION").to_owned();
+    if let Some(commit) = is_release.then(commit).flatten() {
+        println!("cargo::rustc-env=CARTWHEEL_COMMIT={commit}");
+        build += &format!(" ({commit})");
+    }
+    println!("cargo::rustc-env=CARTWHEEL_BUILD={build}");
 }
 
 /// Returns `None` if the sources are not Cartwheel's git repository.

@@ -159,7 +159,7 @@ impl Node {
             }
             _ => {
                 let errmsg = Bytes::from_static(b"the replicator knows only gets and puts");
-                client_frame::put(out, &RpbErrorResp { errmsg, errcode: 0 });
+                client_frame::put(out, &RpbErrorResp { errmsg, ..Default::default() });
             }
         }
         Ok(())

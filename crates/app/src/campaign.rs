@@ -18,13 +18,13 @@ use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::application::Ticket;
 use cartwheel_sim::cause::{Cause, Effort, Suspects};
 use cartwheel_sim::scenario::Origin;
-use cartwheel_sim::{Scenario, ScenarioFile, application};
+use cartwheel_sim::{Scenario, ScenarioFile, application, counted};
 use serde::{Deserialize, Serialize};
 
 use self::progress::Progress;
 use self::seeds::{Runner, Seeds};
 pub use self::summary::Summary;
-use self::verdict::{Kind, cause, counted, whose_fault};
+use self::verdict::{Kind, cause, whose_fault};
 use crate::program::{CHECK, SETUP, Subject};
 use crate::run::{Outcome, run};
 use crate::story::Story;

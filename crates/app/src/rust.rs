@@ -33,6 +33,26 @@ type Function<S> = Box<dyn Fn(Rc<Visit>, Rc<S>) -> LocalBoxFuture<'static, Resul
 /// Each client of the scenario makes one visit after the other, and draws each at random. An error of the client that a visit returns
 /// ends that visit, and is counted. A panic fails the run, also in a spawned task. So do an invalid request, [`Error::Siblings`] and
 /// [`Error::Value`].
+///
+/// ```
+/// use std::cell::RefCell;
+///
+/// // Each visit writes a key of its own. The state of a run is the list of those that were acknowledged.
+/// let app = cartwheel_app::App::new(RefCell::<Vec<String>>::default)
+///     .visit("order", async |v, orders| {
+///         let order = v.id().to_string();
+///         v.client().bucket("orders").put(order.clone(), "milk").await?;
+///         orders.borrow_mut().push(order);
+///         Ok(())
+///     })
+///     .finally(async |v, orders| {
+///         for order in orders.take() {
+///             assert!(v.client().bucket("orders").get(order).await?.is_found());
+///         }
+///         Ok(())
+///     });
+/// app.fuzz("tie-by-arrival", 0..1);
+/// ```
 #[must_use = "nothing runs before `fuzz`"]
 pub struct App<S> {
     new_state: Box<dyn Fn() -> S + Sync>,

@@ -1,6 +1,7 @@
 //! Implements the commands for the data of a cluster: single keys, buckets, exports and imports.
 
 mod bucket;
+mod doubts;
 mod export;
 mod export_file;
 mod get;
@@ -8,17 +9,12 @@ mod import;
 pub mod names;
 mod object;
 mod pages;
+mod replicas;
 mod write;
 
-use std::ffi::OsString;
-use std::os::unix::ffi::OsStringExt;
-
-use cartwheel_node::data::UserBytes;
-use clap::builder::{OsStringValueParser, TypedValueParser};
-
-use crate::cluster::access;
-use crate::cluster::client::run_command;
-use crate::output::CommandResult;
+use crate::common::access;
+use crate::common::client::run_command;
+use crate::common::output::CommandResult;
 
 #[derive(clap::Subcommand)]
 pub enum Command {
@@ -35,7 +31,14 @@ pub enum Command {
     Keys(Args<bucket::KeysArgs>),
     /// List buckets, count their keys and bytes, or delete one.
     Bucket(Args<bucket::Args>),
-    /// Write a bucket, a bucket type or the whole cluster to a file, with siblings, data types, indexes and properties.
+    /// Show a key on each of its replicas: versions, vector clocks, hints, and who differs.
+    ///
+    /// The command only reads, and repairs nothing. It needs the permission to get the key. The exit status is 0 if all homes
+    /// have answered and are up to date, and 1 otherwise.
+    Object(replicas::Args),
+    /// Write a bucket, a bucket type or the whole cluster to a file.
+    ///
+    /// The file has siblings, data types, indexes and properties.
     Export(Args<export::Args>),
     /// Merge the file of an export into a cluster. It is safe to repeat this.
     ///
@@ -55,23 +58,6 @@ pub struct Args<T: clap::Args> {
     access: access::Args,
 }
 
-/// Parses the name of a bucket or a key, which can be any bytes.
-pub fn name() -> impl TypedValueParser<Value = UserBytes> {
-    OsStringValueParser::new().try_map(|name: OsString| match name.into_vec() {
-        bytes if bytes.is_empty() => Err("a name must not be empty"),
-        bytes => Ok(UserBytes(bytes)),
-    })
-}
-
-/// Returns the name of a bucket for people.
-fn bucket_name(bucket_type: &UserBytes, bucket: &UserBytes) -> String {
-    if *bucket_type == UserBytes::default_type() {
-        bucket.to_string()
-    } else {
-        format!("{bucket_type}/{bucket}")
-    }
-}
-
 pub fn run(command: Command) -> CommandResult {
     Ok(match command {
         Command::Get(Args { own, json, access }) => run_command(get::run(&access.client()?, &own, json)),
@@ -87,6 +73,7 @@ pub fn run(command: Command) -> CommandResult {
             own.check_can_confirm()?;
             run_command(bucket::run(&client, own, json))
         }
+        Command::Object(args) => replicas::run(&args)?,
         Command::Export(Args { own, json, access }) => {
             run_command(export::run(&access.client()?, export_file::Writer::create(&own.file)?, own, json))
         }

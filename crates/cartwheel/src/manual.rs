@@ -1,26 +1,54 @@
-//! `cartwheel completions` and `cartwheel man` print the shell completions and the manual pages, which packages of this command install.
+//! Describes the commands: in the overview of `--help`, in completions for shells, and in manual pages.
 
 use std::path::Path;
 use std::process::ExitCode;
 
-use clap::CommandFactory;
+use clap::Command;
 
-use crate::Cli;
-use crate::output::{CommandResult, print_success};
+use crate::common::output::{CommandResult, print_success};
 
-pub fn completions(shell: clap_complete::Shell) -> CommandResult {
+const FIRST_STEPS: &str = "\
+  cartwheel sim run shopping-cart --seed 42   simulate five nodes under faults
+  cartwheel dev --data carts                  start three nodes on this machine
+  cartwheel put carts alice milk              write to them, from another terminal
+  cartwheel help COMMAND                      show the options of a command";
+
+/// A heading, and the test for the names of its commands.
+pub type Audience = (&'static str, fn(&str) -> bool);
+
+/// Lists the commands by audience in the help, because clap has only one heading for them.
+pub fn with_groups(root: Command, audiences: &[Audience]) -> Command {
+    let heading = *root.get_styles().get_header();
+    let literal = *root.get_styles().get_literal();
+    let mut groups = vec![String::new(); audiences.len() + 1];
+    for command in root.get_subcommands().filter(|command| !command.is_hide_set()) {
+        let name = command.get_name();
+        let about = command.get_about().cloned().unwrap_or_default();
+        let group = audiences.iter().position(|(_, has)| has(name)).unwrap_or(audiences.len());
+        groups[group] += &format!("  {literal}{name:11}{literal:#}  {about}\n");
+    }
+    let titles = audiences.iter().map(|(title, _)| *title).chain(["Install"]);
+    let groups: String =
+        titles.zip(groups).map(|(title, lines)| format!("{heading}{title}:{heading:#}\n{lines}\n")).collect();
+    root.help_template(format!(
+        "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{groups}{heading}Options:{heading:#}\n{{options}}\n\n\
+         {heading}First steps:{heading:#}\n  {FIRST_STEPS}"
+    ))
+}
+
+pub fn completions(mut root: Command, shell: clap_complete::Shell) -> CommandResult {
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut Cli::command(), "cartwheel", &mut script);
+    clap_complete::generate(shell, &mut root, "cartwheel", &mut script);
     print_success(&String::from_utf8_lossy(&script).trim_end())
 }
 
-pub fn man(dir: Option<&Path>) -> CommandResult {
+pub fn man(root: Command, dir: Option<&Path>) -> CommandResult {
     if let Some(dir) = dir {
-        clap_mangen::generate_to(Cli::command(), dir)
+        clap_mangen::generate_to(root, dir)
             .map_err(|error| format!("{}: cannot write the pages: {error}", dir.display()))?;
         return Ok(ExitCode::SUCCESS);
     }
     let mut page = Vec::new();
-    clap_mangen::Man::new(Cli::command()).render(&mut page)?;
+    clap_mangen::Man::new(root).render(&mut page)?;
     print_success(&String::from_utf8_lossy(&page).trim_end())
 }

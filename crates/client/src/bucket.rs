@@ -11,6 +11,24 @@ use crate::get::Get;
 use crate::put::Put;
 
 /// A namespace for keys. Creating this handle sends no request. A bucket exists as soon as it contains a key.
+///
+/// ```
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let cluster = cartwheel_client::testing::TestCluster::start(1).await?;
+/// # let client = cluster.client();
+/// let carts = client.bucket("carts");
+/// // Neither writer has read the key, so both values stay.
+/// carts.put("alice", "milk").await?;
+/// carts.put("alice", "tea").await?;
+/// let cart = carts.get("alice").await?;
+/// assert_eq!(cart.values().count(), 2);
+///
+/// carts.put("alice", "milk, tea").context(cart.context).await?;
+/// assert_eq!(carts.get("alice").await?.values().count(), 1);
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Bucket {
     pub(crate) client: Client,

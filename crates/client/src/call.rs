@@ -23,6 +23,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use cartwheel_riak::ErrorCode;
 use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::frame::{self, Frame};
 use cartwheel_riak::pb::message::CodedMessage;
@@ -30,9 +31,9 @@ use tokio::time::sleep;
 
 use crate::builder::{ATTEMPT_TIMEOUT, CONNECT_TIMEOUT};
 use crate::client::ClientInner;
-use crate::connection::{ConnectError, encode_empty, error_text};
+use crate::connection::{ConnectError, decode_error, encode_empty};
 use crate::deadline::{Deadline, Patience, instant_after};
-use crate::error::{Error, Fate, ends_connection};
+use crate::error::{Error, Fate};
 use crate::node::{Lease, Node};
 use crate::simulation::random_bytes;
 
@@ -220,11 +221,11 @@ async fn send_once<T>(
     let fate = call.fate();
     let error = match lease.connection.exchange(&call.frame(in_doubt), patience).await {
         Ok(Frame { code: code::ERROR_RESP, body }) => {
-            let text = error_text(body);
-            if !ends_connection(&text) {
+            let message = decode_error(body);
+            if !message.ends_connection() {
                 lease.release();
             }
-            return Err(classify_error(&text, call));
+            return Err((Error::of_message(&message, fate), failure_kind(message.error_code())));
         }
         Ok(frame) => match read(frame) {
             Ok(response) => return Ok((response, lease)),
@@ -245,16 +246,13 @@ async fn send_once<T>(
     Err((error, FailureKind::NoResponse))
 }
 
-fn classify_error(text: &str, call: &Call) -> Failure {
-    let error = crate::error::parse_error(text, call.fate());
-    let kind = match &error {
-        Error::Overloaded(_) | Error::NotServing(_) => FailureKind::NotExecuted,
-        // A coordinator whose store has failed has not sent the write to any replica.
-        Error::Failed { text, .. } if text == "the coordinator's store failed" => FailureKind::NotExecuted,
-        Error::Failed { text, .. } if text == "the node is stopping" => FailureKind::MaybeExecuted,
-        Error::Failed { text, .. } if text == "insufficient_vnodes_available" => FailureKind::NotExecuted,
-        Error::TimedOut { .. } | Error::QuorumUnmet { .. } => FailureKind::MaybeExecuted,
-        _ => FailureKind::Permanent,
+fn failure_kind(code: ErrorCode) -> FailureKind {
+    use ErrorCode::{
+        NotServing, Overloaded, QuorumUnmet, Starting, Stopping, StorageFailed, Timeout, Uncovered,
     };
-    (error, kind)
+    match code {
+        Overloaded | NotServing | Starting | StorageFailed | Uncovered => FailureKind::NotExecuted,
+        Timeout | QuorumUnmet | Stopping => FailureKind::MaybeExecuted,
+        _ => FailureKind::Permanent,
+    }
 }

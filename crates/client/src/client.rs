@@ -19,6 +19,19 @@ use crate::node::{Lease, Node};
 use crate::request_id::RequestId;
 
 /// A pool of connections to the nodes of one cluster. Cloning it is cheap, because all clones share the connections.
+///
+/// ```
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let cluster = cartwheel_client::testing::TestCluster::start(1).await?;
+/// # let address = cluster.addresses()[0].to_string();
+/// use std::time::Duration;
+///
+/// let client = cartwheel_client::Client::builder().timeout(Duration::from_secs(30)).connect([address]).await?;
+/// client.ping().await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone)]
 pub struct Client {
     pub(crate) inner: Arc<ClientInner>,

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use bytes::{Buf, Bytes, BytesMut};
+use cartwheel_riak::ErrorCode;
 use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::frame::{self, Frame, FrameError};
 use cartwheel_riak::pb::message::{RpbAuthReq, RpbErrorResp};
@@ -20,7 +21,6 @@ use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
 use crate::deadline::Patience;
-use crate::error::{Error, Fate, parse_error};
 use crate::simulation;
 
 /// A longer response violates the protocol.
@@ -154,10 +154,10 @@ impl Connection {
             let reason = format!("it answered with message {code} instead of {expected}");
             return Err(ConnectError::Rejected(reason));
         }
-        let text = error_text(body);
-        Err(match parse_error(&text, Fate::NotDone) {
-            Error::Overloaded(text) => ConnectError::Overloaded(text),
-            _ => ConnectError::Rejected(text),
+        let message = decode_error(body);
+        Err(match message.error_code() {
+            ErrorCode::Overloaded => ConnectError::Overloaded(message.text()),
+            _ => ConnectError::Rejected(message.text()),
         })
     }
 
@@ -229,9 +229,10 @@ pub(crate) fn encode_empty(code: u8) -> BytesMut {
     frame
 }
 
-pub(crate) fn error_text(body: Bytes) -> String {
-    match RpbErrorResp::decode(body) {
-        Ok(error) => String::from_utf8_lossy(&error.errmsg).into_owned(),
-        Err(error) => format!("an error that cannot be read: {error}"),
-    }
+pub(crate) fn decode_error(body: Bytes) -> RpbErrorResp {
+    RpbErrorResp::decode(body).unwrap_or_else(|error| RpbErrorResp {
+        errmsg: format!("an error that cannot be read: {error}").into(),
+        code: Some(ErrorCode::Failed.name().into()),
+        ..RpbErrorResp::default()
+    })
 }

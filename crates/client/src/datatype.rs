@@ -41,6 +41,21 @@ pub type GSet = DataType<GSetKind>;
 pub type Hll = DataType<HllKind>;
 
 /// A handle for a value of a data type: the value that was last read, and the operations that have not been sent yet.
+///
+/// ```
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let cluster = cartwheel_client::testing::TestCluster::start(1).await?;
+/// # let client = cluster.client();
+/// # let mut props = cartwheel_client::Props::default();
+/// # props.datatype = Some("counter".into());
+/// # cluster.create_bucket_type("counters", &props).await?;
+/// let mut likes = client.bucket_type("counters").bucket("posts").counter("hello");
+/// likes.increment(2).store().await?;
+/// assert_eq!(likes.fetch().await?, Some(&2));
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone)]
 pub struct DataType<K: Kind> {
     bucket: Bucket,

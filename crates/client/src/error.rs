@@ -3,11 +3,26 @@
 use std::io;
 use std::time::Duration;
 
-mod text;
-
-pub(crate) use self::text::{ends_connection, parse_error};
+use cartwheel_riak::ErrorCode;
+use cartwheel_riak::pb::message::RpbErrorResp;
 
 /// The reason why a request failed. [`Error::fate`] tells whether a write may have been done anyway.
+///
+/// ```
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let cluster = cartwheel_client::testing::TestCluster::start(1).await?;
+/// # let client = cluster.client();
+/// use cartwheel_client::{Error, Fate, UnmetCondition};
+///
+/// let users = client.bucket("users");
+/// users.put("alice", "first").await?;
+/// let error = users.put("alice", "second").if_none_match().await.unwrap_err();
+/// assert!(matches!(error, Error::Condition(UnmetCondition::Found)));
+/// assert_eq!(error.fate(), Fate::NotDone);
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -94,7 +109,7 @@ pub enum Error {
     /// The node reported an error that this client does not know.
     #[error("{text}")]
     Failed {
-        /// The complete message, as the node worded it. The protocol has no error codes.
+        /// The complete message, as the node worded it.
         text: String,
         /// This field tells whether the request may have changed the data.
         fate: Fate,
@@ -153,6 +168,29 @@ pub enum UnmetCondition {
 }
 
 impl Error {
+    /// If the code of `message` leaves open whether a write was done, the error gets `fate`.
+    pub(crate) fn of_message(message: &RpbErrorResp, fate: Fate) -> Self {
+        let text = message.text();
+        match message.error_code() {
+            ErrorCode::Invalid | ErrorCode::TooManySiblings => Self::Refused(text),
+            ErrorCode::Denied => Self::Denied(text),
+            ErrorCode::NoSuchType => Self::NoSuchType(text),
+            ErrorCode::WrongType => Self::WrongType(text),
+            ErrorCode::NotPresent => Self::NotPresent(text),
+            ErrorCode::KeyExists => Self::Condition(UnmetCondition::Found),
+            ErrorCode::KeyMissing => Self::Condition(UnmetCondition::NotFound),
+            ErrorCode::KeyModified => Self::Condition(UnmetCondition::Modified),
+            ErrorCode::Overloaded => Self::Overloaded(text),
+            ErrorCode::NotServing | ErrorCode::Starting => Self::NotServing(text),
+            ErrorCode::CounterTooLarge => Self::CounterTooLarge(text),
+            ErrorCode::Timeout => Self::TimedOut { after: None, fate },
+            ErrorCode::QuorumUnmet if let Some((quorum, needed, got)) = unmet_quorum(&text) => {
+                Self::QuorumUnmet { quorum, needed, got, fate }
+            }
+            _ => Self::Failed { text, fate },
+        }
+    }
+
     /// Tells whether the failed request may have changed the data. For reads, the result is always [`Fate::NotDone`].
     pub fn fate(&self) -> Fate {
         match self {
@@ -182,6 +220,43 @@ impl Error {
     }
 }
 
+/// Splits an Erlang term such as `{pr_val_unsatisfied,2,1}` into the quorum, the required number and the actual number.
+fn unmet_quorum(term: &str) -> Option<(String, u32, u32)> {
+    let (name, numbers) = term.strip_prefix('{')?.strip_suffix('}')?.split_once("_val_unsatisfied,")?;
+    let (needed, got) = numbers.split_once(',')?;
+    Some((name.to_owned(), needed.trim().parse().ok()?, got.trim().parse().ok()?))
+}
+
 fn format_timeout(after: Option<Duration>) -> String {
     after.map(|after| format!(" after {} ms", after.as_millis())).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use strum::VariantArray;
+
+    use super::*;
+
+    fn error(code: ErrorCode, text: &'static str) -> Error {
+        let message =
+            RpbErrorResp { errmsg: text.into(), code: Some(code.name().into()), ..Default::default() };
+        Error::of_message(&message, Fate::Unknown)
+    }
+
+    #[test]
+    fn an_unmet_quorum_has_its_numbers_and_an_unknown_fate() {
+        let error = error(ErrorCode::QuorumUnmet, "{pw_val_unsatisfied,2,1}");
+        let Error::QuorumUnmet { quorum, needed: 2, got: 1, fate: Fate::Unknown } = error else {
+            panic!("{error:?}")
+        };
+        assert_eq!(quorum, "pw");
+    }
+
+    #[test]
+    fn no_words_make_a_write_in_doubt_look_refused() {
+        for code in ErrorCode::VARIANTS.iter().filter(|code| code.may_be_done()) {
+            assert_eq!(error(*code, "overload; nothing was done").fate(), Fate::Unknown, "{code:?}");
+        }
+        assert_eq!(error(ErrorCode::Invalid, "timeout").fate(), Fate::NotDone);
+    }
 }

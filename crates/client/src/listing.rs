@@ -17,9 +17,9 @@ use tokio::time::timeout_at;
 use crate::bucket::{Bucket, BucketType};
 use crate::call::{Call, RetryPolicy};
 use crate::client::{Client, decode};
-use crate::connection::error_text;
+use crate::connection::decode_error;
 use crate::deadline::{Deadline, Patience};
-use crate::error::{Error, Fate, parse_error};
+use crate::error::{Error, Fate};
 use crate::node::Lease;
 use crate::options::to_milliseconds;
 
@@ -107,7 +107,7 @@ async fn next_message<A: CodedMessage + Default>(
     match lease.connection.receive(patience).await {
         Err(source) if source.kind() == ErrorKind::TimedOut => Err(patience.error(fate)),
         Err(source) => Err(Error::Broken { node: lease.node().to_owned(), source, fate }),
-        Ok(Frame { code: code::ERROR_RESP, body }) => Err(parse_error(&error_text(body), fate)),
+        Ok(Frame { code: code::ERROR_RESP, body }) => Err(Error::of_message(&decode_error(body), fate)),
         Ok(frame) => Ok((decode(frame).map_err(|what| Error::Protocol { what, fate })?, lease)),
     }
 }

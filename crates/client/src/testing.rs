@@ -31,7 +31,7 @@ pub use cartwheel_node::ClientTls;
 use cartwheel_node::{ConfigFile, Member};
 use tempfile::TempDir;
 
-use self::node::TestNode;
+use self::node::{StartFailure, TestNode};
 use crate::client::Client;
 use crate::error::Error;
 use crate::props::Props;
@@ -119,24 +119,24 @@ impl TestClusterBuilder {
     ///
     /// It fails with [`TestError::Node`] if a node does not start, and with [`TestError::NotReady`] if reads keep failing.
     pub async fn start(self) -> Result<TestCluster, TestError> {
-        for _ in 1..START_ATTEMPTS_MAX {
-            match self.try_start().await {
-                Err(TestError::Node { why, .. }) if why.contains("cannot listen") => {}
-                result => return result,
+        let mut attempts = 1..START_ATTEMPTS_MAX;
+        loop {
+            let mut cluster = self.stopped_cluster()?;
+            match cluster.launch_all().await {
+                Ok(()) => return cluster.wait_until_all_ready().await.map(|()| cluster),
+                Err((_, failure)) if failure.is_port_taken && attempts.next().is_some() => {}
+                Err((node, failure)) => return Err(TestError::Node { node, why: failure.why }),
             }
         }
-        self.try_start().await
     }
 
-    async fn try_start(&self) -> Result<TestCluster, TestError> {
+    fn stopped_cluster(&self) -> Result<TestCluster, TestError> {
         let configs = self.configs()?;
         let addresses = configs.iter().filter_map(|config| config.pb).map(|pb| pb.to_string());
         let client =
             self.client.clone().build(addresses).map_err(|error| TestError::Config(error.to_string()))?;
         let nodes = configs.iter().map(|_| None).collect();
-        let mut cluster = TestCluster { nodes, configs, dir: TempDir::new()?, wipe_count: 0, client };
-        cluster.start_all().await?;
-        Ok(cluster)
+        Ok(TestCluster { nodes, configs, dir: TempDir::new()?, wipe_count: 0, client })
     }
 
     fn configs(&self) -> Result<Vec<ConfigFile>, TestError> {
@@ -227,7 +227,8 @@ impl TestCluster {
     pub async fn start_node(&mut self, index: usize) -> Result<(), TestError> {
         if self.nodes[index].is_none() {
             let started = TestNode::start(self.config(index)).await;
-            self.nodes[index] = Some(started.map_err(|why| TestError::Node { node: index, why })?);
+            self.nodes[index] =
+                Some(started.map_err(|failure| TestError::Node { node: index, why: failure.why })?);
         }
         self.wait_until_ready(index, Quorum::Default).await
     }
@@ -256,7 +257,7 @@ impl TestCluster {
     /// They keep their addresses, and existing clients keep working.
     ///
     /// The nodes are killed and restarted with empty disks. Deleting the keys would not be enough, because a deleted key keeps
-    /// its context. Wiping takes about as long as a start, which depends on the machine's disk (see `docs/use/client.md`).
+    /// its context. Wiping takes about as long as a start, which depends on the machine's disk.
     ///
     /// # Errors
     ///
@@ -271,20 +272,26 @@ impl TestCluster {
         let old = self.data_dir();
         self.wipe_count += 1;
         drop(tokio::task::spawn_blocking(move || std::fs::remove_dir_all(old)));
-        self.start_all().await
+        self.launch_all().await.map_err(|(node, failure)| TestError::Node { node, why: failure.why })?;
+        self.wait_until_all_ready().await
     }
 
     fn data_dir(&self) -> PathBuf {
         self.dir.path().join(self.wipe_count.to_string())
     }
 
-    async fn start_all(&mut self) -> Result<(), TestError> {
+    /// An error has the index of the node that did not start.
+    async fn launch_all(&mut self) -> Result<(), (usize, StartFailure)> {
         let starting: Vec<_> =
             (0..self.configs.len()).map(|index| tokio::spawn(TestNode::start(self.config(index)))).collect();
         for (index, starting) in starting.into_iter().enumerate() {
-            let started = starting.await.unwrap_or_else(|error| Err(error.to_string()));
-            self.nodes[index] = Some(started.map_err(|why| TestError::Node { node: index, why })?);
+            let started = starting.await.unwrap_or_else(|error| Err(error.to_string().into()));
+            self.nodes[index] = Some(started.map_err(|failure| (index, failure))?);
         }
+        Ok(())
+    }
+
+    async fn wait_until_all_ready(&self) -> Result<(), TestError> {
         // With PR = N, a read succeeds only if the node can reach all homes.
         for index in 0..self.configs.len() {
             self.wait_until_ready(index, Quorum::All).await?;

@@ -37,6 +37,22 @@ use crate::time::{Instant, Now};
 /// - Call [`Node::handle`] with [`Input::Timeout`] soon after [`Node::next_timeout`], but not earlier.
 ///
 /// To simulate a crash, drop the `Node`. Everything that it must remember is in the store.
+///
+/// ```
+/// # use cartwheel_core::id::{NodeId, StoreId};
+/// # use cartwheel_core::{Boot, Config, Input, Node, Outbox, Output, ring::Ring, time::Now};
+/// # let members = ["n1", "n2", "n3"].map(NodeId::from_name);
+/// # let config = Config::new(members[0], Ring::new(&members, 8, 3).expect("a valid ring"));
+/// # let boot = Boot { store: StoreId(1), number: 1, continuous_since: 1, owed: vec![], cluster: None, seed: [7; 32] };
+/// let mut now = Now::default();
+/// let mut out = Outbox::new();
+/// let mut node = Node::start(config.into(), boot, now, &mut out);
+///
+/// // The driver has no input, so it lets the time pass. The node then asks for its peers.
+/// now.monotonic = node.next_timeout().expect("a node always has work");
+/// node.handle(now, Input::Timeout, &mut out);
+/// assert!(out.drain().any(|output| matches!(output, Output::Send { .. })));
+/// ```
 #[derive(Debug)]
 pub struct Node {
     env: Env,

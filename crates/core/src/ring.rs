@@ -37,6 +37,15 @@ pub const HOMES_MAX: usize = 1 << 19;
 
 /// The homes of all partitions in one [`RingEpoch`]. During a ring change, it also contains the next homes. A ring is
 /// cheap to clone.
+///
+/// ```
+/// use cartwheel_core::{Key, id::NodeId, ring::Ring};
+///
+/// let members = ["n1", "n2", "n3", "n4", "n5"].map(NodeId::from_name);
+/// let ring = Ring::new(&members, 64, 3).expect("a valid ring");
+/// let token = Key::new(b"carts", b"alice").token();
+/// assert_eq!(members.iter().filter(|node| ring.is_home(**node, token, 3)).count(), 3);
+/// ```
 #[derive(Clone)]
 pub struct Ring(Arc<Table>);
 

@@ -86,7 +86,7 @@ fn respond(Frame { code, body }: Frame, traffic: &mut Traffic, mode: MockMode, o
         (code::PING_REQ, _) => frame::put_bare(out, code::PING_RESP),
         (code::GET_REQ, MockMode::HangsUpOnEveryTenthGet) if is_tenth => return false,
         (code::GET_REQ, MockMode::RefusesEveryTenthGet) if is_tenth => {
-            frame::put(out, &RpbErrorResp { errmsg: Bytes::from_static(b"overload"), errcode: 0 });
+            frame::put(out, &RpbErrorResp { errmsg: Bytes::from_static(b"overload"), ..Default::default() });
         }
         (code::GET_REQ, _) => {
             let version = traffic.keys.get(&RpbGetReq::decode(body).expect("a get").key);

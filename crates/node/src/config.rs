@@ -25,15 +25,14 @@ use cartwheel_core::version::Policy;
 use cartwheel_core::{Config, NodeConfig};
 use cartwheel_riak::limits::{BODY_BYTES_MAX, HEADER_BYTES_MAX};
 use cartwheel_toml::{Mistake, find_line};
+pub use quorum::QuorumSetting;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+pub use tls::{ClientTls, PeerTls, is_provable};
 
 use self::endpoint::Endpoint;
 use crate::peers::contact::Addresses;
 use crate::planted_bugs::PlantedBug;
-
-pub use quorum::QuorumSetting;
-pub use tls::{ClientTls, PeerTls, is_provable};
 
 /// Peers call a silent member at least every two seconds. A request that arrives during this time still succeeds, because the default
 /// timeout is longer.
@@ -198,6 +197,8 @@ pub struct Settings {
     /// Clones share these counters, so they do not start again at zero when a process starts its node again.
     pub(crate) storage_failures: Arc<AtomicU64>,
     pub(crate) damaged_files: Arc<AtomicU64>,
+    /// The commit from which the program was built, for the metrics.
+    pub commit: Option<&'static str>,
     /// Only tests can set this.
     #[doc(hidden)]
     pub planted_bug: Option<PlantedBug>,
@@ -240,6 +241,7 @@ impl Settings {
             core,
             storage_failures: Arc::default(),
             damaged_files: Arc::default(),
+            commit: None,
             planted_bug: None,
         })
     }
@@ -444,9 +446,9 @@ pub(crate) fn with_key(path: &str, message: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-
     use cartwheel_core::Quorum;
+
+    use super::*;
 
     const GOOD: &str = r#"
         cluster = "shop"

@@ -19,6 +19,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+#[cfg(test)]
+pub(crate) use admin::ROUTES;
 use cartwheel_riak::http::{Call, Refusal, Response, pong, refused, request_id};
 use cartwheel_riak::limits::HEADERS_MAX;
 use cartwheel_riak::serve::http as serve;
@@ -30,7 +32,9 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::time::timeout;
 
+use self::body::RequestBody;
 use self::half_closed::HalfClosedStream;
+use self::stream::{ApiResponse, ResponseBody};
 use crate::admin::cluster::AdminError;
 use crate::clients::api::{ClientApi, new_request_id};
 use crate::clients::connection::ClientConnection;
@@ -41,13 +45,6 @@ use crate::connection_limiter::{ConnectionState, EVICTED};
 use crate::runtime;
 use crate::security::{Access, Action, Denial, Origin, Principal, Reauthorization};
 use crate::tls::{Stream, Transport};
-
-use self::body::RequestBody;
-use self::stream::{ApiResponse, ResponseBody};
-
-#[cfg(test)]
-pub(crate) use admin::ROUTES;
-pub(crate) use admin::status_of;
 
 /// The time that a client has to read its last response if another client needs the connection.
 const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -77,7 +74,7 @@ impl From<Refusal> for RequestFailure {
 
 impl From<AdminError> for RequestFailure {
     fn from(refused: AdminError) -> Self {
-        admin::render(status_of(&refused), &refused).into()
+        admin::render(admin::status_of(&refused), &refused).into()
     }
 }
 

@@ -25,6 +25,7 @@ mod planted_bugs;
 mod runtime;
 mod security;
 mod server;
+mod sync;
 mod tls;
 
 pub use admin::cluster::{

@@ -10,26 +10,26 @@ pub(crate) mod rejections;
 mod riak;
 pub(crate) mod slow_requests;
 
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock};
 
 use cartwheel_core::listing::ListingError;
 use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientError, ClientOp, QuorumKind};
 use http::HeaderValue;
+pub use machine::MemoryReport;
 use prometheus_client::encoding::text::{encode, encode_registry};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
+pub(crate) use riak::{RIAK_VERSION, stats};
 use tokio::time::Instant;
 
 use self::collector::{DegradedCollector, ReportCollector};
 use self::riak::Requests;
 use crate::admin::report::Report;
-
-pub use machine::MemoryReport;
-pub(crate) use riak::{RIAK_VERSION, stats};
+use crate::sync::lock;
 
 pub(crate) const OPEN_METRICS: HeaderValue =
     HeaderValue::from_static("application/openmetrics-text; version=1.0.0; charset=utf-8");
@@ -72,6 +72,7 @@ type Labels<const N: usize> = [(&'static str, &'static str); N];
 #[derive(Debug)]
 pub(crate) struct Metrics {
     registry: Registry,
+    commit: Option<&'static str>,
     requests: Family<Labels<2>, Counter>,
     durations: Family<Labels<1>, Histogram>,
     siblings: Histogram,
@@ -105,8 +106,9 @@ fn sizes() -> Histogram {
 }
 
 impl Metrics {
-    pub fn new() -> Self {
+    pub fn new(commit: Option<&'static str>) -> Self {
         let mut metrics = Self {
+            commit,
             registry: Registry::with_prefix(PREFIX),
             requests: Family::default(),
             durations: Family::new_with_constructor(durations),
@@ -191,7 +193,7 @@ impl Metrics {
     pub fn text(&self, report: Report) -> String {
         let mut text = String::new();
         let mut report_registry = Registry::with_prefix(PREFIX);
-        report_registry.register_collector(Box::new(ReportCollector(report)));
+        report_registry.register_collector(Box::new(ReportCollector(report, self.commit)));
         // Writing to a string cannot fail.
         _ = encode_registry(&mut text, &self.registry);
         _ = encode(&mut text, &report_registry);
@@ -204,7 +206,7 @@ impl Metrics {
     }
 
     fn riak(&self) -> MutexGuard<'_, Requests> {
-        self.riak.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.riak)
     }
 }
 

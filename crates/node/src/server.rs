@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 use std::time::Duration;
 
+pub(crate) use admin::{AdminCall, AdminSender, OperatorOp};
 use bytes::Bytes;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::{CallId, NodeId};
@@ -29,6 +30,8 @@ use cartwheel_riak::pb::message::RpbBucketKeyPreflistItem;
 use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_riak::serve::{Reply, Step};
 use cartwheel_store::StoreHandle;
+pub(crate) use listings::{ListingCall, PartSender};
+pub(crate) use standstill::Standstills;
 use tokio::sync::{mpsc, oneshot};
 
 use self::events::EventLog;
@@ -53,10 +56,6 @@ use crate::peers::listener::PeerInput;
 use crate::planted_bugs::PlantedBug;
 use crate::runtime::{Alarm, Clock};
 use crate::security::SharedPolicy;
-
-pub(crate) use admin::{AdminCall, AdminSender, OperatorOp};
-pub(crate) use listings::{ListingCall, PartSender};
-pub(crate) use standstill::Standstills;
 
 /// The maximum number of inputs that the server takes from one channel before it turns to the others.
 const BATCH_MAX: usize = 256;
@@ -461,6 +460,7 @@ impl Server {
         Report {
             about: self.about.clone(),
             serves: status.serves(),
+            is_starting: status.held_back(self.now.monotonic) == Some(NotReadyReason::Starting),
             held_back: status.held_back(self.now.monotonic).map(|why| self.explain(why)),
             member: member.map_or_else(|| "unknown".to_owned(), |status| status.to_string()),
             ring: status.cluster().ring.version().to_string(),

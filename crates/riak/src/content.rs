@@ -8,58 +8,7 @@ use bytes::Bytes;
 use cartwheel_core::version::Value;
 use prost::Message;
 
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct Content {
-    #[prost(bytes = "bytes", required, tag = "1")]
-    pub value: Bytes,
-    /// The media type, without the charset.
-    #[prost(bytes = "bytes", optional, tag = "2")]
-    pub content_type: Option<Bytes>,
-    #[prost(bytes = "bytes", optional, tag = "3")]
-    pub charset: Option<Bytes>,
-    #[prost(bytes = "bytes", optional, tag = "4")]
-    pub content_encoding: Option<Bytes>,
-    /// A short identifier of the version.
-    #[prost(bytes = "bytes", optional, tag = "5")]
-    pub vtag: Option<Bytes>,
-    /// The links are in the writer's order.
-    #[prost(message, repeated, tag = "6")]
-    pub links: Vec<Link>,
-    /// The time of the write, in seconds since 1970.
-    #[prost(uint32, optional, tag = "7")]
-    pub last_mod: Option<u32>,
-    #[prost(uint32, optional, tag = "8")]
-    pub last_mod_usecs: Option<u32>,
-    #[prost(message, repeated, tag = "9")]
-    pub usermeta: Vec<Pair>,
-    /// The name of each index ends in `_bin` or `_int`.
-    #[prost(message, repeated, tag = "10")]
-    pub indexes: Vec<Pair>,
-    #[prost(bool, optional, tag = "11")]
-    pub deleted: Option<bool>,
-    /// The time at which the version expires, in microseconds since 1970. Riak does not have this field.
-    #[prost(uint64, optional, tag = "1001")]
-    pub expires_at: Option<u64>,
-}
-
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct Pair {
-    #[prost(bytes = "bytes", required, tag = "1")]
-    pub key: Bytes,
-    #[prost(bytes = "bytes", optional, tag = "2")]
-    pub value: Option<Bytes>,
-}
-
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct Link {
-    #[prost(bytes = "bytes", optional, tag = "1")]
-    pub bucket: Option<Bytes>,
-    #[prost(bytes = "bytes", optional, tag = "2")]
-    pub key: Option<Bytes>,
-    /// The meaning of the link, chosen by the writer.
-    #[prost(bytes = "bytes", optional, tag = "3")]
-    pub tag: Option<Bytes>,
-}
+pub use crate::pb::message::{RpbContent as Content, RpbLink as Link, RpbPair as Pair};
 
 /// The error for stored bytes that are not a valid [`Content`], because of another release of the software or a bug.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -68,6 +17,8 @@ pub struct ContentError {
     pub size: usize,
     pub source: prost::DecodeError,
 }
+
+impl Eq for Content {}
 
 impl Content {
     pub fn to_value(&self) -> Value {

@@ -37,4 +37,4 @@ pub use props::{BucketProps, PropsVerb};
 pub use put::Put;
 pub use refusal::Refusal;
 pub use resources::Resources;
-pub use response::{Response, pong, refused};
+pub use response::{Response, failed, pong, refused};

@@ -6,6 +6,7 @@
 //! - [`props`] contains the properties of buckets, for both APIs.
 //! - [`http`] is the HTTP API.
 //! - [`pb`] is the protocol-buffers API.
+//! - [`ErrorCode`] names the kind of a failure, for both APIs.
 //! - [`serve`] runs the steps of a request for a key on any node.
 //!
 //! The texts and the layout of responses follow recorded responses of Riak KV 3.2.3 (`tests/golden/`), because client libraries
@@ -13,8 +14,8 @@
 
 pub mod content;
 mod datatype;
+mod error_code;
 mod estimate;
-mod fill;
 pub mod http;
 pub mod index;
 mod index_entry;
@@ -28,5 +29,6 @@ mod term_filter;
 mod vtag;
 
 pub use cartwheel_wire::ContextFormat;
-pub use fill::Fill;
+pub use error_code::ErrorCode;
+pub use pb::message::Fill;
 pub use term_filter::TermFilter;

@@ -35,6 +35,6 @@ pub use memory_cost::list_memory;
 pub use names::{bucket_of, key_of};
 pub use put::Put;
 pub use quorum::{code_of, quorum_of};
-pub use refusal::{CHANGE_IS_DONE, Refusal};
+pub use refusal::Refusal;
 pub use request::Request;
 pub use request_id::request_id;

@@ -15,9 +15,9 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Context, Policy};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum, ReadOptions};
 
-use crate::Fill;
 use crate::http::Defaults;
 use crate::props::{Owner, OwnerProps};
+use crate::{ErrorCode, Fill};
 
 /// The node behind an API.
 #[expect(async_fn_in_trait, reason = "each caller knows its node, and so whether the futures are `Send`")]
@@ -82,7 +82,14 @@ pub struct Reply {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unavailable {
     pub status: StatusCode,
+    pub code: ErrorCode,
     pub message: String,
+}
+
+impl From<Unavailable> for crate::pb::Refusal {
+    fn from(why: Unavailable) -> Self {
+        Self::Other(why.code, why.message)
+    }
 }
 
 /// Runs a get whose result the client sees.

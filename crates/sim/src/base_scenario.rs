@@ -1,12 +1,12 @@
 //! Offers the methods of [`ScenarioFile`] for a plain [`Scenario`], whose further keys have their defaults.
 
 use crate::cause::{Cause, Effort};
+use crate::explanation::replay::{Question, ReplayError, Situation};
 use crate::museum::PlantedBugResult;
 use crate::scenario::FurtherKeys;
 use crate::shrink::ShrinkResult;
 use crate::simulator::simulate;
 use crate::trace::Recording;
-use crate::views::replay::{Question, ReplayError, Situation};
 use crate::{Observers, Report, Scenario, ScenarioFile};
 
 /// Works like [`ScenarioFile::run`].

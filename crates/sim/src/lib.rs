@@ -18,40 +18,50 @@
 //! ```
 //!
 //! [`ScenarioFile::run`] takes a seed, and returns a [`Report`]. [`ScenarioFile::run_observed`] also passes what happens to
-//! [`Observers`]. The crate has three parts:
+//! [`Observers`]. Four modules handle one run:
 //!
-//! - `scenario` reads, writes and checks scenario files. It uses neither of the other parts.
-//! - `simulator` runs the unchanged protocol core of the production node on simulated networks, disks and clocks, while
-//!   [`nemesis`] injects faults. Oracles check the promises of the cluster, and `cartwheel-check` judges the records of
-//!   the clients in [`workload`]. `simulator/search` finds failing scenarios, and [`shrink`]s them.
-//! - `views` contains what a run leaves for people and for other tools: a [`report`], a [`trace`], a
-//!   [`replay`](mod@replay).
+//! - `scenario` describes it: it reads, writes and checks scenario files.
+//! - `simulator` runs it: the unchanged protocol core of the production node gets simulated networks, disks and clocks,
+//!   the clients of a [`workload`], and the faults of the [`nemesis`].
+//! - `judging` judges it: oracles check the promises of the cluster, and `cartwheel-check` rules on what the clients saw.
+//! - `explanation` explains it to people and other tools: as a [`report`], a cause, a [`trace`] or a [`replay`](mod@replay).
+//!
+//! `search` stands above them. It draws the [`swarm`], [`fuzz`]es many runs, and [`shrink`]s those that fail.
 
 mod base_scenario;
+mod explanation;
 mod former_names;
+mod judging;
 mod node_index;
 #[warn(missing_docs)]
 pub mod scenario;
+mod search;
 mod simulator;
-mod views;
+
+pub use base_scenario::{replay, run, run_and_spell_out, run_observed, run_recorded};
+pub use explanation::operations::{OperationRow, Staleness};
+pub use explanation::report::Report;
+pub use explanation::timeline::TimelineEntry;
+#[doc(hidden)]
+pub use explanation::{cause, words::counted};
+pub use explanation::{replay, report, trace};
+pub use scenario::{Promise, Scenario, ScenarioError, ScenarioFile, latency};
+pub use search::{corpus, fuzz, museum, shrink, swarm};
+pub use simulator::{NodeEvent, NodeStep, Observers, StepCause, nemesis, streams, workload};
 
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
 #[doc(hidden)]
 pub use crate::former_names::{Lived, Moment, run_heard, run_watched};
-pub use base_scenario::{replay, run, run_and_spell_out, run_observed, run_recorded};
-pub use scenario::{Promise, Scenario, ScenarioError, ScenarioFile, latency};
-#[doc(hidden)]
-pub use simulator::application;
-pub use simulator::search::{corpus, fuzz, museum, shrink, swarm};
-pub use simulator::{NodeEvent, NodeStep, Observers, StepCause};
-pub use simulator::{nemesis, streams, workload};
-#[doc(hidden)]
-pub use views::cause;
-pub use views::operations::{OperationRow, Staleness};
-pub use views::report::Report;
-pub use views::timeline::TimelineEntry;
-pub use views::{replay, report, trace};
 
-/// The version of this build, such as `0.1.0 (91872ac5d2)`. A seed gives the same run only in the same build. Only a
-/// release build from a git repository names its commit.
+/// Connects the simulator with `cartwheel-app`.
+#[doc(hidden)]
+pub mod application {
+    pub use crate::search::shrink::application::shrink;
+    pub use crate::simulator::application::*;
+}
+
+/// The commit of this build. Only a release build from a git repository knows it.
+pub const COMMIT: Option<&str> = option_env!("CARTWHEEL_COMMIT");
+
+/// The version of this build, such as `0.1.1 (1a2b3c4d5e)`, with its [`COMMIT`]. A seed gives the same run only in the same build.
 pub const BUILD: &str = env!("CARTWHEEL_BUILD");

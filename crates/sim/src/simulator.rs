@@ -6,21 +6,18 @@
 //! [`Simulator`] consists of parts that have one job each. Its own methods are the steps that involve many
 //! parts: they pass an input to a node, carry a request, inject a fault, or end the run.
 
-mod agenda;
-mod clients;
-mod ending;
-mod faults;
-mod judging;
+pub(crate) mod agenda;
+pub(crate) mod clients;
+pub(crate) mod ending;
+pub(crate) mod faults;
 mod leader;
-mod ledger;
-mod lookup;
+pub(crate) mod ledger;
+pub(crate) mod lookup;
 pub mod nemesis;
-mod network;
-mod nodes;
-mod observers;
+pub(crate) mod network;
+pub(crate) mod nodes;
+pub(crate) mod observers;
 mod operator;
-mod oracle;
-pub mod search;
 pub mod streams;
 pub mod workload;
 
@@ -31,8 +28,6 @@ use self::clients::calls::Calls;
 use self::ending::RestPhase;
 use self::faults::Faults;
 use self::faults::fault_log::FaultLog;
-use self::judging::Evidence;
-use self::judging::checkpoints::Checkpoints;
 use self::ledger::Ledger;
 use self::network::Network;
 pub(crate) use self::network::message_role;
@@ -43,13 +38,15 @@ use self::observers::meter::Meter;
 use self::observers::recorder::Recorder;
 pub use self::observers::{NodeEvent, NodeStep, Observers, StepCause};
 use self::operator::Operator;
-use self::oracle::{ClusterSnapshot, Oracle};
 use self::streams::Streams;
 use self::workload::Clients;
+use crate::explanation::report::{Feature, Report};
+use crate::explanation::trace::Recording;
+use crate::judging::Evidence;
+use crate::judging::checkpoints::Checkpoints;
+use crate::judging::oracle::{ClusterSnapshot, Oracle};
 use crate::node_index::NodeIndex;
 use crate::scenario::{DiskSpeeds, FurtherKeys, PlantedBug, Scenario, ScenarioFile};
-use crate::views::report::{Feature, Report};
-use crate::views::trace::Recording;
 
 impl ScenarioFile {
     /// Simulates the whole run. The same scenario and seed give the same report on every machine.
@@ -101,11 +98,11 @@ pub(crate) fn simulate<'a>(
     simulator.finish(seed)
 }
 
-struct Simulator<'a> {
+pub(crate) struct Simulator<'a> {
     scenario: &'a Scenario,
     bug: Option<PlantedBug>,
     agenda: Agenda,
-    nodes: Nodes,
+    pub nodes: Nodes,
     disk_speeds: DiskSpeeds,
     network: Network,
     clients: Clients,
@@ -123,7 +120,7 @@ struct Simulator<'a> {
 }
 
 impl<'a> Simulator<'a> {
-    fn new(scenario: &'a Scenario, further: &FurtherKeys, seed: u64, observers: Observers<'a>) -> Self {
+    pub fn new(scenario: &'a Scenario, further: &FurtherKeys, seed: u64, observers: Observers<'a>) -> Self {
         assert!(
             !further.has_leader(),
             "cluster.replication: leader; allowed in replays and applications: leaderless"
@@ -181,7 +178,7 @@ impl<'a> Simulator<'a> {
         self.agenda.schedule_at(self.scenario.duration.ns(), Event::AllFaultsEnd);
     }
 
-    fn run(&mut self) {
+    pub fn run(&mut self) {
         self.begin();
         let mut end = self.scenario.duration.ns() + self.scenario.settle.ns();
         while let Some(at) = self.agenda.next_time() {
@@ -270,7 +267,7 @@ impl<'a> Simulator<'a> {
         }
     }
 
-    fn inform<T>(&mut self, event: impl FnOnce(&mut Oracle, &ClusterSnapshot<'_>) -> T) -> T {
+    pub fn inform<T>(&mut self, event: impl FnOnce(&mut Oracle, &ClusterSnapshot<'_>) -> T) -> T {
         event(&mut self.oracle, &self.nodes.snapshot(self.agenda.now(), self.clients.truth(), &self.network))
     }
 

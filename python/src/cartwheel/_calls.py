@@ -149,6 +149,6 @@ class Call:
 
 
 def _may_be_done(error: errors.Error) -> bool:
-    if isinstance(error, errors.UnexpectedResponse):
+    if isinstance(error, errors.UnexpectedResponse | errors.Refused):
         return error.may_be_done
-    return not isinstance(error, errors.Unreachable | errors.Overloaded | errors.Denied | errors.Refused)
+    return not isinstance(error, errors.Unreachable | errors.Overloaded | errors.Denied)

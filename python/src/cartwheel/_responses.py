@@ -7,6 +7,7 @@ from typing import Any, TypeVar
 from urllib.parse import unquote_plus
 
 from . import _errors as errors
+from . import _older_releases
 from ._messages import PING, Request, Response
 
 T = TypeVar("T")
@@ -16,21 +17,24 @@ Reader = Callable[[Response], T]
 
 _ABSENT = re.compile(rb'not found\n?|\{"type":"\w+","error":"notfound"\}')
 
-# Riak's API tells errors apart only by their texts. A text can quote names and values of the user, so each pattern
-# begins at the start of "STATUS BODY". The first match counts.
-_ERRORS: list[tuple[str, type[errors.Error]]] = [
-    (r"404 (Unknown bucket type|there is no such active bucket type)", errors.NoSuchType),
-    (r"301 Counters in the default|403 Bucket (datatype|must be)", errors.Refused),
-    (r"409 (too many siblings|Counters require)", errors.Refused),
-    (r"401|403|426", errors.Denied),
-    (r"409|412", errors.ConditionFailed),
-    (r"500 Error:\n\{precondition,\{not_present,", errors.NotPresent),
-    (r"400|406|413|414|415|431|500 (Error:\n|stored content of)|503 the list is longer", errors.Refused),
-    (r"503 (\w+-value unsatisfied|Too Many write failures|insufficient_vnodes_available)", errors.QuorumUnmet),
-    (r"408|503 (request timed out|timeout$)", errors.TimedOut),
-    (r"429|500 the coordinator's store failed|503 (overload|not_a_member)$", errors.Overloaded),
-    (r"503 [^<]*; (nothing was done|try again later)$", errors.Overloaded),
-]
+_ERRORS: dict[str, type[errors.Error]] = {
+    **dict.fromkeys(["invalid", "wrong_type", "too_many_siblings", "undecodable"], errors.Refused),
+    **dict.fromkeys(["precondition_failed", "key_exists", "key_missing", "key_modified"], errors.ConditionFailed),
+    **dict.fromkeys(["overloaded", "starting", "not_serving", "storage_failed"], errors.Overloaded),
+    **dict.fromkeys(["quorum_unmet", "uncovered"], errors.QuorumUnmet),
+    "denied": errors.Denied,
+    "no_such_type": errors.NoSuchType,
+    "not_present": errors.NotPresent,
+    "timeout": errors.TimedOut,
+}
+
+# A listing has sent its status before it fails, so its last part names the error with one of Riak's atoms.
+_LISTING_ERRORS: dict[str, type[errors.Error]] = {
+    "insufficient_vnodes_available": errors.QuorumUnmet,
+    "timeout": errors.TimedOut,
+    "overload": errors.Overloaded,
+    "not_a_member": errors.Overloaded,
+}
 
 _MESSAGES = {
     301: "the bucket type `default` holds no data types but counters; create a bucket type with the property `datatype`",
@@ -98,8 +102,7 @@ def json_with(field: str, kind: type) -> Reader[dict[str, Any]]:
         found: dict[str, Any] = json.loads(response.body)
         expect(response.status == 200 and isinstance(found, dict))
         if "error" in found:
-            # A listing has sent its status before it fails.
-            error = _class_of(503, str(found["error"]))
+            error = _LISTING_ERRORS.get(str(found["error"]))
             raise error(f"the listing has failed: {found['error']}") if error else _unexpected(response)
         expect(isinstance(found[field], kind))
         return found
@@ -107,23 +110,21 @@ def json_with(field: str, kind: type) -> Reader[dict[str, Any]]:
     return read
 
 
-def _class_of(status: int, body: str) -> type[errors.Error] | None:
-    line = f"{status} {body}"
-    return next((error for pattern, error in _ERRORS if re.match(pattern, line)), None)
-
-
 def _error_of(request: Request, response: Response) -> errors.Error:
     status, body = response.status, response.body.decode(errors="replace").strip()
-    is_unknown = (status == 404 and "mochiweb+webmachine" in body) or (status, body) == (400, '"no_type"')
-    if is_unknown and request.path.startswith("/types/"):
-        return errors.NoSuchType(f"Unknown bucket type: {unquote_plus(request.path.split('/')[2])}")
-    error, details = _class_of(status, body), response.headers.get("x-cartwheel-error")
-    if error is None:
+    is_typed = request.path.startswith("/types/")
+    code = response.headers.get("x-cartwheel-error-code") or _older_releases.code_of(status, body, is_typed=is_typed)
+    kind, details = _ERRORS.get(code), response.headers.get("x-cartwheel-error")
+    if kind is None:
         return errors.Error(details) if details else _unexpected(response)
-    if error is errors.ConditionFailed:
-        return error("the condition does not hold")
+    if kind is errors.ConditionFailed:
+        return kind("the condition does not hold")
+    if kind is errors.NoSuchType and is_typed:
+        return kind(f"Unknown bucket type: {unquote_plus(request.path.split('/')[2])}")
     text = body.removeprefix("Error:\n") if body and not body.startswith("<") else f"status {status}"
-    return error(text if error is errors.NoSuchType else details or _MESSAGES.get(status, text))
+    error = kind(details or _MESSAGES.get(status, text))
+    error.may_be_done = code == "undecodable"
+    return error
 
 
 def _unexpected(response: Response) -> errors.UnexpectedResponse:

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use cartwheel_sim::Promise;
 use cartwheel_sim::report::{Judgement, Ruling};
+use cartwheel_sim::{Promise, counted};
 use serde::Serialize;
 
 use super::Failure;
-use super::verdict::{PROMISES, counted};
+use super::verdict::PROMISES;
 use crate::gateway::Traffic;
 use crate::program::{CHECK, Definition, SETUP};
 use crate::run::{Outcome, Tally};

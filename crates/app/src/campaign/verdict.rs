@@ -89,7 +89,3 @@ pub fn whose_fault(outcome: &Outcome) -> String {
         ),
     }
 }
-
-pub fn counted(number: usize, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
-}

@@ -3,10 +3,11 @@
 use bytes::Bytes;
 use cartwheel_core::AdminOp;
 use cartwheel_core::membership::PlanError;
+use cartwheel_riak::ErrorCode;
 use cartwheel_riak::http::{BucketProps, Call, PropsVerb, Refusal, Response, pong, refused, request_id};
 use cartwheel_riak::limits::{HEADER_BYTES_MAX, HEADERS_MAX};
 use cartwheel_riak::props::Owner;
-use cartwheel_riak::serve::{Node, http as serve};
+use cartwheel_riak::serve::{Node, Unavailable, http as serve};
 use http::{Request, StatusCode};
 
 use super::node::SimulatedNode;
@@ -72,10 +73,7 @@ async fn props(node: &SimulatedNode, call: &BucketProps, body: &[u8]) -> Result<
     let result = match (call.verb, &call.owner) {
         (PropsVerb::Show, owner) => {
             let props = node.props(owner).await;
-            return Ok(props.map_or_else(
-                |why| call.failed(why.status, &why.message),
-                |props| call.render(props.as_ref()),
-            ));
+            return Ok(props.map_or_else(|why| call.failed(&why), |props| call.render(props.as_ref())));
         }
         (PropsVerb::Reset, Owner::Type(_)) => return Ok(call.render(None)),
         (PropsVerb::Reset, Owner::Bucket(bucket)) => {
@@ -87,6 +85,10 @@ async fn props(node: &SimulatedNode, call: &BucketProps, body: &[u8]) -> Result<
         Ok(()) => call.done(),
         Err(PlanError::Props(error)) => call.refused(&error),
         Err(PlanError::Type(error)) => call.type_refused(&error),
-        Err(error) => call.failed(StatusCode::SERVICE_UNAVAILABLE, &error.to_string()),
+        Err(error) => call.failed(&Unavailable {
+            status: StatusCode::SERVICE_UNAVAILABLE,
+            code: ErrorCode::Failed,
+            message: error.to_string(),
+        }),
     })
 }

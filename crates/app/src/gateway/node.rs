@@ -9,12 +9,11 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::listing::{Entry, Listing, ListingError};
 use cartwheel_core::membership::PlanError;
 use cartwheel_core::{AdminOp, ClientError};
-use cartwheel_riak::ContextFormat;
-use cartwheel_riak::TermFilter;
 use cartwheel_riak::http::Defaults;
 use cartwheel_riak::limits::BODY_BYTES_MAX;
 use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_riak::serve::{Node, Reply, Step, Unavailable};
+use cartwheel_riak::{ContextFormat, TermFilter};
 use cartwheel_sim::application::Ticket;
 use http::StatusCode;
 
@@ -150,6 +149,7 @@ impl Node for SimulatedNode {
         match answer {
             Answered::Props(None, false) => Err(Unavailable {
                 status: StatusCode::SERVICE_UNAVAILABLE,
+                code: cartwheel_riak::ErrorCode::NotServing,
                 message: ClientError::NotAMember.to_string(),
             }),
             Answered::Props(props, _) => Ok(props.map(|props| *props)),

@@ -110,7 +110,7 @@ async fn query(node: &SimulatedNode, index: &Index, out: &mut BytesMut) -> Resul
 }
 
 async fn get_props(node: &SimulatedNode, owner: &Owner) -> Result<RpbGetBucketResp, Refusal> {
-    props::render(owner, node.props(owner).await.map_err(|why| Refusal::Other(why.message))?.as_ref())
+    props::render(owner, node.props(owner).await?.as_ref())
 }
 
 async fn set_props(

@@ -9,13 +9,12 @@ use http::Method;
 use indicatif::{HumanBytes, ProgressBar};
 use serde_json::json;
 
-use super::name;
-use super::names::{Bucket, NameArgs, Presence, find, listed, warn};
+use super::doubts;
+use super::names::{Bucket, NameArgs, Presence, find, listed, name, warn};
 use super::object::bucket_path;
 use super::pages::Pages;
-use crate::cluster::client::Client;
-use crate::cluster::members;
-use crate::output::{counted, print_progress, print_success, report_bad_input, spinner, to_json};
+use crate::common::client::Client;
+use crate::common::output::{counted, print_progress, print_success, report_bad_input, spinner, to_json};
 
 #[derive(clap::Args)]
 #[group(skip)]
@@ -153,7 +152,7 @@ pub async fn run(client: &Client, Args { command }: Args, json: bool) -> Result<
             if !yes && !is_confirmed(client, &target) {
                 return Ok(report_bad_input(&"that is another name; nothing was deleted"));
             }
-            let warnings = members::doubts_about_listings(client).await;
+            let warnings = doubts::doubts_about_listings(client).await;
             let size = delete(client, &target).await?;
             let (name, keys) = (target.to_string(), counted(size.keys as usize, "key"));
             let text =
@@ -168,7 +167,7 @@ pub async fn run(client: &Client, Args { command }: Args, json: bool) -> Result<
     report["type"] = json!(target.bucket_type);
     report["bucket"] = json!(target.name);
     if let Some(warnings) = warnings {
-        members::warn_of_missed_keys(&warnings);
+        doubts::warn_of_missed_keys(&warnings);
         report["warnings"] = json!(warnings);
     }
     print_success(&if json { to_json(&report) } else { text })
@@ -187,7 +186,7 @@ async fn delete(client: &Client, target: &Bucket) -> Result<BucketSize, String> 
     let why = match client.send_with(Method::DELETE, &path, &[], Bytes::new()).await {
         Ok(response) if response.status().is_success() => return Ok(size),
         Ok(response) => client.failure_of_riak(&response),
-        Err(why) => why,
+        Err(why) => why.into(),
     };
     Err(format!("{why}; deleted {keys}, but the bucket may still have its properties"))
 }

@@ -7,14 +7,13 @@ use cartwheel_node::data::{KeyLine, PageRequest, PropsLine, UserBytes};
 use indicatif::HumanBytes;
 use serde::Serialize;
 
+use super::doubts;
 use super::export_file::{Writer, is_standard_stream};
-use super::names::{Bucket, NameArgs, Reading};
+use super::names::{Bucket, NameArgs, Reading, bucket_name, name};
 use super::pages::Pages;
-use super::{bucket_name, name};
-use crate::cluster::client::Client;
-use crate::cluster::members;
-use crate::output::{counted, print_line, print_progress, spinner, to_json};
-use crate::signals::stop_signal;
+use crate::common::client::Client;
+use crate::common::output::{counted, print_line, print_progress, spinner, to_json};
+use crate::common::signals::stop_signal;
 
 #[derive(clap::Args)]
 #[group(skip)]
@@ -56,7 +55,7 @@ pub async fn run(client: &Client, file: Writer, mut args: Args, json: bool) -> R
     } else {
         export(client, &mut args, file).await?
     };
-    members::warn_of_missed_keys(&exported.warnings);
+    doubts::warn_of_missed_keys(&exported.warnings);
     let Exported { keys, buckets, types, bytes, .. } = exported;
     let (keys, buckets) = (counted(keys as usize, "key"), counted(buckets, "bucket"));
     let text =
@@ -86,7 +85,7 @@ async fn export(client: &Client, args: &mut Args, mut file: Writer) -> Result<Ex
         only_type.as_ref().is_none_or(|only| line.bucket_type == *only)
             && (args.bucket.is_none() || line.bucket.is_none() || line.bucket == args.bucket)
     });
-    let warnings = members::doubts_about_listings(client).await;
+    let warnings = doubts::doubts_about_listings(client).await;
     file.begin(&client.cluster().await?.cluster)?;
     props.iter().try_for_each(|line| file.write(line))?;
     let types = props.iter().filter(|line| line.bucket.is_none()).count();

@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use tempfile::TempPath;
 
-use crate::files::{
+use crate::common::files::{
     Readers, behind_links, cannot_write, directory, is_replaceable, open_in_place, temporary_for,
 };
 

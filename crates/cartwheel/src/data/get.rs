@@ -10,8 +10,8 @@ use http::Method;
 use serde_json::{Map, Value, json};
 
 use super::object::{KeyArgs, NOT_FOUND, Object, Target, header, homes, query, quorum};
-use crate::cluster::client::Client;
-use crate::output::{print_line, print_progress, to_json};
+use crate::common::client::Client;
+use crate::common::output::{print_line, print_progress, to_json};
 
 const HAS_SIBLINGS: u8 = 4;
 

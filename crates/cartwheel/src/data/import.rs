@@ -10,11 +10,11 @@ use http::Method;
 use serde::Serialize;
 use serde_json::{Map, json};
 
-use super::bucket_name;
 use super::export_file::{Line, Reader};
+use super::names::bucket_name;
 use super::object::bucket_path;
-use crate::cluster::client::Client;
-use crate::output::{
+use crate::common::client::Client;
+use crate::common::output::{
     BAD_INPUT, counted, print_line, print_progress, progress_bar, report_bad_input, spinner, to_json,
 };
 

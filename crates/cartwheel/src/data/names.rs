@@ -1,15 +1,17 @@
 //! Finds the bucket or key that a user means. Commands print `TYPE/BUCKET` and escapes, but a name can contain slashes and
 //! backslashes too. So a name is literal, unless the cluster has nothing of that name, and has something that is printed so.
 
+use std::ffi::OsString;
 use std::fmt;
+use std::os::unix::ffi::OsStringExt;
 
 use cartwheel_node::data::{Page, PageRequest, PropsLine, UserBytes};
+use clap::builder::{OsStringValueParser, TypedValueParser};
 use http::Method;
 use serde_json::json;
 
-use super::{bucket_name, name};
-use crate::cluster::client::Client;
-use crate::output::{as_text, print_progress};
+use crate::common::client::Client;
+use crate::common::output::{as_text, print_progress};
 
 #[derive(Clone, clap::Args)]
 pub struct NameArgs {
@@ -208,6 +210,23 @@ fn unescape(mut text: &str) -> Option<Vec<u8>> {
     }
     bytes.extend(text.bytes());
     Some(bytes)
+}
+
+/// Parses the name of a bucket or a key, which can be any bytes.
+pub fn name() -> impl TypedValueParser<Value = UserBytes> {
+    OsStringValueParser::new().try_map(|name: OsString| match name.into_vec() {
+        bytes if bytes.is_empty() => Err("a name must not be empty"),
+        bytes => Ok(UserBytes(bytes)),
+    })
+}
+
+/// Returns the name of a bucket for people.
+pub fn bucket_name(bucket_type: &UserBytes, bucket: &UserBytes) -> String {
+    if *bucket_type == UserBytes::default_type() {
+        bucket.to_string()
+    } else {
+        format!("{bucket_type}/{bucket}")
+    }
 }
 
 #[cfg(test)]

@@ -3,13 +3,13 @@
 use bytes::Bytes;
 use cartwheel_http::{Version, versions};
 use cartwheel_node::data::UserBytes;
+use cartwheel_riak::ErrorCode;
 use http::{HeaderMap, Method, Response};
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use serde_json::{Value, json};
 
-use super::name;
-use super::names::{Bucket, NameArgs, Presence, find, warn};
-use crate::cluster::client::Client;
+use super::names::{Bucket, NameArgs, Presence, find, name, warn};
+use crate::common::client::Client;
 
 /// The exit status if a key has no value.
 pub const NOT_FOUND: u8 = 3;
@@ -148,7 +148,7 @@ impl Target {
     /// node does not show the key, for example because the user may only delete.
     pub async fn read_for_delete(&self, client: &Client) -> Result<Option<Object>, String> {
         let mut response = self.send_get(client, "?fill=never").await?;
-        if response.status() == 503 && response.body().starts_with(b"R-value unsatisfied") {
+        if response.status() == 503 && ErrorCode::of_response(&response) == ErrorCode::QuorumUnmet {
             response = self.send_get(client, "?fill=never&r=1&notfound_ok=false").await?;
         }
         match response.status().as_u16() {
@@ -169,7 +169,7 @@ impl Target {
 
     async fn send_get(&self, client: &Client, query: &str) -> Result<Response<Bytes>, String> {
         let accept = [("accept", "multipart/mixed, */*;q=0.5"), ("accept-encoding", "*")];
-        client.send_with(Method::GET, &(self.path("keys") + query), &accept, Bytes::new()).await
+        Ok(client.send_with(Method::GET, &(self.path("keys") + query), &accept, Bytes::new()).await?)
     }
 }
 

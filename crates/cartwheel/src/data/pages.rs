@@ -3,7 +3,7 @@
 use cartwheel_node::data::{Page, PageRequest};
 use serde::de::DeserializeOwned;
 
-use crate::cluster::client::Client;
+use crate::common::client::Client;
 
 pub struct Pages<'a> {
     client: &'a Client,

@@ -8,13 +8,14 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use bytes::Bytes;
+use cartwheel_riak::ErrorCode;
 use http::{HeaderName, HeaderValue, Method};
 use serde_json::{Value, json};
 
 use super::get::read_data_type;
 use super::object::{KeyArgs, NOT_FOUND, Target, is_not_found, query, quorum};
-use crate::cluster::client::Client;
-use crate::output::{counted, print_line, print_progress, print_success, to_json};
+use crate::common::client::{Client, NoResponse};
+use crate::common::output::{counted, print_line, print_progress, print_success, to_json};
 
 /// No node can be configured to take more.
 const VALUE_BYTES_MAX: u64 = 512 << 20;
@@ -141,9 +142,9 @@ pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> R
         path += &format!("{}ttl={ttl}", if w.is_some() { '&' } else { '?' });
     }
     let bytes = value.len();
-    let response = client.send_with(Method::PUT, &path, &headers, value).await?;
+    let response = client.send_with(Method::PUT, &path, &headers, value).await.map_err(unanswered)?;
     if !response.status().is_success() {
-        return Err(with_doubt(client.failure_of_riak(&response), &response));
+        return Err(failure(client, &response));
     }
     if json {
         return print_success(&to_json(&target.json(json!({ "bytes": bytes, "replaced": replaced }))));
@@ -196,14 +197,22 @@ async fn send_delete(
 ) -> Result<bool, String> {
     let headers = Vec::from_iter(vclock.map(|vclock| ("x-riak-vclock", vclock)));
     let path = target.path("keys") + &query("w", w);
-    let response = client.send_with(Method::DELETE, &path, &headers, Bytes::new()).await?;
+    let response =
+        client.send_with(Method::DELETE, &path, &headers, Bytes::new()).await.map_err(unanswered)?;
     if !response.status().is_success() && !is_not_found(&response) {
-        return Err(with_doubt(client.failure_of_riak(&response), &response));
+        return Err(failure(client, &response));
     }
     Ok(response.status().is_success())
 }
 
-fn with_doubt(why: String, response: &http::Response<Bytes>) -> String {
-    let is_open = response.status().is_server_error() && !why.contains("nothing was");
-    if is_open { format!("{why}; the write may still take effect") } else { why }
+fn unanswered(failure: NoResponse) -> String {
+    with_doubt(failure.is_sent, failure.into())
+}
+
+fn failure(client: &Client, response: &http::Response<Bytes>) -> String {
+    with_doubt(ErrorCode::of_response(response).may_be_done(), client.failure_of_riak(response))
+}
+
+fn with_doubt(may_be_done: bool, why: String) -> String {
+    if may_be_done { format!("{why}; the write may still take effect") } else { why }
 }

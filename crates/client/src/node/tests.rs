@@ -90,7 +90,10 @@ async fn a_login_is_tried_again_while_too_many_passwords_wait_for_their_check() 
     });
     let text = "too many passwords wait for their check; try again later";
     let mut refusal = BytesMut::new();
-    frame::put(&mut refusal, &RpbErrorResp { errmsg: Bytes::from_static(text.as_bytes()), errcode: 0 });
+    frame::put(
+        &mut refusal,
+        &RpbErrorResp { errmsg: Bytes::from_static(text.as_bytes()), ..Default::default() },
+    );
     let mut connections = Vec::new();
     let refuse = async {
         loop {

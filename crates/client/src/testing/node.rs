@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cartwheel_node::{ConfigFile, Settings};
+use cartwheel_node::{ConfigFile, Settings, StartError};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, spawn_blocking};
@@ -17,8 +17,19 @@ pub(super) struct TestNode {
     stop: oneshot::Sender<()>,
 }
 
+pub(super) struct StartFailure {
+    pub why: String,
+    pub is_port_taken: bool,
+}
+
+impl From<String> for StartFailure {
+    fn from(why: String) -> Self {
+        Self { why, is_port_taken: false }
+    }
+}
+
 impl TestNode {
-    pub async fn start(config: ConfigFile) -> Result<Self, String> {
+    pub async fn start(config: ConfigFile) -> Result<Self, StartFailure> {
         let name = config.node.clone();
         let settings = Settings::new(config)?;
         let runtime = Builder::new_multi_thread().worker_threads(1).thread_name(name).enable_all().build();
@@ -33,11 +44,14 @@ impl TestNode {
                     // If the node ended with an error, its log contains the error.
                     _ = running.run_until(async { _ = stopped.await }).await;
                 }
-                Err(error) => _ = started.send(Err(error.to_string())),
+                Err(error) => {
+                    let is_port_taken = matches!(error, StartError::Listen { .. });
+                    _ = started.send(Err(StartFailure { why: error.to_string(), is_port_taken }));
+                }
             }
         });
         let node = Self { runtime: Some(runtime), running, stop };
-        starting.await.unwrap_or_else(|_| Err("it crashed during startup".to_owned()))?;
+        starting.await.unwrap_or_else(|_| Err("it crashed during startup".to_owned().into()))?;
         Ok(node)
     }
 

@@ -5,6 +5,5 @@ mod expiry;
 mod failover;
 mod listings;
 mod objects;
-mod released_items;
 mod tls;
 mod wipe;

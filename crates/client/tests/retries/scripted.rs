@@ -42,7 +42,7 @@ impl Reply {
     }
 
     pub fn error(text: &'static str) -> Self {
-        Self::message(&RpbErrorResp { errmsg: Bytes::from_static(text.as_bytes()), errcode: 0 })
+        Self::message(&RpbErrorResp { errmsg: Bytes::from_static(text.as_bytes()), ..Default::default() })
     }
 }
 

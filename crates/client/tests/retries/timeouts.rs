@@ -42,7 +42,10 @@ async fn serve(mut stream: DuplexStream, delay: impl Fn(&str) -> Duration) -> io
         let mut request = vec![0; stream.read_u32().await? as usize];
         let mut response = BytesMut::new();
         if request.len() > 2 * VALUE.len() {
-            frame::put(&mut response, &RpbErrorResp { errmsg: "value too large".into(), errcode: 0 });
+            frame::put(
+                &mut response,
+                &RpbErrorResp { errmsg: "value too large".into(), ..Default::default() },
+            );
             return stream.write_all(&response).await;
         }
         for chunk in request.chunks_mut(CHUNK_BYTES) {

@@ -1,7 +1,7 @@
 //! Implements pruning of causal pasts (section 4.4 of the Dynamo paper).
 //!
 //! A past grows by one entry for each actor that coordinates a write to the key. A coordinator therefore cuts the
-//! past down to a limit when it issues a dot, and only then. The past of a version never changes afterwards, so
+//! past down to a limit when it issues a dot, and only then. No other node prunes it, so
 //! replicas cannot disagree about it.
 //!
 //! Pruning never loses a write. However, if a replica turns up that still stores an old version, this version can

@@ -85,6 +85,32 @@ pub struct Digest(pub u128);
 /// version. A state is cheap to clone. It is *closed*: if it knows a dot (as a version or in a past), it also knows
 /// every earlier dot of the same actor. Therefore a version vector can represent a past exactly. States stay closed
 /// because nodes only send whole states to each other.
+///
+/// ```
+/// # use cartwheel_core::id::{NodeId, RequestId, StoreId};
+/// # use cartwheel_core::time::WallTime;
+/// # use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version};
+/// # let write = |node: u64, value: &'static str, read: &Siblings| {
+/// #     let actor = Actor { node: NodeId(node), store: StoreId(1), boot: 1, sequence: 0 };
+/// #     let version = Version {
+/// #         dot: Dot { actor, counter: read.counter(actor) + 1 },
+/// #         past: read.context().0,
+/// #         value: Value::Data(value.into()),
+/// #         request: RequestId(value.len() as u128),
+/// #         written_at: WallTime(0),
+/// #         expiry: Expiry::NEVER,
+/// #     };
+/// #     read.with(version, Policy::KeepSiblings)
+/// # };
+/// // `write(node, value, read)` returns the state after a write whose client has read `read`.
+/// let milk = write(1, "milk", &Siblings::default());
+/// let tea = write(2, "tea", &Siblings::default());
+/// let both = milk.merge(&tea, Policy::KeepSiblings);
+/// assert_eq!(both.versions().len(), 2);
+///
+/// let reconciled = write(1, "milk, tea", &both);
+/// assert_eq!(reconciled.merge(&tea, Policy::KeepSiblings).versions().len(), 1);
+/// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Siblings(Arc<[Version]>);
 

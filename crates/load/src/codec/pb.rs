@@ -102,7 +102,7 @@ mod tests {
         };
         let siblings = decode_frames(&get, |out| frame::put(out, &found));
         assert_eq!(siblings, Ok(Some(Response::Done { context: vclock, has_siblings: true })));
-        let refusal = RpbErrorResp { errmsg: Bytes::from_static(b"overload"), errcode: 0 };
+        let refusal = RpbErrorResp { errmsg: Bytes::from_static(b"overload"), ..Default::default() };
         let refused = decode_frames(&get, |out| frame::put(out, &refusal));
         assert_eq!(refused, Ok(Some(Response::Refused("overload".to_owned()))));
         let other = decode_frames(&get, |out| frame::put_bare(out, code::PING_RESP));

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
-use serde::{Deserialize, Serialize};
-
 use cartwheel_core::BackgroundStatus;
 use cartwheel_store::PartitionStats;
+use serde::{Deserialize, Serialize};
 
 use crate::admin::disk::DiskReport;
 use crate::metrics::MemoryReport;
@@ -26,6 +25,8 @@ pub struct Report {
     /// The reason why the node takes no part in the cluster. It is `None` if the node takes part.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held_back: Option<String>,
+    #[serde(skip)]
+    pub(crate) is_starting: bool,
     /// The node's status as a member, or `unknown` if the node has not learned it yet.
     pub member: String,
     pub ring: String,

@@ -22,7 +22,6 @@ use crate::admin::cluster::{AdminAnswer, AdminError};
 use crate::admin::report::Report;
 use crate::clients::connection::ClientConnection;
 use crate::config::web_origin::WebOrigin;
-use crate::http::status_of;
 use crate::metrics::rejections::Rejections;
 use crate::metrics::{MemoryReport, Metrics, Operation};
 use crate::runtime;
@@ -182,10 +181,7 @@ impl serve::Node for ClientConnection {
     }
 
     async fn props(&self, owner: &Owner) -> Result<Option<OwnerProps>, Unavailable> {
-        self.api
-            .props_of(owner)
-            .await
-            .map_err(|why| Unavailable { status: status_of(&why), message: why.message })
+        self.api.props_of(owner).await.map_err(Unavailable::from)
     }
 }
 

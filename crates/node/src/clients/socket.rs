@@ -2,7 +2,7 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -10,6 +10,7 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 use crate::runtime;
+use crate::sync::lock;
 
 pub(crate) struct ClientSocket(Arc<Mutex<State>>);
 
@@ -22,10 +23,6 @@ struct State {
     /// The node last got bytes for which it had waited at this time. Those that it has read since then were there already.
     input_at: Instant,
     is_waiting: bool,
-}
-
-fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl ClientSocket {

@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::sync::lock;
+
 pub(crate) const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
@@ -73,7 +75,7 @@ impl<T: Send + Sync + 'static> ReloadedFiles<T> {
 
     /// Uses the content of the files only if it has changed and is valid. This blocks the thread.
     pub fn reload(&self) {
-        let mut hashes = self.hashes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut hashes = lock(&self.hashes);
         let files = read(&self.paths);
         // Treat the error of an unreadable file like any other invalid content.
         let hash = files.as_ref().map_or_else(|why| xxh3_64(why.as_bytes()), |files| fingerprint(files));

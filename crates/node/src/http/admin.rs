@@ -23,7 +23,9 @@
 use std::sync::Arc;
 
 use cartwheel_core::AdminOp;
+use cartwheel_riak::ErrorCode;
 use cartwheel_riak::http::{Refusal, is_json};
+use cartwheel_riak::serve::Unavailable;
 use cartwheel_store::{Backup, BackupError};
 use http::header::{ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, StatusCode, request};
@@ -245,7 +247,7 @@ pub(super) async fn parse_up_to<T: DeserializeOwned>(
     Ok((parsed.map_err(|error| invalid(format!("the body is not what it should be: {error}")))?, body))
 }
 
-pub(crate) fn status_of(refused: &AdminError) -> StatusCode {
+pub(super) fn status_of(refused: &AdminError) -> StatusCode {
     match refused.error.as_str() {
         "invalid" | "invalid_props" | "default_type" => StatusCode::BAD_REQUEST,
         "not_found" | "unknown_node" | "undefined" => StatusCode::NOT_FOUND,
@@ -253,6 +255,21 @@ pub(crate) fn status_of(refused: &AdminError) -> StatusCode {
         | "exists" | "stopped" | "not_cancellable" => StatusCode::CONFLICT,
         "not_kept" | "storage_failed" => StatusCode::INTERNAL_SERVER_ERROR,
         _ => StatusCode::SERVICE_UNAVAILABLE,
+    }
+}
+
+/// Converts the error for Riak's APIs, which have fewer codes.
+impl From<AdminError> for Unavailable {
+    fn from(refused: AdminError) -> Self {
+        let status = status_of(&refused);
+        let code = match refused.error.as_str() {
+            "overloaded" => ErrorCode::Overloaded,
+            "not_a_member" => ErrorCode::NotServing,
+            "stopping" => ErrorCode::Stopping,
+            _ if status.is_client_error() => ErrorCode::Invalid,
+            _ => ErrorCode::Failed,
+        };
+        Self { status, code, message: refused.message }
     }
 }
 

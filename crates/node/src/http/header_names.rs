@@ -20,9 +20,10 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 
 use super::HEADERS_MAX;
+use crate::sync::lock;
 
 /// All names except for those of index entries, which are in lower case, and of metadata fields.
-const NAMES: [&str; 17] = [
+const NAMES: [&str; 18] = [
     // hyper itself can add these four to a response.
     "connection",
     "content-length",
@@ -40,6 +41,7 @@ const NAMES: [&str; 17] = [
     "location",
     "www-authenticate",
     "x-cartwheel-error",
+    "x-cartwheel-error-code",
     "x-riak-deleted",
 ];
 
@@ -74,7 +76,7 @@ fn parse<'a>(names: impl Iterator<Item = &'a str>) -> Option<Extensions> {
     }
     let parsed = Mutex::new(None);
     let service = service_fn(|request: Request<Incoming>| {
-        *parsed.lock().unwrap_or_else(PoisonError::into_inner) = Some(request.into_parts().0.extensions);
+        *lock(&parsed) = Some(request.into_parts().0.extensions);
         ready(Ok::<_, Infallible>(Response::new(Empty::<Bytes>::new())))
     });
     let stream = TokioIo::new(Cursor::new((head + "\r\n").into_bytes()));

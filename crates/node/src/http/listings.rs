@@ -6,7 +6,6 @@ use cartwheel_riak::http::{Index, ListRequest, Refusal, ResponseForm};
 use cartwheel_riak::props::OwnerProps;
 
 use super::RequestFailure;
-use super::admin::status_of;
 use super::stream::{ApiResponse, ChunkSender, chunk_channel};
 use crate::clients::api::ClientApi;
 use crate::clients::listing::{ListingParts, WHOLE_BYTES_MAX};
@@ -25,7 +24,7 @@ impl ClientApi {
         let props = match &list.props {
             Some(call) => {
                 let props = self.props_of(&call.owner).await;
-                props.map_err(|refused| call.failed(status_of(&refused), &refused.message))?
+                props.map_err(|refused| call.failed(&refused.into()))?
             }
             None => None,
         };

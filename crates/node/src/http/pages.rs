@@ -13,6 +13,8 @@
 
 use bytes::Bytes;
 use cartwheel_core::bucket::Bucket;
+use cartwheel_riak::ErrorCode;
+use cartwheel_riak::serve::Unavailable;
 use http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode};
@@ -57,7 +59,11 @@ fn is_read(head: &Parts) -> bool {
 impl ClientApi {
     pub(super) async fn page(&self, head: &Parts) -> Response {
         if !is_read(head) {
-            return render(StatusCode::METHOD_NOT_ALLOWED, TEXT, "allowed is GET\n");
+            return ErrorCode::Invalid.add_to(render(
+                StatusCode::METHOD_NOT_ALLOWED,
+                TEXT,
+                "allowed is GET\n",
+            ));
         }
         let page = match head.uri.path() {
             "/health" => Ok(render(StatusCode::OK, TEXT, "ok\n")),
@@ -68,8 +74,9 @@ impl ClientApi {
             "/replicas" => Ok(live_json(async { self.replicas_of(&key_in(head.uri.query())?).await }.await)),
             _ => self.riak_stats().await,
         };
-        page.unwrap_or_else(|AdminError { message, .. }| {
-            render(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{message}\n"))
+        page.unwrap_or_else(|refused| {
+            let Unavailable { code, message, .. } = refused.into();
+            code.add_to(render(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{message}\n")))
         })
     }
 
@@ -80,7 +87,8 @@ impl ClientApi {
         }
         let why = report.held_back.clone().unwrap_or_else(|| explain_status(&report));
         let why = format!("takes no requests: {why}\n");
-        Ok(render(StatusCode::SERVICE_UNAVAILABLE, TEXT, why))
+        let code = if report.is_starting { ErrorCode::Starting } else { ErrorCode::NotServing };
+        Ok(code.add_to(render(StatusCode::SERVICE_UNAVAILABLE, TEXT, why)))
     }
 
     async fn metrics_text(&self) -> Result<Response, AdminError> {

@@ -7,7 +7,6 @@ use cartwheel_riak::http::{BucketProps, PropsVerb, Response};
 use cartwheel_riak::props::Owner;
 
 use super::RequestFailure;
-use super::admin::status_of;
 use super::body::RequestBody;
 use crate::clients::api::ClientApi;
 
@@ -22,7 +21,7 @@ impl ClientApi {
                 let props = self.props_of(owner).await;
                 return Ok(match props {
                     Ok(props) => call.render(props.as_ref()),
-                    Err(refused) => call.failed(status_of(&refused), &refused.message),
+                    Err(refused) => call.failed(&refused.into()),
                 });
             }
             (PropsVerb::Reset, Owner::Type(_)) => return Ok(call.render(None)),
@@ -39,7 +38,7 @@ impl ClientApi {
             Err(refused) => match refused.why.as_deref() {
                 Some(PlanError::Props(error)) => call.refused(error),
                 Some(PlanError::Type(error)) => call.type_refused(error),
-                _ => call.failed(status_of(&refused), &refused.message),
+                _ => call.failed(&refused.into()),
             },
         })
     }

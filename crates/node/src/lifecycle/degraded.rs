@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use cartwheel_core::ClientError;
 use cartwheel_core::membership::NotReadyReason;
+use cartwheel_riak::ErrorCode;
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use http::{Request, Response, StatusCode};
 use http_body_util::Full;
@@ -58,14 +59,15 @@ impl Retries {
 
 #[derive(Clone)]
 struct Pages {
+    code: ErrorCode,
     why: Bytes,
     metrics: Bytes,
 }
 
 impl Pages {
-    fn new(why: String, settings: &Settings) -> Self {
+    fn new(code: ErrorCode, why: String, settings: &Settings) -> Self {
         let metrics = metrics::degraded_text(settings.storage_failures.load(Ordering::Relaxed));
-        Self { why: why.into(), metrics: metrics.into() }
+        Self { code, why: why.into(), metrics: metrics.into() }
     }
 }
 
@@ -73,7 +75,8 @@ impl Pages {
 /// 503 and the reason `why`, except for `/health` and `/metrics`. If the node cannot listen on the address, this function
 /// only waits.
 pub async fn serve_unavailable<T>(settings: &Settings, why: &str, work: impl Future<Output = T>) -> T {
-    let pages = Pages::new(format!("degraded: {why}; ask another node\n"), settings);
+    let pages =
+        Pages::new(ErrorCode::StorageFailed, format!("degraded: {why}; ask another node\n"), settings);
     match TcpListener::bind(settings.file.http).await {
         Ok(listener) => answer_until(&listener, pages, work).await,
         Err(_) => work.await,
@@ -92,7 +95,7 @@ pub(crate) async fn serve_while_opening<T>(
         return result;
     }
     let why = format!("takes no requests: {}, and opens its store\n", NotReadyReason::Starting);
-    answer_until(listener, Pages::new(why, settings), opening).await
+    answer_until(listener, Pages::new(ErrorCode::Starting, why, settings), opening).await
 }
 
 async fn answer_until<T>(listener: &TcpListener, pages: Pages, work: impl Future<Output = T>) -> T {
@@ -140,20 +143,19 @@ fn respond(path: &str, pages: &Pages) -> Response<Full<Bytes>> {
             *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
             let error = HeaderValue::try_from(ClientError::StorageFailed.to_string());
             response.headers_mut().extend(error.map(|it| (HeaderName::from_static("x-cartwheel-error"), it)));
-            response
+            pages.code.add_to(response)
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-
     use std::net::SocketAddr;
 
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::sync::oneshot;
 
+    use super::*;
     use crate::config::{ConfigFile, Member};
 
     async fn get(address: SocketAddr, path: &str) -> String {
@@ -190,6 +192,7 @@ mod tests {
         }
         assert!(health.starts_with("HTTP/1.1 200 OK"), "{health}");
         assert!(ready.starts_with("HTTP/1.1 503 ") && ready.contains("opens its store"), "{ready}");
+        assert!(ready.contains("x-cartwheel-error-code: starting"), "{ready}");
     }
 
     #[test]

@@ -164,7 +164,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
         inspecting: Arc::new(Semaphore::new(1)),
         defaults: defaults.clone(),
         node: file.node.clone(),
-        metrics: Metrics::new(),
+        metrics: Metrics::new(settings.commit),
         surveys: Semaphore::new(SURVEYS_MAX),
         backups: file.backups.clone(),
         bodies: BodyLimits::new(file.body_bytes_max as usize, file.bodies_bytes_max as usize, body_timeout),

@@ -11,7 +11,7 @@ use crate::admin::report::Report;
 use crate::peers::clocks::ClockReport;
 
 #[derive(Debug)]
-pub struct ReportCollector(pub Report);
+pub struct ReportCollector(pub Report, pub Option<&'static str>);
 
 impl Collector for ReportCollector {
     fn encode(&self, encoder: DescriptorEncoder) -> fmt::Result {
@@ -47,10 +47,15 @@ fn counter_help(name: &str) -> String {
 
 impl ReportCollector {
     fn status(&self, out: &mut MetricEncoder<'_>) -> fmt::Result {
-        let Self(it) = self;
+        let Self(it, commit) = self;
         let flag = |holds: bool| u64::from(holds) as f64;
-        let version = vec![("version", env!("CARGO_PKG_VERSION").to_owned())];
-        out.family("build_info", "Always 1; the labels give the release", [(version, ConstGauge::new(1.0))])?;
+        let commit = commit.unwrap_or("unknown").to_owned();
+        let build = vec![("version", env!("CARGO_PKG_VERSION").to_owned()), ("commit", commit)];
+        out.family(
+            "build_info",
+            "Always 1; the labels give the release and its commit",
+            [(build, ConstGauge::new(1.0))],
+        )?;
         out.family(
             "member_info",
             "Always 1; the labels give this node's member status and the state of its ring",
@@ -84,7 +89,7 @@ impl ReportCollector {
     }
 
     fn hints_and_transfers(&self, out: &mut MetricEncoder<'_>) -> fmt::Result {
-        let Self(it) = self;
+        let it = &self.0;
         let home = |home: &str| vec![("home", home.to_owned())];
         let keys = it.hints.iter().map(|hint| (home(&hint.home), ConstGauge::new(hint.keys as f64)));
         out.family("hints", "Keys kept for another node", keys)?;
@@ -129,7 +134,7 @@ impl ReportCollector {
     }
 
     fn machine(&self, out: &mut MetricEncoder<'_>) -> fmt::Result {
-        let Self(it) = self;
+        let it = &self.0;
         if let Some(memory) = it.memory {
             out.gauge("memory_bytes", "Resident memory of the process", memory.bytes as f64)?;
             let help = "Memory of the machine, or the lower limit of the process's control group";

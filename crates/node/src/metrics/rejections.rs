@@ -1,12 +1,14 @@
 //! Counts the peers and clients that this node has rejected, and limits the log lines about them, so that a flood of
 //! unknown callers does not fill the log.
 
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
+
+use crate::sync::lock;
 
 const LOG_BURST_MAX: u32 = 20;
 /// Each interval allows one more log line.
@@ -31,7 +33,7 @@ impl RejectionCounter {
     /// that were not logged.
     pub fn count(&self) -> Option<u64> {
         self.total.fetch_add(1, Ordering::Relaxed);
-        let mut log = self.log.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut log = lock(&self.log);
         let quota = log.get_or_insert_with(|| LogQuota {
             lines_left: LOG_BURST_MAX,
             refilled_at: Instant::now(),

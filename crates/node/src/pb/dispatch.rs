@@ -82,7 +82,7 @@ async fn preflist(
 ) -> Result<RpbGetBucketKeyPreflistResp, Refusal> {
     let key = key_of(request.bucket_type.as_deref(), &request.bucket, &request.key)?;
     let preflist = api.send_request(|answer| NodeRequest::PreferenceList(key, answer)).await;
-    Ok(RpbGetBucketKeyPreflistResp { preflist: preflist.map_err(|refused| Refusal::Other(refused.message))? })
+    Ok(RpbGetBucketKeyPreflistResp { preflist: preflist.map_err(cartwheel_riak::serve::Unavailable::from)? })
 }
 
 fn unsupported(what: &'static str) -> RequestFailure {

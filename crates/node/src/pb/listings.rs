@@ -69,7 +69,7 @@ async fn collect(parts: &mut ListingParts, query: &Query) -> Result<Vec<Entry>, 
     let failed = |error: ListingError| listing_refusal(query, &error).into();
     let too_long = || {
         let why = format!("the list is longer than {WHOLE_BYTES_MAX} bytes: ask for it as a stream");
-        Refusal::Other(why).into()
+        Refusal::Invalid(why).into()
     };
     parts.collect(failed, too_long).await
 }

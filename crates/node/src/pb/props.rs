@@ -4,6 +4,7 @@ use cartwheel_riak::pb::Refusal;
 use cartwheel_riak::pb::message::{RpbBucketProps, RpbGetBucketResp};
 use cartwheel_riak::pb::props::{parse, render, to_refusal};
 use cartwheel_riak::props::Owner;
+use cartwheel_riak::serve::Unavailable;
 
 use crate::admin::cluster::AdminError;
 use crate::clients::api::ClientApi;
@@ -25,8 +26,8 @@ pub(super) async fn reset(api: &ClientApi, bucket: Bucket) -> Result<(), Refusal
 }
 
 fn refusal(owner: &Owner, refused: AdminError) -> Refusal {
-    match refused.why {
-        Some(error) => to_refusal(owner, &error),
-        None => Refusal::Other(refused.message),
+    match &refused.why {
+        Some(error) => to_refusal(owner, error),
+        None => Unavailable::from(refused).into(),
     }
 }

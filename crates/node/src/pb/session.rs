@@ -175,7 +175,7 @@ impl<'a> Session<'a> {
             }
             RequestFailure::Denied(Denial { refusal, reason }) => {
                 self.client.api.log_refusal(&self.client.origin, &reason);
-                Refusal::Other(refusal.to_string())
+                Refusal::Other(refusal.code(), refusal.to_string())
             }
             RequestFailure::Refused(refusal) => refusal,
         };
@@ -217,7 +217,9 @@ impl<'a> Session<'a> {
                 out.send_bare(code::SET_CLIENT_ID_RESP);
             }
             Request::SetClientId(_) => {
-                return Err(Refusal::Other(format!("client id: at most {CLIENT_ID_BYTES_MAX} bytes")).into());
+                return Err(
+                    Refusal::Invalid(format!("client id: at most {CLIENT_ID_BYTES_MAX} bytes")).into()
+                );
             }
             request => dispatch::run(&self.client, &principal, request, out).await?,
         }
@@ -229,7 +231,7 @@ impl<'a> Session<'a> {
             return Err(Refusal::TlsRequired);
         }
         if !self.tls.has_tls() {
-            return Err(Refusal::Other("STARTTLS: this node has no certificate (client_tls)".to_owned()));
+            return Err(Refusal::Invalid("STARTTLS: this node has no certificate (client_tls)".to_owned()));
         }
         out.send_bare(code::START_TLS);
         Ok(NextAction::StartTls)

@@ -1,12 +1,13 @@
 //! Remembers from which boot of each peer this node accepts messages. All connections share this [`PeerAdmission`].
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{BootConflict, BootId, PeerAdmission};
 
 use crate::runtime::Clock;
+use crate::sync::lock;
 
 /// The boots that this node accepts messages from. All clones share the same state.
 #[derive(Clone, Debug)]
@@ -29,18 +30,14 @@ impl Default for CallerTable {
 }
 
 impl CallerTable {
-    fn lock(&self) -> MutexGuard<'_, CallerState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Checks whether this node may accept a connection from `boot`, a boot that claims to be `node`.
     pub fn admit(&self, node: NodeId, boot: BootId) -> Result<(), BootConflict> {
-        self.lock().callers.admit(self.clock.now().monotonic, node, boot)
+        lock(&self.state).callers.admit(self.clock.now().monotonic, node, boot)
     }
 
     /// Counts a connection of an admitted boot until the returned value is dropped.
     pub fn open_connection(&self, node: NodeId, boot: BootId) -> CallerConnection {
-        *self.lock().connections.entry((node, boot)).or_default() += 1;
+        *lock(&self.state).connections.entry((node, boot)).or_default() += 1;
         CallerConnection { table: self.clone(), node, boot }
     }
 }
@@ -55,13 +52,13 @@ pub(crate) struct CallerConnection {
 impl CallerConnection {
     pub fn record_message(&self) {
         let now = self.table.clock.now().monotonic;
-        self.table.lock().callers.heard(now, self.node, self.boot);
+        lock(&self.table.state).callers.heard(now, self.node, self.boot);
     }
 }
 
 impl Drop for CallerConnection {
     fn drop(&mut self) {
-        let mut state = self.table.lock();
+        let mut state = lock(&self.table.state);
         let key = (self.node, self.boot);
         if let Some(open) = state.connections.get_mut(&key) {
             *open -= 1;
@@ -75,8 +72,9 @@ impl Drop for CallerConnection {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use cartwheel_core::id::StoreId;
+
+    use super::*;
 
     #[test]
     fn closing_the_last_connection_admits_another_boot() {

@@ -11,13 +11,14 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::BytesMut;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::message::{MembershipMessage, Message};
 use cartwheel_wire::AmendmentWriter;
+use queue::Queue;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, mpsc};
@@ -30,9 +31,8 @@ use crate::peers::handshake::{AMENDMENTS_VERSION, Credentials, HELLO_BYTES_MAX, 
 use crate::peers::listener::PeerInput;
 use crate::planted_bugs::PlantedBug;
 use crate::runtime::jittered;
+use crate::sync::lock;
 use crate::tls::Stream;
-
-use queue::Queue;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -97,7 +97,7 @@ impl Peer {
     }
 
     fn queue(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.queue)
     }
 
     /// Returns the number of dropped messages of each kind. Messages are dropped if the queue is full, if the peer cannot
@@ -115,7 +115,7 @@ impl Peer {
     /// Records that the peer has connected to this node from `ip`, and retries at once, because the peer can be reached
     /// again.
     pub fn on_call(&self, ip: IpAddr) {
-        *self.last_call_from.lock().unwrap_or_else(PoisonError::into_inner) = Some(ip);
+        *lock(&self.last_call_from) = Some(ip);
         // If this machine has stood still with both of its clocks, the new call is the only sign of it.
         self.doubt_clock();
         self.retry_now();
@@ -124,7 +124,7 @@ impl Peer {
     /// Returns the address from which the peer has last connected, if its reported address is a name. For a while, DNS can
     /// return the previous address of a container that was restarted.
     fn address_of_last_call(&self, reported: &Endpoint) -> Option<Endpoint> {
-        let ip = *self.last_call_from.lock().unwrap_or_else(PoisonError::into_inner);
+        let ip = *lock(&self.last_call_from);
         ip.filter(|_| reported.ip().is_none()).map(|ip| SocketAddr::new(ip, reported.port()).into())
     }
 
@@ -138,11 +138,11 @@ impl Peer {
     }
 
     pub fn address(&self) -> Endpoint {
-        self.address.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.address).clone()
     }
 
     pub fn set_address(&self, address: Endpoint) {
-        let mut present = self.address.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut present = lock(&self.address);
         if *present != address {
             tracing::info!(peer = self.name, from = %*present, to = %address, "moved");
             *present = address;
@@ -178,11 +178,11 @@ impl Peer {
 
     /// Returns the last measurement of the peer's clock, unless the connection is gone.
     pub fn clock(&self) -> Option<ClockReport> {
-        self.clock.lock().unwrap_or_else(PoisonError::into_inner).filter(|_| self.is_connected())
+        lock(&self.clock).filter(|_| self.is_connected())
     }
 
     pub fn set_clock(&self, clock: Option<ClockReport>) {
-        *self.clock.lock().unwrap_or_else(PoisonError::into_inner) = clock;
+        *lock(&self.clock) = clock;
     }
 
     pub fn queued(&self) -> usize {
@@ -405,11 +405,12 @@ fn timeout_error(what: &str) -> frame::FrameError {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::tls::Proof;
     use cartwheel_core::message::LivenessMessage;
     use tokio::io::AsyncReadExt;
     use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::tls::Proof;
 
     const PING: Message = Message::Liveness(LivenessMessage::Ping);
 

@@ -6,9 +6,11 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+
+use crate::sync::lock;
 
 const RUNNING_MAX: usize = 2;
 const QUEUED_MAX: usize = 256;
@@ -75,10 +77,6 @@ impl Drop for QueuePlace {
     fn drop(&mut self) {
         lock(&self.queue).remove(&self.code);
     }
-}
-
-fn lock(queue: &Mutex<Queue>) -> std::sync::MutexGuard<'_, Queue> {
-    queue.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

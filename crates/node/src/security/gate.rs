@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -25,6 +25,7 @@ use super::required_permissions::Requirement;
 use super::shared::SharedPolicy;
 use crate::config::reload::ReloadedFiles;
 use crate::runtime::random;
+use crate::sync::lock;
 use crate::tls::Proof;
 
 const REMEMBERED_PASSWORDS_MAX: usize = 1024;
@@ -113,7 +114,7 @@ impl Gate {
     pub fn policy(&self) -> Arc<Policy> {
         let shared = self.shared.load();
         let Some(file) = self.file.as_ref().map(|file| file.present()) else { return shared };
-        let mut merged = self.merged.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut merged = lock(&self.merged);
         if let Some(merged) = merged.as_ref()
             && Arc::ptr_eq(&merged.file, &file)
             && Arc::ptr_eq(&merged.shared, &shared)
@@ -281,11 +282,11 @@ struct RememberedPasswords(Mutex<BTreeSet<Vec<u8>>>);
 
 impl RememberedPasswords {
     fn contains(&self, code: &[u8]) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).contains(code)
+        lock(&self.0).contains(code)
     }
 
     fn insert(&self, code: Vec<u8>) {
-        let mut codes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut codes = lock(&self.0);
         if codes.len() >= REMEMBERED_PASSWORDS_MAX {
             codes.clear();
         }
@@ -386,10 +387,11 @@ fn parse_basic(header: &[u8]) -> Option<(String, String)> {
 
 #[cfg(test)]
 mod tests {
+    use http::StatusCode;
+
     use super::super::hash_password;
     use super::super::policy::Grantee;
     use super::*;
-    use http::StatusCode;
 
     const USERS: &str = r#"
         enabled = true

@@ -69,7 +69,7 @@ impl Node {
             defaults: crate::clients::current_defaults::CurrentDefaults::new(3),
             node: "n1".to_owned(),
             bodies: BodyLimits::new(1 << 20, 1 << 20, Duration::from_secs(10)),
-            metrics: Metrics::new(),
+            metrics: Metrics::new(None),
             surveys: Semaphore::new(1),
             backups: dir.path().join("backups"),
             gate: Arc::new(Gate::open(None).expect("no file")),

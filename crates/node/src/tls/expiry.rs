@@ -1,7 +1,6 @@
 //! Reports when certificates expire, and warns in time. A chain is only valid as long as all its certificates are.
 
 use std::sync::Mutex;
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -11,6 +10,7 @@ use super::files::{chain, error_line};
 use crate::admin::printable::printable;
 use crate::config::reload::FileContent;
 use crate::runtime::unix_seconds;
+use crate::sync::lock;
 
 const DAY: i64 = 24 * 3_600;
 /// The node starts to warn this many days before a certificate expires.
@@ -112,7 +112,7 @@ impl Reminder {
         let mut expiring = expiry.report();
         expiring.retain(|certificate| certificate.days_left <= WARNING_DAYS);
         let times: Vec<i64> = expiring.iter().map(|certificate| certificate.expires).collect();
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = lock(&self.0);
         if last.as_ref().is_some_and(|(logged, at)| *logged == times && at.elapsed() < REMIND_INTERVAL) {
             return;
         }

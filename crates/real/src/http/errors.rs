@@ -2,40 +2,40 @@
 
 use bytes::Bytes;
 use cartwheel_core::{ClientError, Key, QuorumKind};
-use http::{Response, StatusCode};
+use cartwheel_riak::ErrorCode;
+use http::Response;
 
 /// The request may have been applied partly or not at all, and the checker must allow for both.
 pub const UNKNOWN: ClientError = ClientError::Timeout { needed: 1, got: 0 };
 
-/// Riak's API has no codes for errors, but a node prints its error into a header. So the function looks for the error that prints
-/// the same, with the numbers of that header. It needs to know none of the words.
+/// The code of the response gives the kind of the error, and its header `X-Cartwheel-Error` the numbers for the report.
 pub fn parse(key: &Key, response: &Response<Bytes>) -> ClientError {
-    if response.status() == StatusCode::CONFLICT {
-        return ClientError::SiblingsTooLarge { key: key.clone(), bytes: 0, limit: 0 };
-    }
     let header = response.headers().get("x-cartwheel-error");
     let text = header.and_then(|text| text.to_str().ok()).unwrap_or_default();
     let mut numbers = text.split(' ').filter_map(|word| word.parse::<u32>().ok());
     let [first, second] = [(); 2].map(|()| numbers.next().unwrap_or(0));
     let [got, needed] = [first, second].map(|number| u8::try_from(number).unwrap_or(0));
-    let unmet = [QuorumKind::R, QuorumKind::Pr, QuorumKind::W, QuorumKind::Pw]
-        .map(|quorum| ClientError::QuorumUnmet { quorum, needed, got });
-    let others = [
-        ClientError::Timeout { needed, got },
-        ClientError::Overloaded { limit: first },
-        ClientError::NotAMember,
-        ClientError::StorageFailed,
-    ];
-    unmet.into_iter().chain(others).find(|error| error.to_string() == text).unwrap_or(UNKNOWN)
+    match ErrorCode::of_response(response) {
+        ErrorCode::TooManySiblings => ClientError::SiblingsTooLarge { key: key.clone(), bytes: 0, limit: 0 },
+        ErrorCode::Overloaded => ClientError::Overloaded { limit: first },
+        ErrorCode::NotServing => ClientError::NotAMember,
+        ErrorCode::StorageFailed | ErrorCode::Starting => ClientError::StorageFailed,
+        ErrorCode::Timeout if needed > 0 => ClientError::Timeout { needed, got },
+        ErrorCode::QuorumUnmet => [QuorumKind::R, QuorumKind::Pr, QuorumKind::W, QuorumKind::Pw]
+            .map(|quorum| ClientError::QuorumUnmet { quorum, needed, got })
+            .into_iter()
+            .find(|error| error.to_string() == text)
+            .unwrap_or(UNKNOWN),
+        _ => UNKNOWN,
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn parsed(header: &str) -> ClientError {
-        let response = Response::builder().status(503).header("x-cartwheel-error", header);
-        parse(&Key::new(b"carts", b"cart-0"), &response.body(Bytes::new()).expect("a response"))
+    fn parsed(response: &Response<Bytes>) -> ClientError {
+        parse(&Key::new(b"carts", b"cart-0"), response)
     }
 
     #[test]
@@ -49,8 +49,9 @@ mod tests {
             ClientError::NotAMember,
             ClientError::StorageFailed,
         ] {
-            assert_eq!(parsed(&error.to_string()), error);
+            assert_eq!(parsed(&cartwheel_riak::http::failed(&error)), error);
         }
-        assert_eq!(parsed("words of another release"), UNKNOWN);
+        let other = Response::builder().status(503).body("words of another release".into());
+        assert_eq!(parsed(&other.expect("a response")), UNKNOWN);
     }
 }

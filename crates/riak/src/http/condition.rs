@@ -134,8 +134,7 @@ impl Preconditions {
     fn response(&self, resource: Resource<'_>) -> Option<Response> {
         self.check(resource).map(|status| match (status, resource.etag) {
             (StatusCode::NOT_MODIFIED, Some(etag)) => object::not_modified(etag),
-            (StatusCode::NOT_MODIFIED, None) => response::empty(status),
-            _ => response::plain_page(status),
+            _ => response::refused(&Refusal::Precondition(status)),
         })
     }
 

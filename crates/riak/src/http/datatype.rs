@@ -23,7 +23,8 @@ use super::response::{self, Response, set, with};
 use super::route::{BucketPath, quote};
 use crate::datatype::{json, kind_name, kind_of, value_of};
 use crate::json_text::InvalidBytes;
-use crate::{Fill, vtag};
+use crate::serve::Unavailable;
+use crate::{ErrorCode, Fill, vtag};
 
 #[derive(Clone, Debug)]
 pub struct DataType {
@@ -142,11 +143,13 @@ impl DataType {
 
     /// Returns the error response if the bucket has no values of this kind. `None`: the bucket type does not exist.
     pub fn check_bucket(&self, props: Option<&EffectiveProps>) -> Result<BucketDataType, Box<Response>> {
-        let refuse = |status, text: &str| Err(Box::new(response::text(status, text)));
+        let refuse =
+            |status, text: &str| Err(Box::new(ErrorCode::WrongType.add_to(response::text(status, text))));
         let bucket_type = &self.path.bucket.bucket_type;
         let Some(props) = props else {
             let name = String::from_utf8_lossy(bucket_type);
-            return refuse(StatusCode::NOT_FOUND, &format!("Unknown bucket type: {name}\n"));
+            let response = response::text(StatusCode::NOT_FOUND, format!("Unknown bucket type: {name}\n"));
+            return Err(Box::new(ErrorCode::NoSuchType.add_to(response)));
         };
         let kind = match (self.api, props.datatype) {
             (Api::Counter, _) if self.is_change() && props.policy != Policy::KeepSiblings => {
@@ -154,7 +157,7 @@ impl DataType {
             }
             (Api::Counter, _) => Kind::Counter,
             (Api::Typed, _) if bucket_type == Key::DEFAULT_TYPE => {
-                return Err(Box::new(self.redirect_to_counters()));
+                return Err(Box::new(ErrorCode::WrongType.add_to(self.redirect_to_counters())));
             }
             (Api::Typed, Some(datatype)) => kind_of(datatype),
             (Api::Typed, None) => {
@@ -200,7 +203,7 @@ impl DataType {
             Api::Counter => (Op::Counter(amount(body)?), None),
             Api::Typed => json::decode(data_type.kind, data_type.precision, body).map_err(|error| {
                 let response = response::text(StatusCode::BAD_REQUEST, error.to_string());
-                Box::new(response::vary_encoding(response))
+                Box::new(response::vary_encoding(ErrorCode::Invalid.add_to(response)))
             })?,
         };
         Ok(ClientOp::Update { op, context, options })
@@ -214,16 +217,15 @@ impl DataType {
     ) -> Response {
         match (result, self.api) {
             (Ok(answer), _) => self.render_done(data_type, key, answer),
-            (Err(ClientError::Invalid(cartwheel_core::InvalidRequest::OneValue)), _) => {
-                response::text(StatusCode::FORBIDDEN, "Bucket must be allow_mult=true\n")
-            }
+            (Err(ClientError::Invalid(cartwheel_core::InvalidRequest::OneValue)), _) => ErrorCode::WrongType
+                .add_to(response::text(StatusCode::FORBIDDEN, "Bucket must be allow_mult=true\n")),
             (Err(error), Api::Counter) => response::failed(error),
             (Err(error), Api::Typed) => response::vary_encoding(response::failed(error)),
         }
     }
 
-    pub fn failed(status: StatusCode, why: &str) -> Response {
-        response::text(status, format!("{why}\n"))
+    pub fn failed(why: &Unavailable) -> Response {
+        response::unavailable(why)
     }
 
     pub fn not_found(&self, data_type: &BucketDataType) -> Response {
@@ -278,5 +280,5 @@ impl DataType {
 fn amount(body: &[u8]) -> Result<i64, Box<Response>> {
     let text = std::str::from_utf8(body).ok();
     text.and_then(|text| text.parse().ok())
-        .ok_or_else(|| Box::new(response::plain_page(StatusCode::BAD_REQUEST)))
+        .ok_or_else(|| Box::new(ErrorCode::Invalid.add_to(response::plain_page(StatusCode::BAD_REQUEST))))
 }

@@ -7,13 +7,12 @@ use cartwheel_wire::ContextFormat;
 use super::accept::AcceptHeader;
 use super::call::Head;
 use super::condition::Preconditions;
-use super::fields;
 use super::link::PathForm;
 use super::object::{self, RenderedVersion};
 use super::refusal::Refusal;
 use super::response::{self, Response};
 use super::route::BucketPath;
-use super::siblings;
+use super::{fields, siblings};
 use crate::content::ContentError;
 use crate::{Fill, vtag};
 
@@ -70,7 +69,7 @@ impl Get {
             (Some(vtag), versions) => {
                 match versions.iter().find(|version| vtag::of_version(version.dot) == *vtag) {
                     Some(version) => self.render_one(answer, version),
-                    None => Ok(response::no_such_page()),
+                    None => Ok(response::refused(&Refusal::NoSuchPage)),
                 }
             }
         }

@@ -108,7 +108,7 @@ impl Index {
             ListingError::Timeout => response::refused(&Refusal::TimedOut),
             error => response::text(StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", index::reason(error))),
         };
-        with(response, response::ERROR, error.to_string().as_bytes())
+        with(crate::ErrorCode::from(error).add_to(response), response::ERROR, error.to_string().as_bytes())
     }
 
     pub fn head(&self, boundary: &str) -> http::Response<()> {

@@ -127,12 +127,15 @@ impl ListRequest {
     /// [`error`](Self::error).
     pub fn refusal(&self, error: &ListingError) -> Option<Response> {
         match error {
-            // For an unknown bucket type, Riak responds with its general page for unknown paths.
-            ListingError::NoType => Some(response::vary_encoding(response::no_such_page())),
+            ListingError::NoType => Some(response::no_such_type()),
             // This node has not started the listing, but another one can.
             ListingError::NotAMember | ListingError::Overloaded { .. } => {
                 let response = response::text(StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n"));
-                Some(with(response, response::ERROR, error.to_string().as_bytes()))
+                Some(with(
+                    crate::ErrorCode::from(error).add_to(response),
+                    response::ERROR,
+                    error.to_string().as_bytes(),
+                ))
             }
             ListingError::Uncovered { .. } | ListingError::Timeout => None,
         }

@@ -119,7 +119,8 @@ pub(super) fn not_modified(etag: &str) -> Response {
 }
 
 pub(super) fn undecodable(error: &ContentError) -> Response {
-    response::text(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n"))
+    crate::ErrorCode::Undecodable
+        .add_to(response::text(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")))
 }
 
 /// Converts the time of a write to the precision of HTTP dates, which have whole seconds. HTTP dates end with the year 9999,

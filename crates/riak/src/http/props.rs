@@ -9,7 +9,9 @@ use super::call::{Defaults, Head};
 use super::fields::is_json;
 use super::refusal::Refusal;
 use super::response::{self, Response};
+use crate::ErrorCode;
 use crate::props::{self, Owner, OwnerProps, PropertyError};
+use crate::serve::Unavailable;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BucketProps {
@@ -49,7 +51,7 @@ impl BucketProps {
     pub fn render(&self, effective: Option<&OwnerProps>) -> Response {
         match effective {
             Some(effective) => response::json(StatusCode::OK, self.json(effective).to_string()),
-            None => response::vary_encoding(response::no_such_page()),
+            None => response::no_such_type(),
         }
     }
 
@@ -64,8 +66,10 @@ impl BucketProps {
     }
 
     pub fn refused(&self, error: &PropsError) -> Response {
-        let why = PropertyError::of(error).map_or_else(|| json!("no_type"), |trouble| trouble.json());
-        Self::not_set(&why)
+        match PropertyError::of(error) {
+            Some(trouble) => Self::not_set(&trouble.json()),
+            None => ErrorCode::NoSuchType.add_to(Self::not_set(&json!("no_type"))),
+        }
     }
 
     pub fn type_refused(&self, error: &TypeError) -> Response {
@@ -78,12 +82,12 @@ impl BucketProps {
     }
 
     fn not_set(why: &Value) -> Response {
-        response::json(StatusCode::BAD_REQUEST, why.to_string())
+        ErrorCode::Invalid.add_to(response::json(StatusCode::BAD_REQUEST, why.to_string()))
     }
 
-    /// Creates the response if the properties were not set for another reason. `why` is one line of text.
-    pub fn failed(&self, status: StatusCode, why: &str) -> Response {
-        response::vary_encoding(response::text(status, format!("{why}\n")))
+    /// Creates the response if the properties were not set for another reason.
+    pub fn failed(&self, why: &Unavailable) -> Response {
+        response::vary_encoding(response::unavailable(why))
     }
 }
 

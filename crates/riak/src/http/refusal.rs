@@ -2,6 +2,7 @@
 
 use http::StatusCode;
 
+use crate::ErrorCode;
 use crate::props::PropertyError;
 
 /// A refused request has no effect.
@@ -107,6 +108,17 @@ pub enum Refusal {
 }
 
 impl Refusal {
+    pub fn code(&self) -> ErrorCode {
+        match self {
+            Self::UnknownType(_) => ErrorCode::NoSuchType,
+            Self::Precondition(_) => ErrorCode::PreconditionFailed,
+            Self::TimedOut | Self::Body(_) => ErrorCode::Timeout,
+            Self::BodiesTooLarge { .. } | Self::TooManyPasswordChecks => ErrorCode::Overloaded,
+            Self::TlsRequired | Self::Unauthenticated | Self::Forbidden(_) => ErrorCode::Denied,
+            _ => ErrorCode::Invalid,
+        }
+    }
+
     pub fn status(&self) -> StatusCode {
         match self {
             Self::NoSuchPage | Self::MapReduce | Self::UnknownType(_) => StatusCode::NOT_FOUND,

@@ -10,6 +10,8 @@ use http::{HeaderMap, HeaderValue, StatusCode};
 
 use super::fields;
 use super::refusal::Refusal;
+use crate::ErrorCode;
+use crate::serve::Unavailable;
 
 /// A complete response. For a HEAD request, the node's HTTP server omits the body; the headers still contain its length.
 pub type Response = http::Response<Bytes>;
@@ -103,7 +105,7 @@ pub(super) fn not_found(answer: &Answer, format: ContextFormat) -> Response {
 
 pub fn refused(refusal: &Refusal) -> Response {
     let status = refusal.status();
-    match refusal {
+    let response = match refusal {
         Refusal::NoSuchPage => no_such_page(),
         Refusal::UnknownMethod(_) => html(
             status,
@@ -114,14 +116,24 @@ pub fn refused(refusal: &Refusal) -> Response {
         ),
         Refusal::MethodNotAllowed { allow } => with(plain_page(status), ALLOW, allow.as_bytes()),
         Refusal::Unauthenticated => with(plain_page(status), WWW_AUTHENTICATE, b"Basic realm=\"Riak\""),
-        Refusal::Precondition(StatusCode::NOT_MODIFIED) => empty(status),
+        Refusal::Precondition(StatusCode::NOT_MODIFIED) => return empty(status),
         Refusal::NotAcceptable | Refusal::NotJson | Refusal::Precondition(_) => plain_page(status),
         Refusal::Property(_) => with_body(status, JSON, refusal.to_string().into()),
         _ => text(status, refusal.to_string()),
-    }
+    };
+    refusal.code().add_to(response)
 }
 
-pub(super) fn no_such_page() -> Response {
+pub(super) fn unavailable(why: &Unavailable) -> Response {
+    why.code.add_to(text(why.status, format!("{}\n", why.message)))
+}
+
+/// For an unknown bucket type, Riak often responds with its general page for unknown paths.
+pub(super) fn no_such_type() -> Response {
+    vary_encoding(ErrorCode::NoSuchType.add_to(no_such_page()))
+}
+
+fn no_such_page() -> Response {
     html(
         StatusCode::NOT_FOUND,
         "<HTML><HEAD><TITLE>404 Not Found</TITLE></HEAD><BODY><H1>Not Found</H1>The requested document was not \
@@ -144,11 +156,14 @@ pub(super) fn no_type(key: &Key) -> Response {
     refused(&Refusal::UnknownType(String::from_utf8_lossy(key.bucket_type()).into_owned()))
 }
 
-pub(super) fn failed(error: &ClientError) -> Response {
+pub fn failed(error: &ClientError) -> Response {
+    ErrorCode::from(error).add_to(in_riaks_words(error))
+}
+
+fn in_riaks_words(error: &ClientError) -> Response {
     let own_text = || format!("{error}\n");
     let (status, body) = match error {
-        // A condition that does not hold and the removal of a missing element are normal results. Their responses are identical
-        // to Riak's, without an additional header.
+        // A condition that does not hold and the removal of a missing element are normal results. Their responses need no numbers.
         ClientError::Unfit(UnmetCondition::Found) => return plain_page(StatusCode::PRECONDITION_FAILED),
         ClientError::Unfit(_) => return plain_page(StatusCode::CONFLICT),
         // Riak crashes in this case, and clients get this text.

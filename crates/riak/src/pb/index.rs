@@ -33,16 +33,16 @@ impl Index {
             return Err(Refusal::Unsupported("a coverage plan"));
         }
         let bucket = bucket_of(request.bucket_type.as_deref(), &request.bucket);
-        let invalid = |error: index::QueryError| Refusal::Other(format!("Invalid query: {error}"));
+        let invalid = |error: index::QueryError| Refusal::Invalid(format!("Invalid query: {error}"));
         let index_request =
             IndexRequest::new(bucket.clone(), &request.index, &term_selector(request)?).map_err(invalid)?;
         let term_regex = request.term_regex.clone().filter(|text| !text.is_empty());
         if term_regex.is_some() && index_request.kind == Some(Kind::Int) {
             let why = "Can not use term regular expression in integer query";
-            return Err(Refusal::Other(why.to_owned()));
+            return Err(Refusal::Invalid(why.to_owned()));
         }
         if request.max_results == Some(0) {
-            return Err(Refusal::Other("Invalid max_results 0: it must be positive".to_owned()));
+            return Err(Refusal::Invalid("Invalid max_results 0: it must be positive".to_owned()));
         }
         let after = request.continuation.as_deref().filter(|it| !it.is_empty());
         let listing = Listing {
@@ -63,7 +63,7 @@ impl Index {
     }
 
     pub fn term_filter(&self) -> Result<Option<TermFilter>, Refusal> {
-        let compile = |pattern| TermFilter::new(pattern, &self.listing.query).map_err(Refusal::Other);
+        let compile = |pattern| TermFilter::new(pattern, &self.listing.query).map_err(Refusal::Invalid);
         self.term_regex.as_deref().map(compile).transpose()
     }
 
@@ -116,13 +116,15 @@ fn term_selector(request: &RpbIndexReq) -> Result<TermSelector, Refusal> {
             Some(key) => Ok(TermSelector::Eq(key.clone())),
             // The index of all keys needs no term.
             None if request.index == index::BUCKET_FIELD => Ok(TermSelector::Eq(Bytes::new())),
-            None => Err(Refusal::Other("Invalid equality query undefined".to_owned())),
+            None => Err(Refusal::Invalid("Invalid equality query undefined".to_owned())),
         },
         Ok(IndexQueryType::Range) => match (&request.range_min, &request.range_max) {
             (Some(min), Some(max)) => Ok(TermSelector::Range(min.clone(), max.clone())),
-            (min, max) => Err(Refusal::Other(format!("Invalid range query: {} -> {}", text(min), text(max)))),
+            (min, max) => {
+                Err(Refusal::Invalid(format!("Invalid range query: {} -> {}", text(min), text(max))))
+            }
         },
-        Err(_) => Err(Refusal::Other(format!("Invalid query type {}", request.qtype))),
+        Err(_) => Err(Refusal::Invalid(format!("Invalid query type {}", request.qtype))),
     }
 }
 

@@ -24,12 +24,13 @@ pub fn list_buckets(request: &RpbListBucketsReq) -> Result<Listing, Refusal> {
 }
 
 pub fn listing_refusal(query: &Query, error: &ListingError) -> Refusal {
-    Refusal::Other(match error {
+    let text = match error {
         ListingError::NoType => {
             format!("No bucket-type named '{}'", String::from_utf8_lossy(query.bucket_type()))
         }
         // Clients know this text from all other requests, and ask another node.
         ListingError::NotAMember => error.to_string(),
         error => index::reason(error).to_owned(),
-    })
+    };
+    Refusal::Other(error.into(), text)
 }

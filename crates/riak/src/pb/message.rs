@@ -1,53 +1,8 @@
-//! Defines the messages of the protocol in proto2, with the names and numbers of Riak's own definitions. The structs
-//! were written from the facts of the protocol.
-//!
-//! A missing optional field (`None`) means that the bucket's property applies. This differs from `false` and 0. If a `required`
-//! field is missing, it is read as its empty value, like in Riak.
-//!
-//! Many messages have these fields:
-//!
-//! | field | meaning |
-//! |---|---|
-//! | `r`, `w`, `dw` | the number of replicas that must respond, store a write, or store it durably |
-//! | `pr`, `pw` | the number of homes that must be among them |
-//! | `node_confirms` | the number of distinct nodes that must be among them |
-//! | `n_val` | N, the number of the key's homes |
-//! | `basic_quorum` | a majority of homes without the key is enough for the result "not found" |
-//! | `notfound_ok` | a home without the key counts as a response |
-//! | `sloppy_quorum` | fallbacks may take the place of homes that are down |
-//! | `timeout` | the time limit in milliseconds |
-//! | `done` | true in the last message of a stream |
-//! | `vclock`, `context` | the versions that the client has read |
-//! | `request_id` | see [`request_id`](crate::pb::request_id()); Riak ignores this field |
-//! | `ttl` | the seconds after which a write expires, or 0 for never; Riak ignores this field |
-
-mod bucket;
-mod coverage;
-mod datatype;
-mod index;
-mod object;
-mod session;
+//! Contains the Rust types for the messages in `proto/riak.proto`, and gives each its message code. `just protos` writes the included file.
 
 use prost::Message;
 
-pub use bucket::{
-    ReplMode, RpbBucketProps, RpbCommitHook, RpbGetBucketReq, RpbGetBucketResp, RpbGetBucketTypeReq,
-    RpbListBucketsReq, RpbListBucketsResp, RpbListKeysReq, RpbListKeysResp, RpbModFun, RpbResetBucketReq,
-    RpbSetBucketReq, RpbSetBucketTypeReq,
-};
-pub use coverage::{
-    RpbBucketKeyPreflistItem, RpbCoverageReq, RpbGetBucketKeyPreflistReq, RpbGetBucketKeyPreflistResp,
-};
-pub use datatype::{
-    CounterOp, DtFetchReq, DtFetchResp, DtOp, DtType, DtUpdateReq, DtUpdateResp, DtValue, FlagOp, GSetOp,
-    HllOp, MapEntry, MapField, MapFieldType, MapOp, MapUpdate, RpbCounterGetReq, RpbCounterGetResp,
-    RpbCounterUpdateReq, RpbCounterUpdateResp, SetOp,
-};
-pub use index::{IndexQueryType, RpbIndexBodyResp, RpbIndexObject, RpbIndexReq, RpbIndexResp};
-pub use object::{RpbContent, RpbDelReq, RpbGetReq, RpbGetResp, RpbLink, RpbPair, RpbPutReq, RpbPutResp};
-pub use session::{
-    RpbAuthReq, RpbErrorResp, RpbGetClientIdResp, RpbGetServerInfoResp, RpbMapRedReq, RpbSetClientIdReq,
-};
+include!("generated/riak.rs");
 
 pub trait CodedMessage: Message {
     const CODE: u8;

@@ -6,6 +6,7 @@ use cartwheel_core::membership::PlanError;
 use super::erlang::binary;
 use super::message::{RpbBucketProps, RpbGetBucketResp};
 use super::refusal::Refusal;
+use crate::ErrorCode;
 use crate::props::{self, Owner, OwnerProps, PropertyError};
 
 /// `n` is the N of the cluster.
@@ -22,7 +23,7 @@ pub fn render(owner: &Owner, effective: Option<&OwnerProps>) -> Result<RpbGetBuc
             && number.as_u64().is_none_or(|number| number > u32::MAX.into())
         {
             let why = "which protocol buffers cannot carry; read the properties over HTTP";
-            return Err(Refusal::Other(format!("{name} is {number}, {why}")));
+            return Err(Refusal::Invalid(format!("{name} is {number}, {why}")));
         }
     }
     Ok(RpbGetBucketResp { props: props::to_message(&props) })
@@ -35,18 +36,19 @@ pub fn to_refusal(owner: &Owner, error: &PlanError) -> Refusal {
         PlanError::Props(error) | PlanError::Type(TypeError::Props(error)) => of_props(error),
         PlanError::Type(TypeError::Default) => invalid(&"no_default_update"),
         PlanError::Type(TypeError::NotActive | TypeError::Undefined) => invalid(&"not_active"),
-        other => Refusal::Other(other.to_string()),
+        other => Refusal::Invalid(other.to_string()),
     }
 }
 
 fn invalid(what: &impl std::fmt::Display) -> Refusal {
-    Refusal::Other(format!("Invalid bucket properties: {what}"))
+    Refusal::Invalid(format!("Invalid bucket properties: {what}"))
 }
 
 fn no_type(owner: &Owner) -> Refusal {
     let name = owner.bucket_type();
-    Refusal::Other(match owner {
+    let text = match owner {
         Owner::Bucket(_) => format!("No bucket-type named '{}'", String::from_utf8_lossy(name)),
         Owner::Type(_) => format!("Invalid bucket type: {}", binary(name)),
-    })
+    };
+    Refusal::Other(ErrorCode::NoSuchType, text)
 }

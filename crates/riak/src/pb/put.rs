@@ -18,7 +18,7 @@ use crate::content::Content;
 use crate::http::Defaults;
 use crate::{index, index_entry};
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Put {
     bucket: cartwheel_core::bucket::Bucket,
     /// `None`: the node generates the key.

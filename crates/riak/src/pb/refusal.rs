@@ -6,6 +6,7 @@ use cartwheel_core::{ClientError, InvalidRequest, QuorumKind, UnmetCondition};
 use super::erlang::binary;
 use super::frame::FrameError;
 use super::message::RpbErrorResp;
+use crate::ErrorCode;
 use crate::content::ContentError;
 use crate::index_entry::IndexEntryError;
 
@@ -79,12 +80,36 @@ pub enum Refusal {
     #[error("Cannot send another request while one is in progress")]
     Busy,
     #[error("{0}")]
-    Other(String),
+    Invalid(String),
+    #[error("{1}")]
+    Other(ErrorCode, String),
 }
 
 impl Refusal {
     pub fn message(&self) -> RpbErrorResp {
-        RpbErrorResp { errmsg: Bytes::from(self.to_string()), errcode: 0 }
+        RpbErrorResp {
+            errmsg: Bytes::from(self.to_string()),
+            errcode: 0,
+            code: Some(self.code().name().into()),
+            // These two errors end a session that has not logged in.
+            closes: Some(self.closes() || matches!(self, Self::TlsRequired | Self::Unauthenticated)),
+        }
+    }
+
+    pub fn code(&self) -> ErrorCode {
+        match self {
+            Self::TimedOut => ErrorCode::Timeout,
+            Self::NoDataTypeOf(_) => ErrorCode::NoSuchType,
+            Self::NoDataType | Self::OtherDataType { .. } | Self::CountersNeedSiblings => {
+                ErrorCode::WrongType
+            }
+            Self::Overloaded { .. } | Self::TooManyPasswordChecks => ErrorCode::Overloaded,
+            Self::TlsRequired | Self::Unauthenticated | Self::AuthenticationFailed => ErrorCode::Denied,
+            Self::Stored(_) => ErrorCode::Undecodable,
+            Self::Failed(error) => error.into(),
+            Self::Other(code, _) => *code,
+            _ => ErrorCode::Invalid,
+        }
     }
 
     /// Checks whether the node closes the connection after this error. Riak does so after errors that make it crash.
@@ -100,9 +125,6 @@ impl Refusal {
         )
     }
 }
-
-/// The first words of an error that concerns only the response. The client must not repeat the change.
-pub const CHANGE_IS_DONE: &str = "the change was made";
 
 fn precommit(entry: &IndexEntryError) -> String {
     let why = match entry {

@@ -13,7 +13,7 @@ use super::message::{
 };
 use super::refusal::Refusal;
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Request {
     Ping,
     GetClientId,

@@ -81,7 +81,7 @@ pub async fn data_type<B: AsRef<Bytes>>(
     body: impl Future<Output = Result<B, Refusal>>,
 ) -> Result<Response, Box<Response>> {
     let props = node.props(&Owner::Bucket(call.bucket())).await;
-    let props = props.map_err(|why| Box::new(DataType::failed(why.status, &why.message)))?;
+    let props = props.map_err(|why| Box::new(DataType::failed(&why)))?;
     let admitted = call.check_bucket(props.as_ref().map(|props| &props.effective_props))?;
     let Some(key) = call.key(id).map_err(|refusal| boxed(&refusal))? else {
         return Ok(call.not_found(&admitted));

@@ -104,7 +104,7 @@ pub async fn update_counter(
 /// Returns `None` if the bucket type does not exist.
 async fn effective_props(node: &impl Node, bucket: &Bucket) -> Result<Option<EffectiveProps>, Refusal> {
     let props = node.props(&Owner::Bucket(bucket.clone())).await;
-    Ok(props.map_err(|why| Refusal::Other(why.message))?.map(|props| props.effective_props))
+    Ok(props?.map(|props| props.effective_props))
 }
 
 /// A client that repeats a request must send the same id.

@@ -79,11 +79,18 @@ impl Exchange {
 
     /// An error describes how our response differs from Riak's.
     pub fn compare(&self, response: &Response, replaced: &mut ReplacedValues) -> Result<(), String> {
-        let ours: BTreeMap<String, String> = response
+        let mut ours: BTreeMap<String, String> = response
             .headers()
             .iter()
             .map(|(name, value)| (name.to_string(), String::from_utf8_lossy(value.as_bytes()).into_owned()))
             .collect();
+        // Riak has no codes. Of our responses, all errors have one, and a missing key is no error.
+        let is_missing =
+            response.body().starts_with(b"not found") || response.body().ends_with(b"\"notfound\"}");
+        let has_code = ours.remove("x-cartwheel-error-code").is_some();
+        if self.method != "HEAD" && has_code != (self.status > 300 && self.status != 304 && !is_missing) {
+            return Err(format!("the status is {}, and has_code is {has_code}", self.status));
+        }
         for name in ["x-riak-vclock", "etag", "last-modified"] {
             if let (Some(theirs), Some(ours)) = (self.answer_headers.get(name), ours.get(name)) {
                 replaced.add(theirs, ours);

@@ -140,7 +140,7 @@ pub enum Fault {
     },
     /// A member and its disk are destroyed, and an operator declares the member dead.
     Remove { at: Span, node: u32 },
-    /// An operator changes a bucket type, and repeats the request until it succeeds. No key has the type, but all nodes
+    /// An operator changes a bucket type, and repeats the request until it succeeds. No key of the workload has the type, but all nodes
     /// must learn of it.
     SetType { at: Span, node: u32, name: String, step: TypeStep, node_confirms: Option<u8> },
     /// The power of all nodes fails at the same moment.

@@ -11,6 +11,14 @@ use super::{
 /// The whole content of a scenario file. The fields of [`Scenario`] can be used like its own.
 ///
 /// Run it with its own methods. A function that takes a `&Scenario`, such as [`crate::run`], does not see the further keys.
+///
+/// ```
+/// // Each seed of the swarm draws a scenario, which can be saved as a file.
+/// let drawn = cartwheel_sim::swarm::file(7);
+/// let saved = cartwheel_sim::ScenarioFile::parse("drawn.toml", &drawn.to_file())?;
+/// assert_eq!(saved.cluster.nodes, drawn.cluster.nodes);
+/// # Ok::<(), cartwheel_sim::ScenarioError>(())
+/// ```
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct ScenarioFile {
@@ -52,7 +60,7 @@ pub struct FurtherDiskKeys {
 pub struct FurtherWorkloadKeys {
     /// One in this many puts and deletes has the condition that the key is as its client knows it. With 0, none has.
     pub conditional_every: Option<u32>,
-    /// Beside the workload, eight further keys get requests of every kind, with exports and imports. This is the mean pause between
+    /// Beside the workload, further keys get requests of every kind, with exports and imports. This is the mean pause between
     /// two tasks on one of them. With 0, there are no such keys.
     pub ledger_every: Option<Span>,
     /// By default, any node of the client's zone gets the first attempt of a request.

@@ -15,9 +15,9 @@ use super::faults::copy_processes::CopyEvent;
 use super::faults::fault_log::Origin;
 use super::nodes::clock_readings::ClockEvent;
 use super::streams::{Draws, Streams};
+use crate::explanation::report::Traffic;
 use crate::node_index::NodeIndex;
 use crate::scenario::{Fault, Scenario};
-use crate::views::report::Traffic;
 
 /// Events with a `start` are void after the node's next start.
 ///

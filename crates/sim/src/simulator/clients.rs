@@ -2,6 +2,7 @@
 
 pub mod application;
 pub(super) mod calls;
+mod failures;
 pub(super) mod listings;
 
 use cartwheel_core::id::CallId;
@@ -13,9 +14,9 @@ use super::Simulator;
 use super::agenda::Event;
 use super::agenda::event_seeds::{EventPlace, Subject};
 use super::workload::{AttemptFailure, NextStep, OutgoingRequest};
+use crate::explanation::report::Feature;
 use crate::node_index::NodeIndex;
 use crate::scenario::{Counter, Span};
-use crate::views::report::Feature;
 
 impl Simulator<'_> {
     pub fn begin_visit(&mut self, client: usize) {

@@ -4,7 +4,7 @@
 //! The phase of rest begins with the final reads. Then the simulator reads keys, without any client. In scenarios without
 //! anti-entropy, it also does so before the cluster has converged, because only read repair can make the homes agree.
 
-pub(super) mod final_reads;
+pub(crate) mod final_reads;
 mod pace;
 mod pending_work;
 
@@ -20,10 +20,10 @@ use self::pace::Pace;
 use self::pending_work::{EXPIRING, STORAGE_REQUESTS, work_in_cluster};
 use super::Simulator;
 use super::agenda::Event;
-use super::judging::promises;
+use crate::explanation::report::Report;
+use crate::judging::promises;
 use crate::node_index::NodeIndex;
 use crate::scenario::Promise;
-use crate::views::report::Report;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 

@@ -38,10 +38,10 @@ use super::faults::fault_log::Origin;
 use super::network::Network;
 use super::streams::Streams;
 use super::workload::Clients;
+use crate::explanation::report::{Report, Traffic};
+use crate::explanation::timeline::Timeline;
 use crate::node_index::NodeIndex;
 use crate::scenario::{Counter, DiskSpeeds, Fault, ScenarioFile};
-use crate::views::report::{Report, Traffic};
-use crate::views::timeline::Timeline;
 
 const CHECK_INTERVAL_NS: u64 = 100_000_000;
 

@@ -4,7 +4,7 @@
 //! An import brings old dots back, which the ground truth of the workload cannot express. So each key has one owner, who does one
 //! task at a time, and `oracle/ledger.rs` judges the entries alone.
 
-pub(super) mod entries;
+pub(crate) mod entries;
 
 use cartwheel_core::datatype::Kind;
 use cartwheel_core::id::{CallId, RequestId};
@@ -18,12 +18,12 @@ use cartwheel_core::{
 use self::entries::ENTRIES_MAX;
 use super::Simulator;
 use super::agenda::Event;
-use super::oracle::ledger::Intent;
 use super::streams::{Component, Stream, Streams};
 use super::workload::AttemptFailure;
+use crate::explanation::report::Feature;
+use crate::judging::oracle::ledger::Intent;
 use crate::node_index::NodeIndex;
 use crate::scenario::{FurtherKeys, Scenario, Span};
-use crate::views::report::Feature;
 
 const POLL_NS: u64 = 10_000_000;
 /// An owner who wants to import just after a reaping waits no longer than this.

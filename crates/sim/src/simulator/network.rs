@@ -11,11 +11,11 @@ use cartwheel_core::message::{Message, ReplicaMessage};
 use self::message_role::Role;
 use self::outages::LinkOutages;
 pub(super) use self::pending_requests::PendingRequests;
+use crate::explanation::trace::size;
 use crate::node_index::NodeIndex;
 use crate::scenario::{Latency, NetworkSpec, Sites};
 use crate::simulator::agenda::event_seeds::{EventPlace, EventSeed, EventSeeds, Subject};
 use crate::simulator::streams::Streams;
-use crate::views::trace::size;
 
 /// All links between nodes. Messages on the same link can overtake each other, because each has its own latency.
 #[derive(Debug)]
@@ -288,10 +288,11 @@ impl LinkFault {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::scenario::{Probability, Span};
     use cartwheel_core::id::OpId;
     use cartwheel_core::message::LivenessMessage;
+
+    use super::*;
+    use crate::scenario::{Probability, Span};
 
     const A: NodeIndex = NodeIndex::new(0);
     const B: NodeIndex = NodeIndex::new(1);

@@ -1,14 +1,14 @@
 //! Holds the processes of all nodes, and answers questions about them as a cluster.
 
-pub(super) mod clock;
-pub(super) mod clock_readings;
+pub(crate) mod clock;
+pub(crate) mod clock_readings;
 mod connections;
 mod device;
-pub(super) mod disk;
+pub(crate) mod disk;
 pub(super) mod disk_errors;
 mod driver;
 mod names;
-pub(super) mod process;
+pub(crate) mod process;
 mod storage;
 
 use std::ops::{Index, IndexMut};
@@ -23,9 +23,9 @@ use self::names::Names;
 use self::process::Process;
 use super::agenda::{Agenda, Event};
 use super::network::Network;
-use super::oracle::{ClusterSnapshot, Rings};
 use super::streams::{Component, Streams};
 use super::workload::Truth;
+use crate::judging::oracle::{ClusterSnapshot, Rings};
 use crate::node_index::NodeIndex;
 use crate::scenario::{FurtherKeys, Scenario};
 

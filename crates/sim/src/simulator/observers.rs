@@ -1,7 +1,7 @@
 //! Passes what happens in a run to the program as it comes. Nothing in this module changes the run.
 
 mod features;
-pub(super) mod meter;
+pub(crate) mod meter;
 pub(super) mod recorder;
 pub(super) mod snapshot;
 
@@ -16,11 +16,29 @@ use super::agenda::{Agenda, Event};
 use super::faults::Faults;
 use super::nodes::Nodes;
 use super::workload::Clients;
+use crate::explanation::operations::OperationRow;
+use crate::explanation::trace::Recording;
 use crate::scenario::{FurtherKeys, Scenario};
-use crate::views::operations::OperationRow;
-use crate::views::trace::Recording;
 
 /// No observer changes a run. Start with `default()`, and set the fields that you need.
+///
+/// ```
+/// # let scenario = cartwheel_sim::ScenarioFile::parse("calm.toml", r#"
+/// #     name = "calm"
+/// #     about = "Nothing fails."
+/// #     duration = "1s"
+/// #     settle = "30s"
+/// #     cluster = { nodes = 3 }
+/// #     workload.cart = { clients = 2, carts = 2, think = { fixed = { value = "50ms" } } }
+/// # "#).unwrap();
+/// let mut operations = 0;
+/// let mut count = |_: &cartwheel_sim::OperationRow| operations += 1;
+/// let mut observers = cartwheel_sim::Observers::default();
+/// observers.on_operation = Some(&mut count);
+/// let report = scenario.run_observed(1, observers);
+/// assert!(operations >= report.acked_writes);
+/// assert_eq!(report.trace_digest, scenario.run(1).trace_digest);
+/// ```
 #[derive(Default)]
 #[non_exhaustive]
 pub struct Observers<'a> {

@@ -18,9 +18,9 @@ use super::clients::calls::Calls;
 use super::faults::fault_log::{FaultLog, Origin, Strike};
 use super::nodes::Nodes;
 use super::observers::meter::Meter;
+use crate::explanation::report::Feature;
 use crate::node_index::NodeIndex;
 use crate::scenario::{Counter, Fault, FurtherKeys, share};
-use crate::views::report::Feature;
 
 const RETRY_NS: u64 = 200_000_000;
 

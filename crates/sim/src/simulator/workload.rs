@@ -14,7 +14,7 @@ mod forgetting;
 mod gaps;
 mod keyspace;
 mod kind;
-pub(super) mod log;
+pub(crate) mod log;
 mod overwrites;
 mod plan;
 mod playback;
@@ -29,9 +29,6 @@ mod value;
 mod write_set;
 mod writes;
 
-#[expect(deprecated, reason = "programs for earlier releases use the old names")]
-#[doc(hidden)]
-pub use crate::former_names::{Ask, Next, Places};
 pub(crate) use application::AppAttempt;
 pub(crate) use client::FinishedRequest;
 pub use client::{NextStep, OutgoingRequest};
@@ -45,3 +42,7 @@ pub(crate) use tally::Tally;
 pub use truth::Truth;
 pub use value::write_id;
 pub use write_set::WriteSet;
+
+#[expect(deprecated, reason = "programs for earlier releases use the old names")]
+#[doc(hidden)]
+pub use crate::former_names::{Ask, Next, Places};

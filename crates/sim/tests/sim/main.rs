@@ -13,7 +13,6 @@ mod load;
 mod mutants;
 mod overload;
 mod page;
-mod released_items;
 mod replay;
 mod scenario_files;
 mod scenarios;

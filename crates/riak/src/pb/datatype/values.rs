@@ -2,9 +2,10 @@ use bytes::Bytes;
 use cartwheel_core::Key;
 use cartwheel_core::datatype::{Counter, DataType, Field, FieldKind, FieldValue, Kind, Map, Set, State};
 
+use crate::ErrorCode;
 use crate::estimate::estimate;
 use crate::pb::message::{DtType, DtUpdateResp, DtValue, MapEntry, MapField, MapFieldType};
-use crate::pb::refusal::{CHANGE_IS_DONE, Refusal};
+use crate::pb::refusal::Refusal;
 
 #[derive(Debug, thiserror::Error)]
 #[error(
@@ -14,12 +15,13 @@ pub(super) struct CounterTooLarge(i128);
 
 impl CounterTooLarge {
     pub fn of_read(self) -> Refusal {
-        Refusal::Other(format!("{self}; nothing was done"))
+        Refusal::Invalid(format!("{self}; nothing was done"))
     }
 
     /// The text names the key, because the node may have generated it.
     pub fn of_change(self, key: &Key) -> Refusal {
-        Refusal::Other(format!("{CHANGE_IS_DONE} to the key {}, but {self}", key.key().escape_ascii()))
+        let text = format!("the change was made to the key {}, but {self}", key.key().escape_ascii());
+        Refusal::Other(ErrorCode::CounterTooLarge, text)
     }
 }
 

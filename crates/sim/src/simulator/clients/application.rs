@@ -12,6 +12,8 @@ use cartwheel_core::membership::PlanError;
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Answer, ClientError, ClientOp, Input, Key, Status};
 
 use super::calls::Call;
+use crate::explanation::report::Report;
+pub use crate::explanation::trace::operation_in_words;
 use crate::node_index::NodeIndex;
 use crate::scenario::{AppVisit, FurtherKeys, Scenario, Span};
 use crate::simulator::Simulator;
@@ -19,11 +21,8 @@ use crate::simulator::agenda::Event;
 use crate::simulator::agenda::event_seeds::{EventPlace, Subject};
 use crate::simulator::nodes::clock::EPOCH_US;
 use crate::simulator::observers::Observers;
-pub use crate::simulator::search::shrink::application::shrink;
 pub use crate::simulator::workload::AttemptFailure;
 use crate::simulator::workload::{AppAttempt, OutgoingRequest};
-use crate::views::report::Report;
-pub use crate::views::trace::operation_in_words;
 
 /// The true wall clock shows this time at the start of each run, in nanoseconds since 1970.
 pub const EPOCH_NS: u64 = EPOCH_US as u64 * 1_000;

@@ -9,12 +9,12 @@ use cartwheel_core::message::{MembershipMessage, Message, ReplicaMessage};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::{Key, Status};
 
+use crate::explanation::words::seconds;
 use crate::node_index::NodeIndex;
 use crate::scenario::Scenario;
 use crate::simulator::agenda::{Agenda, Event};
 use crate::simulator::nodes::Nodes;
 use crate::simulator::nodes::process::Process;
-use crate::views::words::seconds;
 
 pub const STORAGE_REQUESTS: &str = "storage requests";
 pub const EXPIRING: &str = "or more values that will expire, or retained tombstones";

@@ -4,6 +4,7 @@ use cartwheel_core::Key;
 
 use super::FaultEnd;
 use super::fault_log::{Origin, Strike};
+use crate::explanation::report::Feature;
 use crate::node_index::NodeIndex;
 use crate::scenario::{Counter, DiskDamage, Fault, Span};
 use crate::simulator::Simulator;
@@ -12,7 +13,6 @@ use crate::simulator::agenda::event_seeds::{DiskWork, Subject};
 use crate::simulator::nodes::disk::Disk;
 use crate::simulator::nodes::disk_errors::ErrorRate;
 use crate::simulator::nodes::process::Process;
-use crate::views::report::Feature;
 
 const COPY_INTERVAL_NS: u64 = 1_000_000_000;
 

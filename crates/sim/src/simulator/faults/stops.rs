@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use super::fault_log::Strike;
 use super::{FaultEnd, NO_SUCH_NODE, NODE_IS_DOWN, Rollback};
+use crate::explanation::trace::record_change::Occasion;
 use crate::node_index::NodeIndex;
 use crate::scenario::{Counter, Span};
 use crate::simulator::Simulator;
 use crate::simulator::agenda::Event;
 use crate::simulator::agenda::event_seeds::{DiskWork, Subject};
 use crate::simulator::nodes::disk::{Disk, Loss};
-use crate::views::trace::record_change::Occasion;
 
 impl Simulator<'_> {
     pub fn cut_power(&mut self, lasts: Span) -> Strike {

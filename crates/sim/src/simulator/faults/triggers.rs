@@ -7,6 +7,7 @@ use cartwheel_core::{Event as CoreEvent, Output};
 
 use super::Faults;
 use super::fault_log::Origin;
+use crate::explanation::report::Feature;
 use crate::node_index::NodeIndex;
 use crate::scenario::{Counter, Fault, Trigger};
 use crate::simulator::agenda::{Agenda, Event};
@@ -15,7 +16,6 @@ use crate::simulator::nodes::Nodes;
 use crate::simulator::observers::meter::Meter;
 use crate::simulator::operator::Operator;
 use crate::simulator::workload::Clients;
-use crate::views::report::Feature;
 
 const HEALING_CHECK_INTERVAL_NS: u64 = 100_000_000;
 

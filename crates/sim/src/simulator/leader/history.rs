@@ -16,9 +16,9 @@ use todc_utils::linearizability::history::{Action, History as Calls};
 use todc_utils::specifications::Specification;
 
 use super::store::{Outcome, Request};
+use crate::explanation::report::Violations;
+use crate::explanation::words::seconds;
 use crate::simulator::workload::PutCondition;
-use crate::views::report::Violations;
-use crate::views::words::seconds;
 
 const PIECE_OPERATIONS_MAX: usize = 10;
 

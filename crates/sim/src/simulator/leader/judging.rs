@@ -7,13 +7,13 @@ use strum::VariantArray;
 
 use super::Run;
 use super::store::Store;
-use crate::node_index::NodeIndex;
-use crate::scenario::{Counter, Fault, Promise, Scenario};
-use crate::views::report::{
+use crate::explanation::report::{
     Expectation, Guarantee, Judgement, Measurements, NO_LOST_ACK, NodeLoad, Report, Ruling, Service, Traffic,
     Violations,
 };
-use crate::views::words::and;
+use crate::explanation::words::and;
+use crate::node_index::NodeIndex;
+use crate::scenario::{Counter, Fault, Promise, Scenario};
 
 const OTHER_DESIGN: &str = "only the leaderless design has this check";
 const NO_END: &str = "some group did not converge";

@@ -11,10 +11,10 @@ use omnipaxos::messages::sequence_paxos::PaxosMsg;
 use super::Run;
 use super::nodes::NodeInput;
 use super::store::{Command, Outcome, Request};
+use crate::explanation::report::Traffic;
 use crate::node_index::NodeIndex;
 use crate::simulator::agenda::event_seeds::Subject;
 use crate::simulator::network::Leg;
-use crate::views::report::Traffic;
 
 /// No message is encoded. Each message and each entry counts with this size for its ids, plus its value.
 const HEADER_BYTES: u64 = 64;

@@ -8,14 +8,14 @@ use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::{ClientError, Event as CoreEvent, Input, Node, NodeInput, Outbox, Output};
 use cartwheel_wire::AmendmentWriter;
 
+use crate::explanation::report::{Feature, Traffic};
+use crate::judging::oracle::NodeStart;
 use crate::node_index::NodeIndex;
 use crate::scenario::{Counter, Trigger};
 use crate::simulator::Simulator;
 use crate::simulator::agenda::Event;
 use crate::simulator::observers::{NodeStep, StepCause};
-use crate::simulator::oracle::NodeStart;
 use crate::simulator::streams::Component;
-use crate::views::report::{Feature, Traffic};
 
 impl Simulator<'_> {
     pub fn start(&mut self, node: NodeIndex) {

@@ -7,12 +7,12 @@ use cartwheel_core::{Input, Key};
 
 use super::device::{Job, latency_of, work};
 use super::disk_errors::ErrorRate;
+use crate::judging::limits::is_too_large;
 use crate::node_index::NodeIndex;
 use crate::scenario::{Counter, Span};
 use crate::simulator::Simulator;
 use crate::simulator::agenda::event_seeds::{DiskWork, Subject};
 use crate::simulator::agenda::{Agenda, Event};
-use crate::simulator::judging::limits::is_too_large;
 use crate::simulator::streams::Draws;
 
 /// The time for which a node is down after its disk has failed, and accepts no more updates.

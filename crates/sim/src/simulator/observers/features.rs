@@ -7,10 +7,10 @@ use cartwheel_core::id::CallId;
 use cartwheel_core::version::{Policy, Value};
 use cartwheel_core::{ClientOp, ClientRequest, Key, Status};
 
+use crate::explanation::report::{Feature, FeaturePairs};
 use crate::node_index::NodeIndex;
 use crate::scenario::Fault;
 use crate::simulator::nodes::Nodes;
-use crate::views::report::{Feature, FeaturePairs};
 
 /// All sets of features consist of [bits](Feature::bit).
 #[derive(Debug, Default)]

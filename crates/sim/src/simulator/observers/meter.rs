@@ -7,18 +7,18 @@ use cartwheel_core::message::{Message, ReplicaMessage};
 use cartwheel_core::{Answer, Event as CoreEvent, Input, Purpose};
 
 use super::features::Features;
+use crate::explanation::operations::Staleness;
+use crate::explanation::report::{Measurements, NodeLoad, Report, Traffic};
+use crate::explanation::timeline::Timeline;
+use crate::explanation::trace::TraceDigest;
+use crate::judging::oracle::Oracle;
 use crate::node_index::NodeIndex;
 use crate::scenario::{Counter, Scenario};
 use crate::simulator::network::message_role::{Role, classify};
 use crate::simulator::network::{Network, PendingRequests};
 use crate::simulator::nodes::Nodes;
 use crate::simulator::nodes::process::Process;
-use crate::simulator::oracle::Oracle;
 use crate::simulator::workload::{Clients, FinishedRequest};
-use crate::views::operations::Staleness;
-use crate::views::report::{Measurements, NodeLoad, Report, Traffic};
-use crate::views::timeline::Timeline;
-use crate::views::trace::TraceDigest;
 
 #[derive(Default)]
 pub(crate) struct Meter {

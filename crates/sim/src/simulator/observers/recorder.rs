@@ -13,19 +13,19 @@ use cartwheel_core::version::Siblings;
 use cartwheel_core::{Answer, ClientError, ClientRequest, Input, Key, Output};
 
 use self::disks::KnownCopies;
-use crate::node_index::NodeIndex;
-use crate::scenario::{Fault, FurtherKeys, Scenario};
-use crate::simulator::nodes::clock::{Clock, EPOCH_US};
-use crate::simulator::oracle::ClusterSnapshot;
-use crate::views::report::Traffic;
-use crate::views::trace::describe::{self, Operations};
-use crate::views::trace::fields::{self, Fields};
-use crate::views::trace::record_change::{Occasion, RecordChange};
-use crate::views::trace::recording::{
+use crate::explanation::report::Traffic;
+use crate::explanation::trace::describe::Operations;
+use crate::explanation::trace::fields::Fields;
+use crate::explanation::trace::record_change::{Occasion, RecordChange};
+use crate::explanation::trace::recording::{
     Arrival, Detail, Downtime, FaultTrace, Lane, MessageOutcome, MessageTrace, Recording, RequestTrace,
     Sample, Settings, Step, StepKind, StoredCounts,
 };
-use crate::views::trace::{fault_name, size};
+use crate::explanation::trace::{describe, fault_name, fields, size};
+use crate::judging::oracle::ClusterSnapshot;
+use crate::node_index::NodeIndex;
+use crate::scenario::{Fault, FurtherKeys, Scenario};
+use crate::simulator::nodes::clock::{Clock, EPOCH_US};
 
 const SAMPLE_INTERVAL_NS: u64 = 50_000_000;
 

@@ -8,6 +8,15 @@ use cartwheel_core::version::Version;
 
 use super::Observers;
 use super::meter::Meter;
+use crate::explanation::replay::{
+    HomeHints, KeyCopies, KeyPlace, NodeState, PendingMessage, Question, RecordState, ReplayError, Situation,
+    VersionState, View,
+};
+use crate::explanation::trace::{
+    Lane, MessageOutcome, MessageTrace, Recording, request_name, siblings_in_words, value_in_words,
+    version_in_words,
+};
+use crate::explanation::words::seconds;
 use crate::node_index::NodeIndex;
 use crate::scenario::{ScenarioFile, Span};
 use crate::simulator::Simulator;
@@ -15,15 +24,6 @@ use crate::simulator::agenda::{Agenda, Event};
 use crate::simulator::nodes::Nodes;
 use crate::simulator::nodes::clock::since_epoch;
 use crate::simulator::workload::Clients;
-use crate::views::replay::{
-    HomeHints, KeyCopies, KeyPlace, NodeState, PendingMessage, Question, RecordState, ReplayError, Situation,
-    VersionState, View,
-};
-use crate::views::trace::{
-    Lane, MessageOutcome, MessageTrace, Recording, request_name, siblings_in_words, value_in_words,
-    version_in_words,
-};
-use crate::views::words::seconds;
 
 impl ScenarioFile {
     /// Runs the scenario until the time in `question`. The function returns the state of its key and node, and the recording

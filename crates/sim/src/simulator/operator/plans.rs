@@ -5,12 +5,12 @@ use cartwheel_core::membership::PlanError;
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
 
 use super::{Command, Console, Operator, RETRY_NS};
+use crate::explanation::report::Feature;
 use crate::node_index::NodeIndex;
 use crate::scenario::{Counter, Fault};
 use crate::simulator::agenda::{Agenda, Event};
 use crate::simulator::faults::fault_log::{Origin, Strike};
 use crate::simulator::nodes::process::Process;
-use crate::views::report::Feature;
 
 /// Copying can be over within a fraction of a second.
 const CANCEL_RETRY_NS: u64 = 20_000_000;

@@ -6,11 +6,11 @@ use cartwheel_core::membership::PlanError;
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Key};
 
 use super::{Command, Console, Operator, RETRY_NS};
+use crate::explanation::report::Feature;
 use crate::node_index::NodeIndex;
 use crate::scenario::{Counter, Fault, QuorumSpec, Scenario, TypeStep};
 use crate::simulator::agenda::Event;
 use crate::simulator::faults::fault_log::Origin;
-use crate::views::report::Feature;
 
 #[derive(Debug)]
 pub(crate) struct SettingTask {

@@ -3,11 +3,11 @@
 use cartwheel_core::Status;
 use cartwheel_core::membership::{MemberCondition, StopCheck, base_name};
 
+use crate::explanation::report::Feature;
 use crate::node_index::NodeIndex;
 use crate::simulator::Simulator;
 use crate::simulator::faults::fault_log::Strike;
 use crate::simulator::nodes::Nodes;
-use crate::views::report::Feature;
 
 impl Simulator<'_> {
     /// The operator asks the node itself, and accepts that keys have few homes.

@@ -21,13 +21,13 @@ use super::removals::Removals;
 use super::staleness::Sessions;
 use super::value::Items;
 use super::{AttemptFailure, Tally, Truth};
+use crate::explanation::report::{Measurements, Requests};
 use crate::node_index::NodeIndex;
 use crate::scenario::{
     Counter, ExpirySpec, FurtherWorkloadKeys, KindSpec, RequestSpec, Scenario, ScenarioFile, Sites, Span,
     UnusualVisit, VisitAction, VisitSpec, WorkloadSpec,
 };
 use crate::simulator::streams::{Component, Streams};
-use crate::views::report::{Measurements, Requests};
 
 /// If a visit that only reads finds this many versions, it replaces them by one. Otherwise the versions of blind puts
 /// would accumulate.

@@ -1,4 +1,4 @@
-//! Lets the clients forget old writes. `simulator/judging/checkpoints.rs` decides which.
+//! Lets the clients forget old writes. `judging/checkpoints.rs` decides which.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use cartwheel_core::ClientError;
 
-use crate::views::report::{Failures, Quantiles, Requests};
+use crate::explanation::report::{Failures, Quantiles, Requests};
 
 #[derive(Debug, Default)]
 pub struct Tally {

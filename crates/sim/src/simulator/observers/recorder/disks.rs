@@ -6,9 +6,9 @@ use cartwheel_core::Key;
 use cartwheel_core::version::Siblings;
 
 use super::Recorder;
+use crate::explanation::trace::record_change::{DiskChange, Occasion, State};
+use crate::judging::oracle::ClusterSnapshot;
 use crate::node_index::NodeIndex;
-use crate::simulator::oracle::ClusterSnapshot;
-use crate::views::trace::record_change::{DiskChange, Occasion, State};
 
 /// The last state that the recording shows of each copy.
 pub(super) type KnownCopies = BTreeMap<NodeIndex, BTreeMap<Key, Siblings>>;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
 use super::Recorder;
-use crate::views::trace::recording::Recording;
+use crate::explanation::trace::recording::Recording;
 
 impl Recorder {
     /// Returns the steps and samples since the last part, with their messages, and the requests that are over. The next part begins

@@ -1,0 +1,326 @@
+//! Sends requests to a node. Each request uses a new connection.
+
+use std::fmt;
+use std::process::ExitCode;
+use std::str::FromStr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cartwheel_http::{Connection, Error};
+use cartwheel_node::data::UserBytes;
+use cartwheel_node::{AdminAnswer, AdminError, CallerTls, ClusterReport, Stream};
+use cartwheel_riak::ErrorCode;
+use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
+use http::uri::Authority;
+use http::{Method, Request, Response};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use super::output::report_failure;
+
+const HTTP: &str = "http://";
+const HTTPS: &str = "https://";
+/// This default is longer than the time for which the node itself waits for its disk.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(35);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// The largest key fits, in a page of an export.
+const RESPONSE_BYTES_MAX: usize = 1 << 30;
+/// A page needs several rounds of gets and puts, and each can wait for a slow node.
+const PAGE_TIMEOUT: Duration = Duration::from_mins(5);
+/// The pauses before a page is requested again, in seconds.
+const PAGE_PAUSES: [u64; 3] = [1, 2, 4];
+const OPENING_PAUSE: Duration = Duration::from_millis(200);
+const OPENING_ATTEMPTS_MAX: u32 = 150;
+
+#[derive(Clone)]
+pub struct Client {
+    authority: Authority,
+    pub uses_tls: bool,
+    pub tls: Option<CallerTls>,
+    /// The value of the `Authorization` header.
+    pub credentials: Option<String>,
+    pub response_timeout: Duration,
+    /// The next step for the operator if the node does not answer.
+    advice: &'static str,
+    is_patient: bool,
+}
+
+/// A request has got no complete response.
+#[derive(Debug)]
+pub struct NoResponse {
+    why: String,
+    /// The node may have received the request.
+    pub is_sent: bool,
+}
+
+impl From<NoResponse> for String {
+    fn from(failure: NoResponse) -> Self {
+        failure.why
+    }
+}
+
+/// If the command fails, this prints the reason, which is one line.
+pub fn run_command(command: impl Future<Output = Result<ExitCode, String>>) -> ExitCode {
+    match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+        Ok(runtime) => runtime.block_on(command).unwrap_or_else(|why| report_failure(&why)),
+        Err(error) => report_failure(&format!("cannot start: {error}")),
+    }
+}
+
+impl fmt::Display for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", if self.uses_tls { HTTPS } else { HTTP }, self.authority)
+    }
+}
+
+impl FromStr for Client {
+    type Err = String;
+
+    /// Parses `http://HOST:PORT`, `https://HOST:PORT` or `HOST:PORT`. Without a scheme, `http` is used.
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (uses_tls, rest) = match text.strip_prefix(HTTPS) {
+            Some(rest) => (true, rest),
+            None => (false, text.strip_prefix(HTTP).unwrap_or(text)),
+        };
+        let authority: Option<Authority> = rest.trim_end_matches('/').parse().ok();
+        let authority =
+            authority.filter(|authority| authority.port_u16().is_some() && !authority.host().is_empty());
+        let authority = authority.ok_or_else(|| {
+            format!("{text:?} is not a node's URL; use http://HOST:PORT or https://HOST:PORT")
+        })?;
+        let advice = "select a running node with --node URL or CARTWHEEL_NODE";
+        Ok(Self {
+            authority,
+            uses_tls,
+            tls: None,
+            credentials: None,
+            response_timeout: RESPONSE_TIMEOUT,
+            advice,
+            is_patient: false,
+        })
+    }
+}
+
+impl Client {
+    /// Returns a client for another node of the same cluster, with the same scheme and the same credentials.
+    pub fn other_node(&self, address: &str) -> Result<Self, String> {
+        let other_node: Self = format!("{}{address}", if self.uses_tls { HTTPS } else { HTTP }).parse()?;
+        Ok(Self {
+            authority: other_node.authority,
+            advice: "check whether that node runs",
+            is_patient: false,
+            ..self.clone()
+        })
+    }
+
+    /// Returns a client that repeats its requests while the node opens its store, which it does after it has found damage.
+    pub fn patient(&self) -> Self {
+        Self { is_patient: true, ..self.clone() }
+    }
+
+    pub async fn cluster(&self) -> Result<ClusterReport, String> {
+        self.get("/cartwheel/cluster").await
+    }
+
+    pub async fn plan(&self) -> Result<AdminAnswer, String> {
+        self.get("/cartwheel/cluster/plan").await
+    }
+
+    pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, String> {
+        self.decode(&self.send(Method::GET, path, Bytes::new()).await?)
+    }
+
+    pub async fn post<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> Result<T, String> {
+        self.decode(&self.send(Method::POST, path, to_json(body)).await?)
+    }
+
+    /// Sends a request for a page of data, and repeats it a few times while the cluster is overloaded or misses a quorum.
+    pub async fn post_repeatable<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<T, String> {
+        let (client, body) = (Self { response_timeout: PAGE_TIMEOUT, ..self.clone() }, to_json(body));
+        let mut response = client.send(Method::POST, path, body.clone()).await?;
+        for pause in PAGE_PAUSES {
+            if response.status() == 503 {
+                tokio::time::sleep(Duration::from_secs(pause)).await;
+                response = client.send(Method::POST, path, body.clone()).await?;
+            }
+        }
+        self.decode(&response)
+    }
+
+    /// Sends a request that the node can refuse. A refusal is not a failure: the inner result contains its message.
+    pub async fn try_post(&self, path: &str, body: &impl Serialize) -> Result<Result<(), String>, String> {
+        let response = self.send(Method::POST, path, to_json(body)).await?;
+        match serde_json::from_slice::<AdminError>(response.body()) {
+            _ if response.status().is_success() => Ok(Ok(())),
+            Ok(refused) if response.status().is_client_error() => Ok(Err(refused.message)),
+            _ => Err(self.failure(&response)),
+        }
+    }
+
+    /// Returns the node's response if it takes client requests. Otherwise, the failure contains its reason.
+    pub async fn ready(&self) -> Result<String, String> {
+        let response = self.send(Method::GET, "/ready", Bytes::new()).await?;
+        let text = String::from_utf8_lossy(response.body()).trim_end().to_owned();
+        if response.status().is_success() { Ok(text) } else { Err(format!("{self}: {text}")) }
+    }
+
+    pub fn decode<T: DeserializeOwned>(&self, response: &Response<Bytes>) -> Result<T, String> {
+        if !response.status().is_success() {
+            return Err(self.failure(response));
+        }
+        let unexpected = |error| format!("{self}: this release cannot decode the response: {error}");
+        serde_json::from_slice(response.body()).map_err(unexpected)
+    }
+
+    pub async fn send(&self, method: Method, path: &str, body: Bytes) -> Result<Response<Bytes>, String> {
+        let headers = [(CONTENT_TYPE.as_str(), "application/json")];
+        let send = || self.send_with(method.clone(), path, &headers, body.clone());
+        let mut result = send().await;
+        if self.is_patient && result.as_ref().is_ok_and(has_no_store) {
+            let mut attempts = 0..OPENING_ATTEMPTS_MAX;
+            while !result.as_ref().is_ok_and(|it| it.status().is_success()) && attempts.next().is_some() {
+                tokio::time::sleep(OPENING_PAUSE).await;
+                result = send().await;
+            }
+        }
+        Ok(result?)
+    }
+
+    pub async fn send_with(
+        &self,
+        method: Method,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: Bytes,
+    ) -> Result<Response<Bytes>, NoResponse> {
+        let failure = |why, is_sent| NoResponse { why: format!("{self}: {why}; {}", self.advice), is_sent };
+        let stream = timeout(CONNECT_TIMEOUT.min(self.response_timeout), self.connect()).await;
+        let stream = stream.unwrap_or_else(|_| Err("cannot connect: no answer".to_owned()));
+        let stream = stream.map_err(|why| failure(why, false))?;
+        let time_max = self.response_timeout;
+        let result = timeout(time_max, self.exchange(stream, method, path, headers, body)).await;
+        let result = result.unwrap_or_else(|_| Err(format!("no answer within {} s", time_max.as_secs())));
+        result.map_err(|why| failure(why, true))
+    }
+
+    /// Describes a response of Riak's API, whose errors are plain text.
+    pub fn failure_of_riak(&self, response: &Response<Bytes>) -> String {
+        let numbers = response.headers().get("x-cartwheel-error").map(http::HeaderValue::as_bytes);
+        let text = numbers.unwrap_or(response.body()).trim_ascii();
+        if matches!(response.status().as_u16(), 401 | 403 | 426) || text.is_empty() || text.starts_with(b"<")
+        {
+            return self.failure(response);
+        }
+        format!("{self}: {}", UserBytes::from(&text[..text.len().min(1_000)]))
+    }
+
+    fn failure(&self, response: &Response<Bytes>) -> String {
+        let why = match (serde_json::from_slice::<AdminError>(response.body()), response.status().as_u16()) {
+            (Ok(refused), _) => refused.message,
+            (_, 401) if self.credentials.is_some() => {
+                "refused this user, or the password in CARTWHEEL_PASSWORD; the node's log says which"
+                    .to_owned()
+            }
+            (_, 401) => {
+                "requires authentication; give --user and CARTWHEEL_PASSWORD, or --certificate".to_owned()
+            }
+            (_, 403) => String::from_utf8_lossy(response.body()).into_owned(),
+            (_, 426) => "security is on; use --node with its https address, and --ca".to_owned(),
+            (_, 503) if let Some(why) = one_line(response.body()) => why.to_owned(),
+            _ => format!("answered {}; is it a node of Cartwheel?", response.status()),
+        };
+        format!("{self}: {why}")
+    }
+
+    async fn connect(&self) -> Result<Stream, String> {
+        let host = self.authority.host().trim_matches(['[', ']']);
+        let stream = TcpStream::connect((host, self.authority.port_u16().unwrap_or(80))).await;
+        let stream = stream.map_err(|error| format!("cannot connect: {error}"))?;
+        match &self.tls {
+            _ if !self.uses_tls => Ok(Box::new(stream)),
+            None => Err("https needs a trusted certificate authority: pass --ca FILE".to_owned()),
+            Some(tls) => tls.connect(host, stream).await.map_err(|error| format!("TLS: {error}")),
+        }
+    }
+
+    async fn exchange(
+        &self,
+        stream: Stream,
+        method: Method,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: Bytes,
+    ) -> Result<Response<Bytes>, String> {
+        let mut request = Request::builder().method(method).uri(path).header(HOST, self.authority.as_str());
+        for (name, value) in headers {
+            request = request.header(*name, *value);
+        }
+        if let Some(credentials) = &self.credentials {
+            request = request.header(AUTHORIZATION, credentials);
+        }
+        let request = request.body(body).map_err(|error| error.to_string())?;
+        let response = async { Connection::new(stream).await?.send(request, RESPONSE_BYTES_MAX).await };
+        response.await.map_err(|error| match error {
+            Error::NoResponse(error) => format!("the connection broke: {error}"),
+            Error::Body(error) => format!("the response was cut off: {error}"),
+        })
+    }
+}
+
+fn has_no_store(response: &Response<Bytes>) -> bool {
+    !response.status().is_success()
+        && matches!(ErrorCode::of_response(response), ErrorCode::Starting | ErrorCode::StorageFailed)
+}
+
+/// Returns the body if it is one line of text, as a node without an open store sends it. Other programs usually send a
+/// page of several lines.
+fn one_line(body: &[u8]) -> Option<&str> {
+    let text = std::str::from_utf8(body).ok()?.trim();
+    Some(text).filter(|text| !text.is_empty() && text.lines().count() == 1 && !text.starts_with('<'))
+}
+
+fn to_json(body: &impl Serialize) -> Bytes {
+    serde_json::to_vec(body).expect("requests consist of JSON's types").into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_without_an_open_store_says_why() {
+        let client: Client = "127.0.0.1:8098".parse().expect("an address");
+        let failure = |body: &'static str| {
+            let mut response = Response::new(Bytes::from_static(body.as_bytes()));
+            *response.status_mut() = http::StatusCode::SERVICE_UNAVAILABLE;
+            client.failure(&response)
+        };
+        let why = "degraded: the store failed; ask another node";
+        assert_eq!(failure("degraded: the store failed; ask another node\n"), format!("{client}: {why}"));
+        for page in ["", "<html>busy</html>", "busy\nproxy"] {
+            assert!(failure(page).ends_with("503 Service Unavailable; is it a node of Cartwheel?"), "{page}");
+        }
+    }
+
+    #[test]
+    fn nodes_are_selected_by_url() {
+        for (text, expected) in [
+            ("http://127.0.0.1:8098", "http://127.0.0.1:8098"),
+            ("http://127.0.0.1:8098/", "http://127.0.0.1:8098"),
+            ("localhost:8098", "http://localhost:8098"),
+            ("[::1]:8098", "http://[::1]:8098"),
+            ("https://n1.shop:8443", "https://n1.shop:8443"),
+        ] {
+            assert_eq!(text.parse::<Client>().map(|client| client.to_string()), Ok(expected.to_owned()));
+        }
+        for text in ["", "http://", "n1", "ftp://127.0.0.1:8098", "http://127.0.0.1:8098/cluster"] {
+            assert!(text.parse::<Client>().is_err(), "{text:?}");
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! Prints results to standard output, and errors and progress to standard error.
+
+use std::borrow::Cow;
+use std::error::Error;
+use std::ffi::OsStr;
+use std::fmt::Display;
+use std::io::{self, ErrorKind, Write};
+use std::path::Path;
+use std::process::ExitCode;
+use std::sync::OnceLock;
+
+pub use cartwheel_sim::counted;
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use serde::Serialize;
+
+/// The exit status for bad input, and for nodes and clusters that could not be started.
+pub const BAD_INPUT: u8 = 2;
+
+/// The exit status of a command. An error is one line about bad input, for which `main` has an exit status.
+pub type CommandResult = Result<ExitCode, Box<dyn Error>>;
+
+/// The first error that occurred while printing a result.
+static WRITE_ERROR: OnceLock<io::Error> = OnceLock::new();
+
+/// Prints a result. If that fails, [`unwritten_result`] returns the error at the end of the command.
+pub fn print_line(message: &impl Display) {
+    match writeln!(io::stdout().lock(), "{}", as_text(message)) {
+        Err(error) if error.kind() != ErrorKind::BrokenPipe => _ = WRITE_ERROR.set(error),
+        // The reader may have closed the pipe (`| head`).
+        _ => {}
+    }
+}
+
+/// Escapes the control characters with which a name could steer a terminal. JSON and TOML keep their meaning, because they have
+/// the same escapes. Line feeds and tabs stay.
+pub fn as_text(message: &impl Display) -> String {
+    let mut text = String::new();
+    for letter in message.to_string().replace("\r\n", "\n").chars() {
+        match letter.is_control() && !matches!(letter, '\n' | '\t') {
+            true => text += &format!("\\u{:04x}", u32::from(letter)),
+            false => text.push(letter),
+        }
+    }
+    text
+}
+
+/// Returns an error if a part of the result could not be written, for example because the disk is full.
+pub fn unwritten_result() -> Option<String> {
+    WRITE_ERROR.get().map(|error| format!("the result could not be written to standard output: {error}"))
+}
+
+pub fn print_success<E>(result: &impl Display) -> Result<ExitCode, E> {
+    print_line(result);
+    Ok(ExitCode::SUCCESS)
+}
+
+pub fn print_report(report: &(impl Display + Serialize), json: bool) {
+    if json { print_line(&to_json(report)) } else { print_line(report) }
+}
+
+pub fn print_result<T: Serialize>(
+    json: bool,
+    what: &T,
+    show: impl FnOnce(&T) -> String,
+) -> Result<ExitCode, String> {
+    print_success(&if json { to_json(what) } else { show(what) })
+}
+
+pub fn to_json(report: &impl Serialize) -> String {
+    serde_json::to_string_pretty(report).expect("reports consist of JSON's types")
+}
+
+pub fn report_bad_input(message: &impl Display) -> ExitCode {
+    print_progress(&format_args!("cartwheel: {message}"));
+    ExitCode::from(BAD_INPUT)
+}
+
+/// Prints the reason to standard output, as `riak admin` does.
+pub fn print_refusal(why: &str) -> Result<ExitCode, String> {
+    print_line(&why);
+    Ok(ExitCode::FAILURE)
+}
+
+pub fn report_failure(message: &impl Display) -> ExitCode {
+    report_bad_input(message);
+    ExitCode::FAILURE
+}
+
+/// Returns `path` as an argument of a printed command, so that the command can be pasted into a shell.
+pub fn shell_path(path: &Path) -> String {
+    let text = path.display().to_string();
+    // Without a directory, `-x.toml` would be an option.
+    quoted(if text.starts_with('-') { format!("./{text}") } else { text })
+}
+
+/// Returns `word` as the user can paste it into a shell, as a part of a command.
+pub fn quoted(word: impl AsRef<OsStr>) -> String {
+    let word = word.as_ref().to_string_lossy();
+    // Only a NUL character cannot be quoted, and neither paths nor arguments contain one.
+    shlex::try_quote(&word).unwrap_or(Cow::Borrowed(&word)).into_owned()
+}
+
+pub fn print_progress(message: &impl Display) {
+    let _ignored = writeln!(io::stderr().lock(), "{}", as_text(message));
+}
+
+pub fn progress_bar(length: Option<u64>, template: &str) -> ProgressBar {
+    let style = ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar());
+    ProgressBar::with_draw_target(length, ProgressDrawTarget::stderr()).with_style(style)
+}
+
+/// Returns a line that shows `template` and the elapsed time, until it is dropped.
+pub fn spinner(template: &str) -> ProgressBar {
+    let bar = progress_bar(None, &format!("{{spinner}} {template} ({{elapsed}})"));
+    bar.enable_steady_tick(std::time::Duration::from_millis(200));
+    bar
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shell_reads_a_quoted_word_as_a_single_one() {
+        assert_eq!(quoted("carts/n1/node.toml"), "carts/n1/node.toml");
+        for word in ["my carts/node.toml", "#1", "it's $HOME", "http://[::1]:8098", ""] {
+            let line = format!("serve --config {}", quoted(word));
+            assert_eq!(shlex::split(&line).expect("closed quotes"), ["serve", "--config", word], "{line}");
+        }
+        assert_eq!(shell_path(Path::new("-x")), "./-x");
+    }
+
+    #[test]
+    fn control_characters_are_escaped_and_json_keeps_its_meaning() {
+        let name = "ä\x1b[2J\u{9b}\r.\n";
+        assert_eq!(as_text(&name), "ä\\u001b[2J\\u009b\\u000d.\n");
+        assert_eq!(serde_json::from_str::<String>(&as_text(&to_json(&name))).expect("JSON"), name);
+    }
+}

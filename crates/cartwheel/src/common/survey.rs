@@ -1,0 +1,72 @@
+//! Asks each member of a cluster for its status.
+
+use std::time::Duration;
+
+use cartwheel_node::{ClusterReport, Report};
+use serde::Serialize;
+
+use super::client::Client;
+
+/// A member that hangs must not hold up the command for long.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Serialize)]
+pub struct Survey {
+    pub cluster: ClusterReport,
+    pub nodes: Vec<NodeSurvey>,
+}
+
+#[derive(Serialize)]
+pub struct NodeSurvey {
+    pub name: String,
+    pub http: Option<String>,
+    /// The reason why there is no report.
+    pub silent: Option<String>,
+    pub report: Option<Report>,
+}
+
+pub async fn survey(client: &Client) -> Result<Survey, String> {
+    let cluster = client.cluster().await?;
+    let present =
+        cluster.members.iter().filter(|member| !["left", "removed"].contains(&member.status.as_str()));
+    let mut requests = tokio::task::JoinSet::new();
+    for (index, member) in present.enumerate() {
+        let http = if client.uses_tls { member.https.clone() } else { member.http.clone() };
+        let (name, other_node) = (member.name.clone(), http.as_deref().map(|http| client.other_node(http)));
+        let own_cluster = (cluster.cluster.clone(), cluster.identity.clone());
+        requests.spawn(async move {
+            let report = match other_node {
+                Some(Ok(client)) => status_within(&client, own_cluster).await,
+                _ => Err("it has not announced a usable HTTP address".to_owned()),
+            };
+            // For example, 127.0.0.1 leads to another node on every machine.
+            let report = report.and_then(|report| match report.about.node == name {
+                true => Ok(report),
+                false => Err(format!("its address leads to {}", report.about.node)),
+            });
+            let silent = report.as_ref().err().cloned();
+            (index, NodeSurvey { name, http, silent, report: report.ok() })
+        });
+    }
+    let mut nodes = requests.join_all().await;
+    nodes.sort_by_key(|(index, _)| *index);
+    Ok(Survey { cluster, nodes: nodes.into_iter().map(|(_, node)| node).collect() })
+}
+
+/// Refuses a node of another cluster, which may have the address and the name of a member.
+async fn status_within(node: &Client, (name, identity): (String, Option<String>)) -> Result<Report, String> {
+    let theirs = node.cluster().await?;
+    if theirs.cluster != name || identity.zip(theirs.identity).is_some_and(|(ours, theirs)| ours != theirs) {
+        return Err(format!("its address leads to another cluster, named {}", theirs.cluster));
+    }
+    node.get("/cartwheel/status").await
+}
+
+/// Returns the nodes that may hold data.
+pub async fn members(client: &Client) -> Result<Vec<NodeSurvey>, String> {
+    let mut client = client.clone();
+    client.response_timeout = STATUS_TIMEOUT;
+    let Survey { cluster, mut nodes } = survey(&client).await?;
+    nodes.retain(|node| cluster.members.iter().any(|it| it.name == node.name && it.status != "joining"));
+    Ok(nodes)
+}

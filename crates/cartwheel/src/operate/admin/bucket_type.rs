@@ -1,0 +1,85 @@
+use std::process::ExitCode;
+
+use cartwheel_node::{TypeReport, TypeRequest};
+use serde_json::{Map, Value};
+
+use super::erlang::term;
+use crate::common::client::Client;
+use crate::common::output::{print_line, print_refusal, print_success};
+
+#[derive(clap::Subcommand)]
+pub enum Command {
+    /// List all bucket types, and show which of them are active.
+    List,
+    /// Show the status and the properties of a bucket type.
+    Status {
+        /// The bucket type.
+        name: String,
+    },
+    /// Create a bucket type. Clients cannot use it until you activate it. Until then, you can create it again.
+    Create {
+        /// The bucket type.
+        name: String,
+        /// The properties as JSON, such as '{"props":{"n_val":2}}'. Other properties have their defaults.
+        props: Option<String>,
+    },
+    /// Activate a bucket type, so that clients can use it. You cannot undo this.
+    Activate {
+        /// The bucket type.
+        name: String,
+    },
+    /// Change properties of an active bucket type. Properties that are not given stay the same.
+    Update {
+        /// The bucket type.
+        name: String,
+        /// The properties as JSON, such as '{"props":{"n_val":2}}'.
+        props: String,
+    },
+}
+
+pub async fn run(command: Command, client: &Client) -> Result<ExitCode, String> {
+    let ([verb, doing, done], name, props) = match command {
+        Command::List => return list(client).await,
+        Command::Status { name } => return status(&name, client).await,
+        Command::Create { name, props } => (["create", "creating", "created"], name, props),
+        Command::Activate { name } => (["activate", "activating", "has been activated"], name, None),
+        Command::Update { name, props } => (["update", "updating", "updated"], name, Some(props)),
+    };
+    let props = match parse_props(props.as_deref().unwrap_or(r#"{"props":{}}"#)) {
+        Ok(props) => props,
+        Err(error) => return print_refusal(&format!("Cannot {verb} bucket type {name}: {error}")),
+    };
+    let request = TypeRequest { name: name.clone(), props };
+    match client.try_post(&format!("/cartwheel/types/{verb}"), &request).await? {
+        Ok(()) => print_success(&format!("{name} {done}")),
+        Err(why) => print_refusal(&format!("Error {doing} bucket type {name}:\n{why}")),
+    }
+}
+
+async fn list(client: &Client) -> Result<ExitCode, String> {
+    for TypeReport { name, active, .. } in client.get::<Vec<TypeReport>>("/cartwheel/types").await? {
+        print_line(&format!("{name} ({})", if active { "active" } else { "not active" }));
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn status(name: &str, client: &Client) -> Result<ExitCode, String> {
+    let types: Vec<TypeReport> = client.get("/cartwheel/types").await?;
+    let Some(bucket_type) = types.iter().find(|bucket_type| bucket_type.name == name) else {
+        return print_refusal(&format!("{name} is not an existing bucket type"));
+    };
+    let status = if bucket_type.active { "is active" } else { "has been created and may be activated" };
+    print_line(&format!("{name} {status}\n"));
+    for (property, value) in bucket_type.props.iter().rev() {
+        print_line(&format!("{property}: {}", term(value)));
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn parse_props(text: &str) -> Result<Map<String, Value>, &'static str> {
+    let Ok(Value::Object(mut fields)) = serde_json::from_str(text) else { return Err("invalid json") };
+    match fields.remove("props") {
+        Some(Value::Object(props)) => Ok(props),
+        _ => Err("no props field found in json"),
+    }
+}

@@ -1,0 +1,86 @@
+use std::process::ExitCode;
+
+use cartwheel_node::{AdminAnswer, ChangeKind, ChangeReport, CommitRequest};
+use serde_json::{Map, Value};
+
+use super::erlang::term;
+use crate::common::client::Client;
+use crate::common::output::{print_line, print_success};
+use crate::operate::cluster::{print_staged, show, stage};
+
+#[derive(clap::Subcommand)]
+pub enum Command {
+    /// Show the members, and how many partitions each of them owns.
+    Status,
+    /// Stage a new node to join the cluster. Send this to any member, and name the new node. (In Riak, you run this command on the new
+    /// node.)
+    Join {
+        /// The new node.
+        name: String,
+    },
+    /// Stage a member to leave. It then hands its data over to the other members.
+    Leave {
+        /// The member. The default is the node that receives the command.
+        name: Option<String>,
+    },
+    /// Stage the removal of a dead member, which can never return.
+    ForceRemove {
+        /// The dead member.
+        name: String,
+    },
+    /// Stage the replacement of a member by a new node, which takes over its partitions.
+    Replace {
+        /// The member that leaves.
+        name: String,
+        /// The new node.
+        with: String,
+    },
+    /// Stage the replacement of a dead member by a new node.
+    ForceReplace {
+        /// The dead member.
+        name: String,
+        /// The new node.
+        with: String,
+    },
+    /// Show the staged changes, and which partitions they would move.
+    Plan,
+    /// Commit the staged changes.
+    Commit,
+    /// Discard the staged changes.
+    Clear,
+}
+
+pub async fn run(command: Command, client: &Client) -> Result<ExitCode, String> {
+    let change = ChangeReport::new;
+    let change = match command {
+        Command::Status => return print_success(&show::status(&client.cluster().await?)),
+        Command::Plan => return print_staged(client, false, &client.plan().await?).await,
+        Command::Commit => {
+            let plan = client.plan().await?.plan.ok_or("no changes are staged")?;
+            let request = CommitRequest { plan: Some(plan.plan), force: false };
+            let _: AdminAnswer = client.post("/cartwheel/cluster/commit", &request).await?;
+            return print_success(&"Cluster changes committed");
+        }
+        Command::Clear => {
+            let _: AdminAnswer = client.post("/cartwheel/cluster/clear", &()).await?;
+            return print_success(&"Cleared staged cluster changes");
+        }
+        Command::Join { name } => change(name, ChangeKind::Join),
+        Command::Leave { name: Some(name) } => change(name, ChangeKind::Leave),
+        Command::Leave { name: None } => change(client.cluster().await?.node, ChangeKind::Leave),
+        Command::ForceRemove { name } => change(name, ChangeKind::Remove),
+        Command::Replace { name, with } => {
+            ChangeReport { with: Some(with), ..change(name, ChangeKind::Replace) }
+        }
+        Command::ForceReplace { name, with } => {
+            ChangeReport { with: Some(with), dead: true, ..change(name, ChangeKind::Replace) }
+        }
+    };
+    stage(client, false, &change).await
+}
+
+pub async fn stats(client: &Client) -> Result<ExitCode, String> {
+    let stats: Map<String, Value> = client.get("/stats").await?;
+    stats.iter().for_each(|(name, value)| print_line(&format!("{name} : {}", term(value))));
+    Ok(ExitCode::SUCCESS)
+}

@@ -1,0 +1,320 @@
+//! `cartwheel admin security` manages users, groups, sources and permissions.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::process::ExitCode;
+
+use cartwheel_node::{GrantReport, RoleReport, SecurityReport, SecurityRequest, SourceReport};
+
+use super::arguments;
+use super::grid::Grid;
+use crate::common::client::Client;
+use crate::common::output::{print_line, print_progress, print_refusal, report_bad_input};
+
+#[derive(clap::Subcommand)]
+pub enum Command {
+    /// Enable security in the whole cluster. Users must then authenticate, and can do only what they have permissions for.
+    Enable,
+    /// Stop authenticating clients and checking their permissions.
+    Disable,
+    /// Show whether security is enabled.
+    Status,
+    /// Add a user. The options are `password=PASSWORD` and `groups=GROUP[,GROUP]`.
+    AddUser(GranteeArgs),
+    /// Change a user. Options that are not given stay the same.
+    AlterUser(GranteeArgs),
+    /// Delete a user and its permissions.
+    DelUser(GranteeArgs),
+    /// Show a user and its groups.
+    PrintUser(GranteeArgs),
+    /// Show all users and their groups.
+    PrintUsers,
+    /// Add a group. The option `groups=GROUP[,GROUP]` names the groups that it belongs to.
+    AddGroup(GranteeArgs),
+    /// Change a group. Options that are not given stay the same.
+    AlterGroup(GranteeArgs),
+    /// Delete a group and its grants, and remove its members from it.
+    DelGroup(GranteeArgs),
+    /// Show a group, and the groups that it belongs to.
+    PrintGroup(GranteeArgs),
+    /// List every group that has been added to the cluster.
+    PrintGroups,
+    /// Let users connect from a network, and set how they authenticate.
+    AddSource {
+        /// The users, separated by commas, or `all`.
+        users: String,
+        /// The network, such as 10.0.0.0/8.
+        cidr: String,
+        /// The authentication method: trust, password or certificate.
+        method: String,
+    },
+    /// Stop letting users connect from a network.
+    DelSource {
+        /// The users, separated by commas, or `all`.
+        users: String,
+        /// The network, such as 10.0.0.0/8.
+        cidr: String,
+    },
+    /// Show all networks that users can connect from, with their authentication methods.
+    PrintSources,
+    /// Grant permissions: `PERMISSION[,PERMISSION] on any|TYPE [BUCKET] to WHO[,WHO]`
+    Grant {
+        /// The words of the command, in the form that is shown above. WHO is a user, a group or `all`.
+        #[arg(required = true)]
+        words: Vec<String>,
+    },
+    /// Revoke permissions: `PERMISSION[,PERMISSION] on any|TYPE [BUCKET] from WHO[,WHO]`
+    Revoke {
+        /// The words of the command, in the form that is shown above. WHO is a user, a group or `all`.
+        #[arg(required = true)]
+        words: Vec<String>,
+    },
+    /// Show the permissions of a user or a group: those of its groups, its own, and all of them together.
+    PrintGrants(GranteeArgs),
+}
+
+#[derive(clap::Args)]
+pub struct GranteeArgs {
+    /// The name of the user or the group.
+    name: String,
+    /// Options in the form KEY=VALUE. Only the commands that add or alter something use them.
+    options: Vec<String>,
+}
+
+pub async fn run(command: Command, client: &Client) -> Result<ExitCode, String> {
+    let role = |named: &GranteeArgs| arguments::role(&named.name, &named.options);
+    let request = match command {
+        Command::Enable => return enable(client).await,
+        Command::Disable => Ok(SecurityRequest::Disable),
+        Command::AddUser(named) => role(&named).map(SecurityRequest::AddUser),
+        Command::AlterUser(named) => role(&named).map(SecurityRequest::AlterUser),
+        Command::DelUser(named) => role(&named).map(SecurityRequest::DelUser),
+        Command::AddGroup(named) => role(&named).map(SecurityRequest::AddGroup),
+        Command::AlterGroup(named) => role(&named).map(SecurityRequest::AlterGroup),
+        Command::DelGroup(named) => role(&named).map(SecurityRequest::DelGroup),
+        Command::AddSource { users, cidr, method } => {
+            Ok(SecurityRequest::AddSource { users: arguments::roles(&users), cidr, method })
+        }
+        Command::DelSource { users, cidr } => {
+            Ok(SecurityRequest::DelSource { users: arguments::roles(&users), cidr })
+        }
+        Command::Grant { words } => arguments::grant(&words, "to").map(SecurityRequest::Grant),
+        Command::Revoke { words } => arguments::grant(&words, "from").map(SecurityRequest::Revoke),
+        _ => return show(command, &client.get("/cartwheel/security").await?),
+    };
+    match request {
+        Ok(request) => send(&request, client).await,
+        Err(why) => Ok(report_bad_input(&why)),
+    }
+}
+
+async fn send(request: &SecurityRequest, client: &Client) -> Result<ExitCode, String> {
+    match client.try_post("/cartwheel/security", request).await? {
+        Ok(()) => Ok(ExitCode::SUCCESS),
+        Err(why) => print_refusal(&why),
+    }
+}
+
+/// This also prints what operators must know, because they will need credentials from now on.
+async fn enable(client: &Client) -> Result<ExitCode, String> {
+    // The report is requested first, because the node may refuse this request once security is enabled.
+    let report: SecurityReport = client.get("/cartwheel/security").await?;
+    let cluster = client.cluster().await?;
+    let members =
+        cluster.members.iter().filter(|member| ["member", "leaving"].contains(&member.status.as_str()));
+    let without_https: Vec<&str> =
+        members.filter(|member| member.https.is_none()).map(|member| member.name.as_str()).collect();
+    let status = send(&SecurityRequest::Enable, client).await?;
+    if status == ExitCode::SUCCESS {
+        warnings(&report, &without_https).iter().for_each(print_progress);
+    }
+    Ok(status)
+}
+
+fn warnings(report: &SecurityReport, without_https: &[&str]) -> Vec<String> {
+    let mut lines = vec![
+        "security is on: each node that learns of it refuses plain HTTP from now on, also for operators; use --node with an https \
+         address, and --ca"
+            .to_owned(),
+    ];
+    if !without_https.is_empty() {
+        let nodes = without_https.join(", ");
+        lines.push(format!("these nodes cannot be queried, as they have no https address: {nodes}"));
+    }
+    match report.admins.as_slice() {
+        [] => lines.push(
+            "NOBODY may administer the cluster over the network any more: no user that could log in from anywhere was \
+             granted cartwheel.admin"
+                .to_owned(),
+        ),
+        admins => lines.push(format!("these users may administer the cluster: {}", admins.join(", "))),
+    }
+    if report.admins.is_empty() || !without_https.is_empty() {
+        lines.push(
+            "to regain access, set `enabled = false` in the file that `security` names in one node's configuration (restart the node if \
+             it named none); that node then admits everybody, so run `security disable` there, or grant what is missing \
+             (docs/operate/users.md)"
+                .to_owned(),
+        );
+    }
+    lines
+}
+
+fn show(command: Command, report: &SecurityReport) -> Result<ExitCode, String> {
+    let SecurityReport { users, groups, .. } = report;
+    let with_name = |roles: &[RoleReport], name: &str| -> Vec<RoleReport> {
+        roles.iter().filter(|role| role.name == name).cloned().collect()
+    };
+    match command {
+        Command::Status => {
+            print_line(&if report.enabled { "Enabled" } else { "Disabled" });
+            if report.enabled != report.enabled_here {
+                let here = if report.enabled_here { "on" } else { "off" };
+                print_progress(&format!(
+                    "but security is {here} at the queried node: the security file in its configuration has priority"
+                ));
+            }
+        }
+        Command::PrintUsers => print_line(&user_table(users)),
+        Command::PrintUser(GranteeArgs { name, .. }) => match &with_name(users, &name)[..] {
+            [] => return print_refusal(&format!("User not recognized: {name}")),
+            users => print_line(&user_table(users)),
+        },
+        Command::PrintGroups => print_line(&group_table(groups)),
+        Command::PrintGroup(GranteeArgs { name, .. }) => match &with_name(groups, &name)[..] {
+            [] => return print_refusal(&format!("Group not recognized: {name}")),
+            groups => print_line(&group_table(groups)),
+        },
+        Command::PrintSources => print_line(&source_table(report)),
+        Command::PrintGrants(GranteeArgs { name, .. }) => {
+            let name = arguments::roles(&name).pop().unwrap_or_default();
+            if name != "all" && !users.iter().chain(groups).any(|role| role.name == name) {
+                return print_refusal(&format!("Name not recognized: {name}"));
+            }
+            print_line(&grants(report, &name));
+        }
+        _ => {}
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn cell(text: impl Into<String>) -> Vec<String> {
+    vec![text.into()]
+}
+
+fn user_table(users: &[RoleReport]) -> Grid {
+    let mut grid = Grid::new(&[("username", 20), ("groups", 20), ("password", 20), ("options", 20)]);
+    for user in users {
+        // Neither the password nor its hash is ever shown.
+        let password = if user.has_password { "********" } else { "" };
+        grid.row(&[cell(&user.name), user.groups.iter().cloned().collect(), cell(password), cell("[]")]);
+    }
+    grid
+}
+
+fn group_table(groups: &[RoleReport]) -> Grid {
+    let mut grid = Grid::new(&[("group", 20), ("groups", 20), ("options", 20)]);
+    for group in groups {
+        grid.row(&[cell(&group.name), group.groups.iter().cloned().collect(), cell("[]")]);
+    }
+    grid
+}
+
+fn source_table(report: &SecurityReport) -> Grid {
+    let mut by_network_and_method: BTreeMap<(&str, &str), Vec<String>> = BTreeMap::new();
+    for SourceReport { user, cidr, method } in &report.sources {
+        by_network_and_method.entry((cidr, method)).or_default().push(user.clone());
+    }
+    let mut grid = Grid::new(&[("users", 20), ("cidr", 18), ("source", 11), ("options", 10)]);
+    for ((cidr, method), users) in by_network_and_method {
+        grid.row(&[users, cell(cidr), cell(method), cell("[]")]);
+    }
+    grid
+}
+
+/// Formats the three tables of Riak: the permissions of the groups, the role's own permissions, and all of them together.
+fn grants(report: &SecurityReport, name: &str) -> String {
+    let kind = if report.groups.iter().any(|group| group.name == name) { "group" } else { "user" };
+    let inherited = inherited_groups(report, name);
+    let words = |grant: &GrantReport| grant.permissions.iter().cloned().collect::<Vec<_>>();
+    let mut inherited_table = Grid::new(&[("group", 20), ("type", 10), ("bucket", 10), ("grants", 40)]);
+    let mut own_table = Grid::new(&[("type", 10), ("bucket", 10), ("grants", 40)]);
+    let mut all: BTreeMap<(&str, &str), BTreeSet<String>> = BTreeMap::new();
+    let mut notes = String::new();
+    for grant in &report.grants {
+        let bucket_type = grant.bucket_type.as_deref().unwrap_or("ANY");
+        let bucket = grant.bucket.as_deref().unwrap_or("*");
+        if grant.role == name {
+            own_table.row(&[cell(bucket_type), cell(bucket), words(grant)]);
+        } else if grant.role == "all" || inherited.contains(grant.role.as_str()) {
+            inherited_table.row(&[cell(&grant.role), cell(bucket_type), cell(bucket), words(grant)]);
+        } else {
+            continue;
+        }
+        all.entry((bucket_type, bucket)).or_default().extend(grant.permissions.iter().cloned());
+        for mistake in &grant.mistakes {
+            notes.push_str(&format!("\n\nNote: {mistake}"));
+        }
+    }
+    let mut cumulative = Grid::new(&[("type", 10), ("bucket", 10), ("grants", 40)]);
+    for ((bucket_type, bucket), permissions) in all {
+        cumulative.row(&[cell(bucket_type), cell(bucket), permissions.into_iter().collect()]);
+    }
+    format!(
+        "Inherited permissions ({kind}/{name})\n\n{inherited_table}\n\nDedicated permissions ({kind}/{name})\n\n{own_table}\n\n\
+         Cumulative permissions ({kind}/{name})\n\n{cumulative}{notes}"
+    )
+}
+
+fn inherited_groups<'a>(report: &'a SecurityReport, name: &str) -> BTreeSet<&'a str> {
+    let of = |name: &str| {
+        let role = report.users.iter().chain(&report.groups).find(|role| role.name == name);
+        role.into_iter().flat_map(|role| role.groups.iter().map(String::as_str))
+    };
+    let (mut groups, mut unvisited) = (BTreeSet::new(), of(name).collect::<Vec<&str>>());
+    while let Some(group) = unvisited.pop() {
+        if groups.insert(group) {
+            unvisited.extend(of(group));
+        }
+    }
+    groups
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn grants_without_effect_are_explained() {
+        let grant = |bucket: Option<&str>, mistakes: &[&str]| GrantReport {
+            role: "alice".to_owned(),
+            bucket_type: Some("any".to_owned()),
+            bucket: bucket.map(str::to_owned),
+            permissions: BTreeSet::from(["riak_kv.get".to_owned()]),
+            mistakes: mistakes.iter().map(|why| (*why).to_owned()).collect(),
+        };
+        let output =
+            |grant| grants(&SecurityReport { grants: vec![grant], ..SecurityReport::default() }, "alice");
+        assert!(output(grant(Some("carts"), &["it allows nothing"])).ends_with("Note: it allows nothing"));
+        assert!(!output(grant(None, &[])).contains("Note"));
+    }
+
+    #[test]
+    fn enabling_security_explains_how_to_regain_access() {
+        let locked_out = warnings(&SecurityReport::default(), &["n1"]).join("\n");
+        for expected in [
+            "refuses plain HTTP",
+            "cannot be queried, as they have no https address: n1",
+            "NOBODY may administer",
+            "to regain access",
+        ] {
+            assert!(locked_out.contains(expected), "{locked_out}");
+        }
+        let report = SecurityReport { admins: vec!["oscar".to_owned()], ..SecurityReport::default() };
+        let fine = warnings(&report, &[]).join("\n");
+        assert!(
+            fine.contains("these users may administer the cluster: oscar")
+                && !fine.contains("to regain access"),
+            "{fine}"
+        );
+    }
+}

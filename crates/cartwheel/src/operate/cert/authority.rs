@@ -1,0 +1,245 @@
+//! Implements a certificate authority, and the certificates that it signs. Existing files are never overwritten, and
+//! only the owner can read the keys.
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::net::IpAddr;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
+    KeyPair, KeyUsagePurpose, SanType,
+};
+
+use super::verify::Verifier;
+use crate::common::output::print_progress;
+
+const DAY: Duration = Duration::from_secs(24 * 3_600);
+/// The validity of a certificate begins this long before its creation, because the clocks of other machines may be
+/// behind.
+const CLOCK_SKEW_MAX: Duration = Duration::from_secs(3_600);
+const FILE_NAME: &str = "ca";
+
+pub struct Authority {
+    issuer: Issuer<'static, KeyPair>,
+    verifier: Verifier,
+}
+
+impl Authority {
+    /// Returns the paths of the new files.
+    pub fn make(dir: &Path, days: u32) -> Result<Vec<PathBuf>, String> {
+        let key = KeyPair::generate().map_err(|error| error.to_string())?;
+        // The id distinguishes this authority from others, which could otherwise have the same name.
+        let id: String =
+            key.public_key_raw().iter().rev().take(4).map(|byte| format!("{byte:02x}")).collect();
+        let mut params = new_params(&format!("Cartwheel authority {id}"), days);
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+        let certificate = params.self_signed(&key).map_err(|error| error.to_string())?;
+        write_pair(dir, FILE_NAME, &certificate.pem(), &key.serialize_pem())
+    }
+
+    pub fn open(dir: &Path) -> Result<Self, String> {
+        let [certificate, key] = ["pem", "key"].map(|end| dir.join(format!("{FILE_NAME}.{end}")));
+        let pair = KeyPair::from_pem(&read(&key)?)
+            .map_err(|error| format!("{}: contains no private key: {error}", key.display()))?;
+        let unusable = |why: String| format!("{}: {why}", certificate.display());
+        let verifier = Verifier::new(&read(&certificate)?, pair.public_key_raw()).map_err(unusable)?;
+        let issuer = Issuer::from_ca_cert_der(&verifier.authority, pair)
+            .map_err(|error| unusable(format!("contains no CA certificate: {error}")))?;
+        Ok(Self { issuer, verifier })
+    }
+
+    /// Writes a new key and its certificate to `dir`, and returns the paths of the files. `hosts` are those that clients use for a node.
+    /// `None` creates the certificate of a client.
+    pub fn issue(
+        &self,
+        name: &str,
+        hosts: Option<&[String]>,
+        days: u32,
+        dir: &Path,
+    ) -> Result<Vec<PathBuf>, String> {
+        if name.is_empty() || name == FILE_NAME || name.contains(['/', '\\', '\0']) {
+            return Err(format!("{name:?} cannot be the name of a file beside {FILE_NAME}.pem"));
+        }
+        let mut params = new_params(name, days);
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+        if let Some(hosts) = hosts {
+            params.subject_alt_names = alternatives(name, hosts)?;
+            // A node connects to its peers, and accepts connections from them.
+            params.extended_key_usages.insert(0, ExtendedKeyUsagePurpose::ServerAuth);
+        }
+        params.is_ca = IsCa::ExplicitNoCa;
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        params.use_authority_key_identifier_extension = true;
+        let key = KeyPair::generate().map_err(|error| error.to_string())?;
+        let outlives_authority = params.not_after > self.verifier.expires;
+        if outlives_authority {
+            params.not_after = self.verifier.expires.into();
+        }
+        let certificate = params.signed_by(&key, &self.issuer).map_err(|error| error.to_string())?;
+        let verified = self.verifier.verify(certificate.der(), name, hosts);
+        verified.map_err(|why| {
+            format!("the certificate for {name:?} would not verify, so nothing is written: {why}")
+        })?;
+        let files = write_pair(dir, name, &certificate.pem(), &key.serialize_pem())?;
+        if outlives_authority {
+            let at = humantime::format_rfc3339_seconds(self.verifier.expires);
+            print_progress(&format!(
+                "warning: the certificate for {name:?} expires with its authority at {at}, and not after {days} days"
+            ));
+        }
+        Ok(files)
+    }
+}
+
+fn new_params(common_name: &str, days: u32) -> CertificateParams {
+    let mut params = CertificateParams::default();
+    params.distinguished_name = DistinguishedName::new();
+    params.distinguished_name.push(DnType::CommonName, common_name);
+    let now = SystemTime::now();
+    (params.not_before, params.not_after) = ((now - CLOCK_SKEW_MAX).into(), (now + days * DAY).into());
+    params
+}
+
+fn alternatives(name: &str, hosts: &[String]) -> Result<Vec<SanType>, String> {
+    if !cartwheel_node::is_provable(name) {
+        return Err(format!(
+            "cannot issue a certificate for the node {name:?}; use only letters, digits, - and ."
+        ));
+    }
+    let alternative = |host: &String| match host.parse::<IpAddr>() {
+        Ok(address) => Ok(SanType::IpAddress(address)),
+        Err(_) if cartwheel_node::is_provable(host) => dns(host),
+        Err(_) => Err(format!("--host {host:?}: neither a name nor an address")),
+    };
+    std::iter::once(dns(name)).chain(hosts.iter().filter(|host| *host != name).map(alternative)).collect()
+}
+
+fn dns(name: &str) -> Result<SanType, String> {
+    name.try_into().map(SanType::DnsName).map_err(|error: rcgen::Error| error.to_string())
+}
+
+/// Writes `NAME.pem` and `NAME.key` in `dir`, and returns their paths.
+fn write_pair(dir: &Path, name: &str, certificate: &str, key: &str) -> Result<Vec<PathBuf>, String> {
+    fs::create_dir_all(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
+    let [certificate_path, key_path] = ["pem", "key"].map(|end| dir.join(format!("{name}.{end}")));
+    // Both files are checked before anything is written, because a new key is useless with an old certificate.
+    for path in [&certificate_path, &key_path] {
+        if path.symlink_metadata().is_ok() {
+            return Err(format!("{}: already exists, and is not overwritten", path.display()));
+        }
+    }
+    write(&key_path, key, 0o600)?;
+    write(&certificate_path, certificate, 0o644)?;
+    Ok(vec![certificate_path, key_path])
+}
+
+fn write(path: &Path, text: &str, mode: u32) -> Result<(), String> {
+    let file = File::options().write(true).create_new(true).mode(mode).open(path);
+    let written = file.and_then(|mut file| file.write_all(text.as_bytes()));
+    written.map_err(|error| format!("{}: {error}", path.display()))
+}
+
+fn read(path: &Path) -> Result<String, String> {
+    fs::read_to_string(path).map_err(|error| format!("{}: cannot be read: {error}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    #[test]
+    fn keys_are_private_and_existing_files_are_kept() {
+        let dir = tempfile::tempdir().expect("a directory");
+        Authority::make(dir.path(), 1).expect("made");
+        let authority = Authority::open(dir.path()).expect("the authority exists");
+        let issue = || authority.issue("n1", Some(&["127.0.0.1".to_owned()]), 1, dir.path());
+        let files = issue().expect("issued");
+        let mode =
+            |path: &Path| std::fs::metadata(path).expect("the path exists").permissions().mode() & 0o777;
+        assert_eq!(mode(&files[1]) & 0o077, 0);
+        assert_eq!(mode(&dir.path().join("ca.key")) & 0o077, 0);
+
+        let key = read(&files[1]).expect("the path exists");
+        let why = issue().expect_err("an existing certificate is not overwritten");
+        assert!(why.ends_with("n1.pem: already exists, and is not overwritten"), "{why}");
+        assert_eq!(read(&files[1]).expect("the path exists"), key);
+        assert!(Authority::make(dir.path(), 1).is_err());
+    }
+
+    /// Writes an authority as another tool might.
+    fn foreign_authority(change: fn(&mut CertificateParams)) -> tempfile::TempDir {
+        let (dir, key) = (tempfile::tempdir().expect("a directory"), KeyPair::generate().expect("a key"));
+        let mut params = new_params("other", 5);
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        change(&mut params);
+        let certificate = params.self_signed(&key).expect("signed");
+        write_pair(dir.path(), FILE_NAME, &certificate.pem(), &key.serialize_pem()).expect("written");
+        dir
+    }
+
+    fn issue_in(dir: &Path, host: &str) -> Result<Vec<PathBuf>, String> {
+        Authority::open(dir)?.issue("n1", Some(&[host.to_owned()]), 397, dir)
+    }
+
+    #[test]
+    fn certificates_that_would_not_verify_are_not_written() {
+        let only_example = |params: &mut CertificateParams| {
+            let permitted_subtrees = vec![rcgen::GeneralSubtree::DnsName("example".to_owned())];
+            params.name_constraints =
+                Some(rcgen::NameConstraints { permitted_subtrees, excluded_subtrees: Vec::new() });
+        };
+        let mixed = foreign_authority(|_| {});
+        fs::write(mixed.path().join("ca.key"), KeyPair::generate().expect("a key").serialize_pem())
+            .expect("written");
+        for (dir, host, words) in [
+            (mixed, "a", "no certificate for the key"),
+            (foreign_authority(|it| it.not_after = it.not_before), "a", "has expired"),
+            (foreign_authority(|it| it.not_before = it.not_after), "a", "not valid yet"),
+            (foreign_authority(|it| it.is_ca = IsCa::ExplicitNoCa), "a", "may not sign"),
+            (foreign_authority(|it| it.key_usages = vec![KeyUsagePurpose::CrlSign]), "a", "may not sign"),
+            (
+                foreign_authority(|it| it.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth]),
+                "a",
+                "servers",
+            ),
+            (foreign_authority(|it| it.distinguished_name.push(DnType::CommonName, "n1")), "a", "same name"),
+            (foreign_authority(only_example), "a.example", "would not verify"),
+            (foreign_authority(|_| {}), "a.example.", "would not verify"),
+        ] {
+            let why = issue_in(dir.path(), host).expect_err(words);
+            assert!(why.contains(words), "{why}");
+            assert_eq!(fs::read_dir(dir.path()).expect("the path exists").count(), 2, "{why}");
+        }
+    }
+
+    #[test]
+    fn a_certificate_expires_with_its_authority_which_need_not_be_the_first_in_its_file() {
+        let (old, new) = (foreign_authority(|_| {}), foreign_authority(|it| it.not_after += DAY));
+        let [old_pem, new_pem] =
+            [&old, &new].map(|dir| read(&dir.path().join("ca.pem")).expect("the path exists"));
+        fs::write(new.path().join("ca.pem"), old_pem + &new_pem).expect("written");
+        let issued = read(&issue_in(new.path(), "::1").expect("issued")[0]).expect("the path exists");
+        let expires = |text: &str| {
+            let (_, pem) = x509_parser::pem::parse_x509_pem(text.as_bytes()).expect("PEM");
+            pem.parse_x509().expect("a certificate").validity().not_after
+        };
+        assert_eq!(expires(&issued), expires(&new_pem));
+    }
+
+    #[test]
+    fn invalid_names_are_refused() {
+        let dir = tempfile::tempdir().expect("a directory");
+        Authority::make(dir.path(), 1).expect("made");
+        let authority = Authority::open(dir.path()).expect("the authority exists");
+        for name in ["", "ca", "../n1", "n 1", "riak@127.0.0.1"] {
+            assert!(authority.issue(name, Some(&[]), 1, dir.path()).is_err(), "{name:?}");
+        }
+        assert!(authority.issue("n1", Some(&["no host".to_owned()]), 1, dir.path()).is_err());
+    }
+}

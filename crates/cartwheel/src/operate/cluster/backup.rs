@@ -1,0 +1,75 @@
+//! `cartwheel cluster backup --all` makes a backup of every member.
+
+use std::process::ExitCode;
+
+use cartwheel_node::{BackupReport, BackupRequest};
+use serde::Serialize;
+use tokio::task::JoinSet;
+
+use crate::common::client::Client;
+use crate::common::output::{print_line, print_progress, report_failure, spinner, to_json};
+use crate::common::survey::{NodeSurvey, members};
+
+#[derive(Serialize)]
+struct NodeBackup {
+    node: String,
+    backup: Option<BackupReport>,
+    error: Option<String>,
+    /// The node had a backup of this name already.
+    kept: bool,
+}
+
+/// All members begin at once, because a key that is deleted between two backups may return after a restore.
+pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode, String> {
+    let mut running = JoinSet::new();
+    for NodeSurvey { name: node, http, silent, .. } in members(client).await? {
+        let other_node = silent.map_or_else(|| client.other_node(&http.unwrap_or_default()), Err);
+        let request = BackupRequest { name: name.to_owned() };
+        running.spawn(async move {
+            let result = async {
+                other_node?.post::<Option<BackupReport>>("/cartwheel/backup?keep=true", &request).await
+            }
+            .await;
+            NodeBackup {
+                node,
+                kept: result == Ok(None),
+                error: result.as_ref().err().cloned(),
+                backup: result.ok().flatten(),
+            }
+        });
+    }
+    let (bar, mut all) = (spinner("{pos} of {len} members have finished"), Vec::new());
+    bar.set_length(running.len() as u64);
+    while let Some(ended) = running.join_next().await {
+        all.push(ended.map_err(|error| error.to_string())?);
+        bar.inc(1);
+    }
+    bar.finish_and_clear();
+    all.sort_by(|a, b| a.node.cmp(&b.node));
+    let line = |NodeBackup { node, backup, error, kept }: &NodeBackup| match backup {
+        Some(BackupReport { path, records, bytes }) => {
+            format!(
+                "{node}: copied {records} keys, {bytes} bytes, to {path} on its machine; deleted keys count too"
+            )
+        }
+        None if *kept => format!("{node}: keeps the backup {name} that it has made before"),
+        None => format!("{node}: failed: {}", error.as_deref().unwrap_or_default()),
+    };
+    print_line(&if json { to_json(&all) } else { all.iter().map(line).collect::<Vec<_>>().join("\n") });
+    let failed: Vec<&str> = all.iter().filter(|it| it.error.is_some()).map(|it| it.node.as_str()).collect();
+    if all.iter().all(|it| it.kept) {
+        return Err(format!("the backup {name} is there already; choose another name"));
+    }
+    if failed.is_empty() {
+        if all.iter().any(|it| it.kept) {
+            print_progress(
+                &"cartwheel: warning: some backups are older; keys that were deleted since may return after a restore",
+            );
+        }
+        return Ok(ExitCode::SUCCESS);
+    }
+    Ok(report_failure(&format!(
+        "the backup is not complete: it lacks {}; the same command adds what is missing",
+        failed.join(", ")
+    )))
+}

@@ -1,0 +1,123 @@
+//! `cartwheel cluster ok-to-stop` checks that no key loses its quorum or its last copy if a member is stopped.
+
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use cartwheel_core::membership::{MemberCondition, StopCheck, member_name};
+use http::Method;
+use serde::Serialize;
+
+use crate::common::client::Client;
+use crate::common::output::{counted, print_progress, print_result};
+use crate::common::survey::{NodeSurvey, Survey, survey};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+#[derive(Debug, PartialEq, Eq, Serialize)]
+struct Verdict {
+    node: String,
+    ok: bool,
+    waits_for: Vec<String>,
+}
+
+#[derive(clap::Args)]
+pub struct Args {
+    /// The member that is to be stopped. The default is the node that is asked.
+    name: Option<String>,
+    /// Wait until the member can be stopped.
+    #[arg(long)]
+    wait: bool,
+    /// Stop waiting when other members have been down for this long, as when the whole cluster is stopped. The exit status is 1.
+    #[arg(long, value_name = "SECONDS", requires = "wait")]
+    give_up_after: Option<u64>,
+    /// Accept that keys with fewer than three homes lose their quorum, or their last copy.
+    #[arg(long)]
+    allow_few_homes: bool,
+}
+
+pub async fn run(
+    client: &Client,
+    Args { name, wait, give_up_after, allow_few_homes }: Args,
+    json: bool,
+) -> Result<ExitCode, String> {
+    let (mut last, mut all_ran_at) = (Vec::new(), Instant::now());
+    let (name, member, check, waits_for) = loop {
+        let survey = survey(&client.patient()).await?;
+        let member = stopping_member(&survey, name.as_deref())?;
+        let check = stop_check(&survey);
+        let now: Vec<String> = check.obstacles(&member).iter().map(ToString::to_string).collect();
+        let is_other = |node: &&NodeSurvey| node.name != member && check.members.contains_key(&node.name);
+        let gives_up = match give_up_after {
+            Some(seconds) if is_any_down(client, survey.nodes.iter().filter(is_other)).await => {
+                all_ran_at.elapsed().as_secs() >= seconds
+            }
+            _ => {
+                all_ran_at = Instant::now();
+                false
+            }
+        };
+        if now.is_empty() || !wait || gives_up {
+            break (name.unwrap_or(survey.cluster.node), member, check, now);
+        }
+        if now != last {
+            print_progress(&format!("waiting: {}", now.join("; ")));
+        }
+        last = now;
+        tokio::time::sleep(POLL_INTERVAL).await;
+    };
+    if waits_for.is_empty() && check.has_too_few_homes(&member) && !allow_few_homes {
+        return Err(format!(
+            "some keys have {}, and lose their quorum whenever one of these stops; --allow-few-homes accepts that",
+            counted(check.homes_min.into(), "home")
+        ));
+    }
+    let verdict = Verdict { node: name.clone(), ok: waits_for.is_empty(), waits_for };
+    print_result(json, &verdict, |verdict| match verdict.ok {
+        true => format!("{name} can be stopped"),
+        false => format!("do not stop {name} yet (--wait waits):\n  {}", verdict.waits_for.join("\n  ")),
+    })?;
+    Ok(if verdict.ok { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+fn stopping_member(Survey { cluster, .. }: &Survey, name: Option<&str>) -> Result<String, String> {
+    let Some(name) = name else { return Ok(cluster.node.clone()) };
+    let is_known = |name: &str| cluster.members.iter().any(|member| member.name == name);
+    if !is_known(name) {
+        return Err(format!("the cluster has no node {name:?}; `cartwheel cluster status` lists its nodes"));
+    }
+    Ok(member_name(name, is_known))
+}
+
+fn stop_check(Survey { cluster, nodes }: &Survey) -> StopCheck {
+    let mut check = StopCheck::default();
+    check.is_ring_changing = cluster.ring.phase != "settled";
+    check.homes_min = cluster.ring.lowest_n_val.unwrap_or(u8::MAX).min(cluster.ring.n);
+    for NodeSurvey { name, silent, report, .. } in nodes {
+        let mut active =
+            cluster.members.iter().filter(|it| ["member", "leaving"].contains(&it.status.as_str()));
+        let Some(member) = active.find(|it| it.name == *name) else { continue };
+        let condition = report.as_ref().map(|report| {
+            let mut condition = MemberCondition::default();
+            let why = report.held_back.as_deref().unwrap_or("it is not a member");
+            condition.held_back = (!report.serves).then(|| why.to_owned());
+            condition.is_fetching = member.recovering || report.recovering + report.fetches > 0;
+            condition.hints = report.hints.iter().map(|hint| (hint.home.clone(), hint.keys)).collect();
+            condition.has_open_handoff = report.handoff_open > 0;
+            condition
+        });
+        check.members.insert(name.clone(), condition.ok_or_else(|| silent.clone().unwrap_or_default()));
+    }
+    check
+}
+
+/// A node that opens its store has no report either, but it answers, and is worth waiting for.
+async fn is_any_down(client: &Client, nodes: impl Iterator<Item = &NodeSurvey>) -> bool {
+    for node in nodes.filter(|node| node.report.is_none()) {
+        let Ok(other) = client.other_node(node.http.as_deref().unwrap_or_default()) else { return true };
+        if other.send_with(Method::GET, "/health", &[], Bytes::new()).await.is_err() {
+            return true;
+        }
+    }
+    false
+}

@@ -1,0 +1,218 @@
+//! `cartwheel cluster transfers` shows the data transfers between nodes. With `--watch`, it continues until all of them have
+//! finished.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use cartwheel_node::MemberReport;
+use indicatif::{MultiProgress, ProgressBar};
+use serde::Serialize;
+
+use super::show;
+use crate::common::client::Client;
+use crate::common::output::{print_progress, print_result, progress_bar};
+use crate::common::survey::{Survey, survey};
+use crate::common::table::Table;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The members notice within this many polls that a node has stopped.
+const DOUBTFUL_POLLS_MAX: u32 = 30;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+struct NodeTransfers {
+    node: String,
+    status: String,
+    /// The partitions that this node has fetched as a new home.
+    fetched: usize,
+    to_fetch: usize,
+    /// The comparisons with other homes that these partitions still need.
+    fetches: usize,
+    /// The partitions that may contain records for other nodes.
+    handoff_open: usize,
+    records_given: u64,
+    /// The maximum number of records per second for background work, or `None` if there is no limit.
+    background_rate: Option<u32>,
+    silent: Option<String>,
+    is_idle: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+struct Transfers {
+    phase: String,
+    epoch: u64,
+    all: usize,
+    done: usize,
+    nodes: Vec<NodeTransfers>,
+    /// Each sentence names something that has yet to happen.
+    waits_for: Vec<String>,
+}
+
+impl Transfers {
+    fn from_survey(survey: &Survey) -> Self {
+        let cluster = &survey.cluster;
+        let node_transfers = |node: &crate::common::survey::NodeSurvey| {
+            let member = cluster.members.iter().find(|member| member.name == node.name);
+            let transfers = member.map(|member| member.transfers).unwrap_or_default();
+            let report = node.report.as_ref();
+            NodeTransfers {
+                node: node.name.clone(),
+                status: member.map(|member| member.status.clone()).unwrap_or_default(),
+                fetched: transfers.done,
+                to_fetch: transfers.all,
+                fetches: report.map_or(0, |report| report.fetches),
+                handoff_open: report.map_or(0, |report| report.handoff_open),
+                records_given: report.map_or(0, |report| report.records_given),
+                background_rate: report.and_then(|report| Some(report.background?.rate)),
+                silent: node.silent.clone(),
+                is_idle: report.is_none_or(|report| {
+                    report.fetches == 0
+                        && report.handoff_open == 0
+                        && (report.membership_idle || !report.serves)
+                }),
+            }
+        };
+        let nodes: Vec<_> = survey.nodes.iter().map(node_transfers).collect();
+        Self {
+            phase: cluster.ring.phase.clone(),
+            epoch: cluster.ring.epoch,
+            all: cluster.transfers.all,
+            done: cluster.transfers.done,
+            waits_for: waits_for(survey, &nodes),
+            nodes,
+        }
+    }
+
+    fn is_finished(&self) -> bool {
+        self.phase == "settled" && self.waits_for.is_empty()
+    }
+
+    fn unasked(&self) -> impl Iterator<Item = (&String, &String)> {
+        let members = self.nodes.iter().filter(|node| node.status != "joining");
+        members.filter_map(|node| Some((&node.node, node.silent.as_ref()?)))
+    }
+
+    fn handoff_open(&self) -> usize {
+        self.nodes.iter().map(|node| node.handoff_open).sum()
+    }
+}
+
+fn waits_for(survey: &Survey, nodes: &[NodeTransfers]) -> Vec<String> {
+    let ring = &survey.cluster.ring;
+    let members =
+        survey.cluster.members.iter().filter(|it| ["member", "leaving"].contains(&it.status.as_str()));
+    let wait = |member: &MemberReport| {
+        let (name, node) = (&member.name, nodes.iter().find(|node| node.node == member.name)?);
+        // A member that this command cannot reach may still be running, which the other members then know.
+        let is_missing = node.silent.is_some() && !["alive", "self"].contains(&member.seen.as_str());
+        Some(if is_missing {
+            let way_out = if ring.phase == "copying" { ", or `cancel` the change" } else { "" };
+            format!("{name} does not answer: start it, or `remove` it if it is dead{way_out}")
+        } else if !member.knows_ring {
+            format!("{name} has not confirmed epoch {}", ring.epoch)
+        } else if node.fetched < node.to_fetch {
+            format!("{name} has fetched {} of {} partitions", node.fetched, node.to_fetch)
+        } else if node.handoff_open > 0 {
+            format!("{name} has {} partitions to scan", node.handoff_open)
+        } else if member.status == "leaving" {
+            format!("{name} has not left yet")
+        } else if !node.is_idle {
+            format!("{name} is still working")
+        } else {
+            return None;
+        })
+    };
+    members.filter_map(wait).collect()
+}
+
+pub async fn run(client: &Client, watch: bool, json: bool) -> Result<ExitCode, String> {
+    if watch {
+        let last = wait_until_finished(client).await?;
+        return print_result(json, &last, |_| {
+            let unasked = last.unasked().map(|(name, why)| {
+                format!("\nthe members reach {name}, but this command could not ask it: {why}")
+            });
+            format!("all transfers have finished; epoch {}{}", last.epoch, String::from_iter(unasked))
+        });
+    }
+    let survey = survey(client).await?;
+    print_result(json, &Transfers::from_survey(&survey), |transfers| {
+        let mut shown = format!("{}\n{}", show::headline(&survey.cluster), table(transfers));
+        shown.extend(transfers.waits_for.iter().map(|it| format!("\nwaiting: {it}")));
+        show::with_unreachable_nodes(shown, &survey.nodes)
+    })
+}
+
+fn table(transfers: &Transfers) -> Table {
+    let mut table = Table::new([
+        "node",
+        "status",
+        "fetched",
+        "to compare",
+        "to scan",
+        "records given",
+        "records/s at most",
+    ]);
+    for node in transfers.nodes.iter().filter(|node| node.silent.is_none()) {
+        let fetched = format!("{}/{}", node.fetched, node.to_fetch);
+        let rate = node.background_rate.map_or("-".into(), |rate| rate.to_string());
+        let NodeTransfers { node, status, fetches, handoff_open, records_given, .. } = node;
+        table.row(&[node, status, &fetched, fetches, handoff_open, records_given, &rate]);
+    }
+    table
+}
+
+async fn wait_until_finished(client: &Client) -> Result<Transfers, String> {
+    let bars = ProgressBars::new();
+    let (mut last_printed, mut doubtful_polls) = (None, 0);
+    loop {
+        let now = Transfers::from_survey(&survey(client).await?);
+        bars.show(&now);
+        if bars.all.is_hidden() && last_printed.as_ref() != Some(&now) {
+            let (Transfers { phase, epoch, all, done, .. }, open) = (&now, now.handoff_open());
+            let waits: String = now.waits_for.iter().map(|it| format!("; {it}")).collect();
+            print_progress(&format!(
+                "epoch {epoch}, {phase}: {done}/{all} transfers, {open} partitions to scan{waits}"
+            ));
+            last_printed = Some(now.clone());
+        }
+        doubtful_polls = if now.is_finished() { doubtful_polls + 1 } else { 0 };
+        if now.is_finished() && (now.unasked().next().is_none() || doubtful_polls > DOUBTFUL_POLLS_MAX) {
+            // Errors are ignored, because the terminal may be gone.
+            _ = bars.all.clear();
+            return Ok(now);
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+struct ProgressBars {
+    all: MultiProgress,
+    fetches_bar: ProgressBar,
+    handoff_bar: ProgressBar,
+}
+
+impl ProgressBars {
+    fn new() -> Self {
+        let all = MultiProgress::new();
+        let bar = |template: &str| all.add(progress_bar(Some(0), template));
+        let fetches_bar = bar("fetched by new homes  {bar:40} {pos}/{len}  {msg}");
+        let handoff_bar = bar("scanned               {bar:40} {pos}/{len}\n{msg}");
+        Self { all, fetches_bar, handoff_bar }
+    }
+
+    fn show(&self, now: &Transfers) {
+        // Each epoch has its own transfers. When the ring is settled, the node reports no transfers, so all of them are shown as done.
+        if now.all > 0 {
+            self.fetches_bar.set_length(now.all as u64);
+            self.fetches_bar.set_position(now.done as u64);
+        } else {
+            self.fetches_bar.set_position(self.fetches_bar.length().unwrap_or(0));
+        }
+        self.fetches_bar.set_message(format!("epoch {}, {}", now.epoch, now.phase));
+        let pending = now.handoff_open() as u64;
+        let total = self.handoff_bar.length().unwrap_or(0).max(pending);
+        self.handoff_bar.set_message(now.waits_for.join("\n"));
+        self.handoff_bar.set_length(total);
+        self.handoff_bar.set_position(total - pending);
+    }
+}

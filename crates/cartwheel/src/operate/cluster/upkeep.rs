@@ -1,0 +1,83 @@
+//! `cartwheel cluster scrub` and `compact` let one node work through its store, and wait until it has done so.
+
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use cartwheel_node::{DiskReport, Report, RoundReport, Rounds};
+use indicatif::{HumanBytes, ProgressBar};
+
+use crate::common::client::Client;
+use crate::common::output::{counted, print_result, progress_bar};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// A node that has found damage opens its store again, and does not answer meanwhile.
+const SILENCE_MAX: Duration = Duration::from_mins(10);
+
+pub async fn scrub(client: &Client, json: bool) -> Result<ExitCode, String> {
+    let bar = progress_bar(Some(0), "{bar:30} {bytes} of {total_bytes} checked ({elapsed}) {msg}");
+    let (node, before, now) = run(client, "/cartwheel/scrub", &bar, |disk| disk.scrubs).await?;
+    let damaged = now.damaged_files.saturating_sub(before.damaged_files) as usize;
+    print_result(json, &now, |_| match damaged {
+        0 if now.damaged_files > 0 => format!(
+            "{node} has checked {}, and found no new damage; it had repaired {} before",
+            HumanBytes(now.scrub_bytes_read),
+            counted(now.damaged_files as usize, "damaged file")
+        ),
+        0 => format!("{node} has checked {}, and found no damage", HumanBytes(now.scrub_bytes_read)),
+        _ => format!(
+            "{node} has found {}, and kept what could be read; its log names them. `cartwheel cluster transfers --watch` waits \
+             until it has fetched the rest. If this happens again, replace its disk",
+            counted(damaged, "damaged file")
+        ),
+    })?;
+    Ok(if damaged == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+pub async fn compact(client: &Client, json: bool) -> Result<ExitCode, String> {
+    let bar = progress_bar(None, "{spinner} compacting ({elapsed}) {msg}");
+    let (node, before, now) = run(client, "/cartwheel/compact", &bar, |disk| disk.compactions).await?;
+    if before.deleted_bytes > 0 && now.deleted_bytes >= before.deleted_bytes && now.merges == before.merges {
+        return Err(format!("{node} could not compact its store; its log says why"));
+    }
+    let [before, after] = [before, now].map(|disk| HumanBytes(disk.store_bytes));
+    print_result(json, &now, |_| format!("the store of {node} took {before}, and takes {after} now"))
+}
+
+/// Returns the name of the node, and its disk before and after the work. A store that is opened again begins the work anew.
+async fn run(
+    client: &Client,
+    path: &str,
+    bar: &ProgressBar,
+    rounds: fn(&DiskReport) -> Rounds,
+) -> Result<(String, DiskReport, DiskReport), String> {
+    let patient = client.patient();
+    let begin = async || patient.post::<RoundReport>(path, &()).await;
+    let status = async |client: &Client| client.get::<Report>("/cartwheel/status").await;
+    let Report { about, disk, .. } = status(&patient).await?;
+    let before = disk.ok_or_else(|| {
+        format!("{} reports nothing of its disk: that hangs, or its release is too old", about.node)
+    })?;
+    let (mut opening, mut heard_at) = ((about.store, about.boot), Instant::now());
+    let mut round = begin().await?;
+    loop {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let (about, disk) = match status(client).await {
+            Ok(Report { about, disk, .. }) => (about, disk.unwrap_or_default()),
+            Err(error) if heard_at.elapsed() > SILENCE_MAX => return Err(error),
+            Err(_) => {
+                bar.set_message("the node does not answer; it may be repairing its store");
+                continue;
+            }
+        };
+        heard_at = Instant::now();
+        bar.set_message(format!("the store takes {}", HumanBytes(disk.store_bytes)));
+        bar.set_length(disk.scrub_bytes);
+        bar.set_position(disk.scrub_bytes_read);
+        if (&about.store, about.boot) != (&opening.0, opening.1) {
+            (opening, round) = ((about.store, about.boot), begin().await?);
+        } else if rounds(&disk).ended >= round.number {
+            bar.finish_and_clear();
+            return Ok((about.node, before, disk));
+        }
+    }
+}

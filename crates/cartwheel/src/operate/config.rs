@@ -1,0 +1,79 @@
+//! `cartwheel config` checks and prints configuration files of nodes.
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use cartwheel_node::Settings;
+
+use super::serve::environment;
+use crate::common::output::{CommandResult, print_line, print_success, report_bad_input};
+
+#[derive(clap::Subcommand)]
+pub enum Command {
+    /// Check whether a node would start with each of these files, and print the errors.
+    ///
+    /// A certificate that peers or clients would refuse is an error too. Settings from the environment, such as CARTWHEEL_SET_HTTP, apply in
+    /// the same way as for a node. The exit status is 0 if all files are valid, and 2 if any file is not.
+    Check {
+        /// The configuration files (TOML).
+        #[arg(required = true)]
+        files: Vec<PathBuf>,
+    },
+    /// Print the effective settings: those of the file, with the overrides from the environment, and the defaults of all others.
+    Show {
+        /// The configuration file (TOML).
+        file: PathBuf,
+    },
+    /// Print an example file with every setting, its default and its meaning.
+    Example,
+}
+
+pub fn run(command: &Command) -> CommandResult {
+    match command {
+        Command::Check { files } => {
+            let mut status = ExitCode::SUCCESS;
+            for file in files {
+                match check(file) {
+                    Ok(good) => print_line(&good),
+                    Err(error) => status = report_bad_input(&error),
+                }
+            }
+            Ok(status)
+        }
+        Command::Show { file } => {
+            let settings = Settings::load_with(file, environment())?;
+            print_success(&toml::to_string(&settings.with_defaults())?.trim_end())
+        }
+        Command::Example => print_success(&example().trim_end()),
+    }
+}
+
+fn check(path: &Path) -> Result<String, String> {
+    let settings = Settings::load_with(path, environment()).map_err(|error| error.to_string())?;
+    let path = path.display();
+    cartwheel_node::check_files(&settings).map_err(|error| format!("{path}: {error}"))?;
+    let file = settings.file;
+    let (node, cluster, founders) = (&file.node, &file.cluster, file.members.len());
+    let role = if file.is_founder() { "a founder" } else { "a newcomer" };
+    Ok(format!("{path}: good; node {node}, {role} of cluster {cluster}, which has {founders} founders"))
+}
+
+/// Returns the example file from the documentation.
+fn example() -> &'static str {
+    let docs = include_str!("../../configuration.md");
+    let block = docs.split("```toml\n").nth(1).and_then(|rest| rest.split("```").next());
+    block.unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_example_is_valid() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("node.toml");
+        std::fs::write(&path, example()).expect("written");
+        assert!(Settings::load(&path).is_ok(), "{:?}", Settings::load(&path));
+    }
+}

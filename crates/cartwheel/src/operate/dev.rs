@@ -1,0 +1,194 @@
+//! `cartwheel dev` runs a cluster on this machine. Each node is a separate process, so that each of them can be killed.
+
+mod child;
+mod layout;
+mod node;
+mod tls;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use rustix::process::Signal;
+use tokio::task::JoinSet;
+
+use self::child::{Child, Exit};
+use self::node::Node;
+use crate::common::output::{CommandResult, print_line, report_bad_input};
+use crate::common::signals::{stop_signal, terminal_closed};
+
+#[derive(clap::Args)]
+#[command(args_conflicts_with_subcommands = true)]
+pub struct Args {
+    #[command(subcommand)]
+    command: Option<Command>,
+    /// The number of nodes. The default is 3, or the number of nodes in the existing cluster.
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=64))]
+    nodes: Option<u16>,
+    #[command(flatten)]
+    data: Data,
+    /// The HTTP port of the first node. The default is 8098, or the port of the existing cluster. The ports of the next
+    /// nodes follow in steps of 10. The port for protocol buffers is 11 below the HTTP port.
+    #[arg(long)]
+    http_port: Option<u16>,
+    /// Use TLS between nodes and for clients, with a certificate authority for this cluster. A cluster that was created with TLS always
+    /// uses it.
+    #[arg(long)]
+    tls: bool,
+    /// Restart nodes that have died.
+    #[arg(long)]
+    restart: bool,
+}
+
+#[derive(clap::Args)]
+struct Data {
+    /// The directory for the configurations, data and logs of the nodes. Without a subcommand, a cluster in it is started again.
+    #[arg(long, default_value = "cartwheel-dev")]
+    data: PathBuf,
+}
+
+#[derive(clap::Subcommand)]
+enum Command {
+    /// Write the configuration for one more node, and print the commands that start it and add it to the cluster.
+    Add(Data),
+}
+
+const READY_MAX: Duration = Duration::from_secs(60);
+const STOP_MAX: Duration = Duration::from_secs(15);
+/// The pause avoids a busy loop if a node dies at once after each restart.
+const RESTART_PAUSE: Duration = Duration::from_secs(1);
+
+pub fn run(args: Args) -> CommandResult {
+    if let Some(Command::Add(Data { data })) = &args.command {
+        return add(data);
+    }
+    let nodes = layout::prepare(&args.data.data, args.nodes, args.http_port, args.tls)?;
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| format!("cannot start: {error}"))?;
+    runtime.block_on(cluster(args, &nodes))
+}
+
+fn add(data: &Path) -> CommandResult {
+    let (node, http) = layout::add(data)?;
+    let name = &node.name;
+    print_line(&format!("{name} is configured in {}", node.config.display()));
+    print_line(&format!("  start it with:         {}", node.command()));
+    print_line(&format!("  then stage its join:   cartwheel cluster join {name} --node http://{http}"));
+    print_line(&format!("  see what would move:   cartwheel cluster plan --node http://{http}"));
+    print_line(&format!("  and commit the plan:   cartwheel cluster commit --node http://{http}"));
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn cluster(Args { data: Data { data }, restart, .. }: Args, nodes: &[Node]) -> CommandResult {
+    let stop = stop().map_err(|error| format!("cannot install the signal handlers: {error}"))?;
+    let mut stop = std::pin::pin!(stop);
+    let mut cluster = Cluster { nodes, children: BTreeMap::new(), exits: JoinSet::new() };
+    let started = tokio::select! {
+        started = cluster.start() => started,
+        () = stop.as_mut() => Err("stopped before all nodes were ready".to_owned()),
+    };
+    let status = match started {
+        Err(why) => report_bad_input(&why),
+        Ok(()) => {
+            for (node, https) in nodes.iter().filter_map(|node| Some((node, node.https?))) {
+                print_line(&format!("{}  https://{https}", node.name));
+            }
+            for node in nodes {
+                print_line(&format!("{}  protocol buffers: {}", node.name, node.pb));
+            }
+            print_line(&format!("status page: http://{}/status", nodes[0].http));
+            print_line(&format!(
+                "ready; data, logs and configurations are in {}; Ctrl-C stops the nodes",
+                data.display()
+            ));
+            tokio::select! {
+                () = cluster.watch_exits(restart) => ExitCode::FAILURE,
+                () = stop => ExitCode::SUCCESS,
+            }
+        }
+    };
+    cluster.stop().await;
+    Ok(status)
+}
+
+fn stop() -> std::io::Result<impl Future<Output = ()>> {
+    let (signal, hangup) = (stop_signal()?, terminal_closed()?);
+    Ok(async move {
+        tokio::select! {
+            () = signal => {}
+            () = hangup => {}
+        }
+    })
+}
+
+struct Cluster<'a> {
+    nodes: &'a [Node],
+    /// The processes that run, by the index of their node.
+    children: BTreeMap<usize, Child>,
+    exits: JoinSet<Exit>,
+}
+
+impl Cluster<'_> {
+    async fn start(&mut self) -> Result<(), String> {
+        for index in 0..self.nodes.len() {
+            self.spawn(index)?;
+        }
+        for (index, node) in self.nodes.iter().enumerate() {
+            tokio::select! {
+                ready = child::wait_until_ready(node.http, READY_MAX) => ready.map_err(|why| format!("{} {why}", node.name))?,
+                Some(exit) = self.next_exit() => {
+                    let node = &self.nodes[exit.index];
+                    return Err(format!("{} {}: {}", node.name, exit.how, node.last_log_line()));
+                }
+            }
+            print_line(&format!("{}  http://{}  pid {}", node.name, node.http, self.children[&index].pid));
+        }
+        Ok(())
+    }
+
+    /// Returns the id of the node's process.
+    fn spawn(&mut self, index: usize) -> Result<u32, String> {
+        let node = &self.nodes[index];
+        let child =
+            Child::spawn(index, node, &mut self.exits).map_err(|error| format!("{}: {error}", node.name))?;
+        Ok(self.children.entry(index).or_insert(child).pid)
+    }
+
+    /// Returns `None` if no node runs.
+    async fn next_exit(&mut self) -> Option<Exit> {
+        let exit = self.exits.join_next().await?.ok()?;
+        self.children.remove(&exit.index);
+        Some(exit)
+    }
+
+    /// Reports nodes that die, and restarts them if `restart` is true. It returns when no node is left.
+    async fn watch_exits(&mut self, restart: bool) {
+        while let Some(Exit { index, pid, how }) = self.next_exit().await {
+            let node = &self.nodes[index];
+            print_line(&format!("{} (pid {pid}) {how}; its log is {}", node.name, node.log.display()));
+            if !restart {
+                print_line(&format!("  start it again with: {}", node.command()));
+                continue;
+            }
+            tokio::time::sleep(RESTART_PAUSE).await;
+            match self.spawn(index) {
+                Ok(pid) => print_line(&format!("{} is started again, pid {pid}", node.name)),
+                Err(error) => print_line(&format!("{error}; start it with: {}", node.command())),
+            }
+        }
+        print_line(
+            &"all nodes that this command started have ended; nodes that you started yourself keep running",
+        );
+    }
+
+    /// Waits until all nodes have stopped, and kills those that take too long.
+    async fn stop(&mut self) {
+        self.children.values().for_each(|child| child.signal(Signal::TERM));
+        let all_stopped = async { while self.next_exit().await.is_some() {} };
+        if tokio::time::timeout(STOP_MAX, all_stopped).await.is_err() {
+            print_line(&"killing the nodes that did not stop in time");
+            self.children.values().for_each(|child| child.signal(Signal::KILL));
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! Starts the process of one node, sends signals to it, and waits until the node is ready.
+
+use std::fs::File;
+use std::io;
+use std::net::SocketAddr;
+use std::os::unix::fs::OpenOptionsExt;
+use std::process::Stdio;
+use std::time::{Duration, Instant};
+
+use cartwheel_riak::ErrorCode;
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::process::{ChildStdin, Command};
+use tokio::task::JoinSet;
+
+use super::node::Node;
+
+const RESPONSE_BYTES_MAX: usize = 4096;
+
+pub struct Exit {
+    pub index: usize,
+    pub pid: u32,
+    /// A description of how the process ended, such as `ended with signal: 9 (SIGKILL)`.
+    pub how: String,
+}
+
+pub struct Child {
+    pub pid: u32,
+    /// The pipe to the standard input of the node. The node stops when the pipe closes. The operating system closes the
+    /// pipe even if this process is killed.
+    _input: ChildStdin,
+}
+
+impl Child {
+    /// The node's output is appended to its log file. When the process ends, `exits` yields an [`Exit`].
+    pub fn spawn(index: usize, node: &Node, exits: &mut JoinSet<Exit>) -> io::Result<Self> {
+        let log = File::options().append(true).create(true).mode(0o600).open(&node.log)?;
+        let mut child = Command::new(std::env::current_exe()?)
+            .args(["serve", "--config"])
+            .arg(&node.config)
+            .arg("--stop-with-input")
+            .stdin(Stdio::piped())
+            .stdout(log.try_clone()?)
+            .stderr(log)
+            .spawn()?;
+        let ended = || io::Error::other("ended at once");
+        let pid = child.id().ok_or_else(ended)?;
+        let input = child.stdin.take().ok_or_else(ended)?;
+        exits.spawn(async move {
+            let how = match child.wait().await {
+                Ok(status) => format!("ended with {status}"),
+                Err(error) => format!("has an unknown exit status: {error}"),
+            };
+            Exit { index, pid, how }
+        });
+        Ok(Self { pid, _input: input })
+    }
+
+    pub fn signal(&self, signal: Signal) {
+        if let Some(pid) = i32::try_from(self.pid).ok().and_then(Pid::from_raw) {
+            // The signal fails if the process has just ended. This does not matter.
+            let _ignored = kill_process(pid, signal);
+        }
+    }
+}
+
+/// Waits until the node accepts requests, or until it refuses them for any reason other than that it is starting.
+pub async fn wait_until_ready(http: SocketAddr, timeout: Duration) -> Result<(), String> {
+    let deadline = Instant::now() + timeout;
+    loop {
+        let response = cartwheel_http::get(http, "/ready", RESPONSE_BYTES_MAX).await;
+        if response.is_ok_and(|response| {
+            response.status().is_success() || ErrorCode::of_response(&response) != ErrorCode::Starting
+        }) {
+            return Ok(());
+        }
+        if Instant::now() >= deadline {
+            return Err(format!("does not answer at http://{http}/ready"));
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}

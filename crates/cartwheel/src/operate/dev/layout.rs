@@ -1,0 +1,125 @@
+//! Creates the files of `cartwheel dev`: each node has a directory with its configuration, its log and its data.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::net::{SocketAddr, TcpListener};
+use std::path::{Path, PathBuf};
+
+use cartwheel_node::ConfigFile;
+
+use super::node::{Node, config_path, load};
+use super::tls;
+
+const HTTP_PORT_DEFAULT: u16 = 8098;
+const NODES_DEFAULT: u16 = 3;
+const NODES_MAX: u16 = 64;
+
+/// Writes all missing files, and returns the nodes. In an existing cluster, settings that the user has edited are kept, but the addresses
+/// follow `http_port` if it is given. This function cannot change the number of nodes; see [`add`].
+pub fn prepare(
+    dir: &Path,
+    nodes: Option<u16>,
+    http_port: Option<u16>,
+    with_tls: bool,
+) -> Result<Vec<Node>, String> {
+    let (existing, with_tls) = (count_nodes(dir), with_tls || tls::has_tls(dir));
+    if let Some(nodes) = nodes.filter(|nodes| existing != 0 && existing != *nodes) {
+        let advice = "leave out --nodes, add nodes with `cartwheel dev add`, or use another directory";
+        return Err(refusal(dir, &format!("holds {existing} nodes, not {nodes}; {advice}")));
+    }
+    let count = if existing == 0 { nodes.unwrap_or(NODES_DEFAULT) } else { existing };
+    let http_port = match http_port {
+        Some(port) => port,
+        None if existing == 0 => HTTP_PORT_DEFAULT,
+        None => load(&config_path(dir, 1))?.http.port(),
+    };
+    let mut nodes =
+        (0..count).map(|index| Node::new(dir, index, http_port)).collect::<Result<Vec<_>, _>>()?;
+    // Nothing is written while a node runs, because its addresses would no longer match its configuration.
+    if let Some(node) = nodes.iter().find(|node| node.is_running()) {
+        let why = format!("{} is running; end the nodes there first, or use another directory", node.name);
+        return Err(refusal(dir, &why));
+    }
+    // Otherwise the nodes of another cluster would answer for those that cannot start.
+    if let Some(address) = nodes.iter().flat_map(|node| [node.http, node.pb, node.peer]).find(is_in_use) {
+        return Err(format!(
+            "{address} is in use, perhaps by another `cartwheel dev`; end that program, or choose other ports with --http-port"
+        ));
+    }
+    if with_tls {
+        nodes.iter_mut().try_for_each(|node| tls::create_certificate(dir, node))?;
+    }
+    for node in &nodes {
+        let config =
+            if node.config.exists() { node.updated_config(&nodes)? } else { node.new_config(&nodes) };
+        node.write_config(config)?;
+    }
+    Ok(nodes)
+}
+
+fn refusal(dir: &Path, why: &str) -> String {
+    format!("--data {}: {why}", dir.display())
+}
+
+fn is_in_use(address: &SocketAddr) -> bool {
+    TcpListener::bind(address).is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
+}
+
+fn count_nodes(dir: &Path) -> u16 {
+    (0..NODES_MAX).find(|index| !config_path(dir, index + 1).exists()).unwrap_or(NODES_MAX)
+}
+
+/// Writes the configuration for a new node, which the cluster must then add as a member. The function returns it with
+/// the HTTP address of the first node.
+pub fn add(dir: &Path) -> Result<(Node, SocketAddr), String> {
+    let existing = count_nodes(dir);
+    let first = config_path(dir, 1);
+    if existing == 0 {
+        return Err(refusal(dir, "there is no cluster; name the directory of your `cartwheel dev`"));
+    }
+    if existing == NODES_MAX {
+        let why = format!("holds {existing} nodes; a node can only be added to 1 to {} nodes", NODES_MAX - 1);
+        return Err(refusal(dir, &why));
+    }
+    let file = load(&first)?;
+    let http = file.http;
+    let mut node = Node::new(dir, existing, http.port())?;
+    let added = ConfigFile {
+        node: node.name.clone(),
+        data: PathBuf::from("data"),
+        http: node.http,
+        pb: Some(node.pb),
+        peer: node.peer,
+        ..file.relative_to(first.parent().unwrap_or(Path::new("")))
+    };
+    if tls::has_tls(dir) {
+        tls::create_certificate(dir, &mut node)?;
+    }
+    let security = added.security.clone();
+    node.write_config(added)?;
+    // The path is relative if the file is in the directory of the first node. The new node then needs a copy.
+    if let Some(name) = security.filter(|name| name.is_relative()) {
+        let (from, to) = (first.with_file_name(&name), node.dir().join(&name));
+        fs::copy(&from, to).map_err(|error| format!("{}: {error}", from.display()))?;
+    }
+    Ok((node, http))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_configuration_is_not_overwritten_in_place() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let write = |port| {
+            let nodes = [Node::new(dir.path(), 0, port).expect("a valid port")];
+            nodes[0].write_config(nodes[0].new_config(&nodes)).expect("written");
+            nodes[0].config.clone()
+        };
+        let earlier = fs::File::open(write(20_000)).expect("opened");
+        let config = write(21_000);
+        assert!(std::io::read_to_string(earlier).expect("read").contains(":20000"));
+        assert!(fs::read_to_string(config).expect("read").contains(":21000"));
+    }
+}

@@ -1,0 +1,96 @@
+//! `cartwheel read-back` merges the records of a directory that was put aside into the data of a stopped node.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use cartwheel_core::Key;
+use cartwheel_node::{Novelty, Settings};
+
+use super::serve::environment;
+use crate::common::output::{CommandResult, counted, print_line, print_success, progress_bar, spinner};
+use crate::data::names::{Bucket, NameArgs, warn};
+
+#[derive(clap::Args)]
+pub struct Args {
+    /// The old directory, such as `data.old-1` or `data/engine.damaged-1`. It is not changed.
+    old: PathBuf,
+    /// The node's configuration file (TOML).
+    #[arg(long)]
+    config: PathBuf,
+    /// Take only the keys of buckets with this name, or of TYPE/BUCKET. This can be given several times.
+    #[arg(long, value_name = "NAME")]
+    bucket: Vec<String>,
+    /// List the keys that would change, and merge nothing.
+    #[arg(long)]
+    dry_run: bool,
+}
+
+pub fn run(Args { old, config, bucket, dry_run }: &Args) -> CommandResult {
+    let settings = Settings::load_with(config, environment())?;
+    let chosen = choose(bucket, &settings, old)?;
+    let bar = progress_bar(None, "{spinner} {human_pos} records read ({elapsed})");
+    let (mut records, mut new_keys, mut new_versions) = (0, 0, 0);
+    let mut takes = |key: &Key, novelty| {
+        bar.inc(1);
+        records += 1;
+        let is_chosen = bucket.is_empty()
+            || chosen.iter().any(|it| it.bucket_type.0 == key.bucket_type() && it.name.0 == key.bucket());
+        let (count, what) = match novelty {
+            Novelty::NewKey if is_chosen => (&mut new_keys, "missing"),
+            Novelty::NewVersion if is_chosen => (&mut new_versions, "differs"),
+            _ => return false,
+        };
+        *count += 1;
+        if *dry_run {
+            bar.suspend(|| print_line(&format!("{what} {key}")));
+        }
+        true
+    };
+    let unreadable = match dry_run {
+        true => cartwheel_node::preview_read_back(&settings, old, |key, novelty| _ = takes(key, novelty))?,
+        false => cartwheel_node::read_back(&settings, old, takes)?,
+    };
+    bar.finish_and_clear();
+    let mut text = format!(
+        "{} has {}. The node {} {}, and versions of {}.",
+        old.display(),
+        counted(records, "readable record"),
+        if *dry_run { "lacks" } else { "has got" },
+        counted(new_keys, "key"),
+        counted(new_versions, "other key"),
+    );
+    if unreadable > 0 {
+        text += &format!(" {} could not be read.", counted(unreadable as usize, "place"));
+    }
+    text += if *dry_run {
+        " Nothing was merged."
+    } else {
+        " Start it; anti-entropy takes them to the other homes."
+    };
+    print_success(&text)
+}
+
+/// Returns the buckets in `old` that the names mean. A name without a type stands for the buckets of all types.
+fn choose(names: &[String], settings: &Settings, old: &Path) -> Result<Vec<Bucket>, String> {
+    let (mut present, mut chosen) = (BTreeSet::new(), Vec::new());
+    if !names.is_empty() {
+        let _bar = spinner("looking for the buckets");
+        cartwheel_node::preview_read_back(settings, old, |key, _| {
+            present.insert((key.bucket_type().to_vec(), key.bucket().to_vec()));
+        })?;
+    }
+    let matching = |meant: &Bucket| -> Vec<Bucket> {
+        let all = present
+            .iter()
+            .map(|(bucket_type, name)| Bucket { bucket_type: bucket_type[..].into(), name: name[..].into() });
+        all.filter(|it| it == meant || (!meant.is_typed() && it.name == meant.name)).collect()
+    };
+    for name in names {
+        let meanings = NameArgs { bucket_type: None, reading: None }.buckets(&name.as_bytes().into());
+        match meanings.iter().map(matching).find(|found| !found.is_empty()) {
+            Some(found) => chosen.extend(found),
+            None => warn(&format!("{} has no bucket {name}; --dry-run lists what it can add", old.display())),
+        }
+    }
+    Ok(chosen)
+}

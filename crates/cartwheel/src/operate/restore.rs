@@ -1,0 +1,33 @@
+//! `cartwheel restore` restores the data of a node from a backup.
+
+use std::path::PathBuf;
+
+use cartwheel_node::{RestoreTarget, Settings};
+
+use super::serve::environment;
+use crate::common::output::{CommandResult, print_success};
+
+#[derive(clap::Args)]
+pub struct Args {
+    /// The directory that contains the backup.
+    backup: PathBuf,
+    /// The node's configuration file (TOML).
+    #[arg(long)]
+    config: PathBuf,
+    /// Restore as a node of a new cluster with this name, for example for trials.
+    ///
+    /// NAME must be the `cluster` in the configuration file. Restore each node with the same NAME; node names stay the same. The new
+    /// cluster has its own identity, so its nodes and those of the original cluster never accept each other. They connect only to the
+    /// members in their configuration.
+    #[arg(long = "as", value_name = "NAME")]
+    as_another: Option<String>,
+}
+
+pub fn run(Args { backup, config, as_another }: &Args) -> CommandResult {
+    crate::common::files::keep_new_files_private();
+    let settings = Settings::load_with(config, environment())?;
+    let identity = as_another.as_deref().map_or(RestoreTarget::Itself, RestoreTarget::Another);
+    cartwheel_node::restore(&settings, backup, identity)?;
+    let (backup, data) = (backup.display(), settings.file.data.display());
+    print_success(&format!("{backup} was restored to {data}; start the node"))
+}

@@ -1,0 +1,21 @@
+//! `cartwheel security` hashes passwords for a file with users.
+
+use crate::common::output::{CommandResult, print_success};
+
+#[derive(clap::Subcommand)]
+pub enum Command {
+    /// Read a password from standard input (one line), and print its hash.
+    Hash,
+}
+
+pub fn hash() -> CommandResult {
+    let mut line = String::new();
+    std::io::stdin()
+        .read_line(&mut line)
+        .map_err(|error| format!("security hash: standard input: {error}"))?;
+    let password = line.trim_end_matches(['\r', '\n']);
+    if password.is_empty() {
+        return Err("security hash: no password; give one line on standard input".into());
+    }
+    print_success(&cartwheel_node::hash_password(password))
+}

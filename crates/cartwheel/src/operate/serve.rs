@@ -1,0 +1,211 @@
+//! `cartwheel serve` runs one node.
+
+use std::path::PathBuf;
+use std::pin::pin;
+use std::process::ExitCode;
+
+use cartwheel_node::degraded::{self, Retries};
+use cartwheel_node::{LogFormat, RunError, Settings, StartError};
+use rustix::process::{Resource, getrlimit, setrlimit};
+use tokio::runtime::Builder;
+use tracing_appender::non_blocking::{NonBlockingBuilder, WorkerGuard};
+use tracing_subscriber::EnvFilter;
+
+use crate::common::output::{CommandResult, report_bad_input};
+use crate::common::signals::{ignore_hangups, input_closed, stop_signal, survive_file_size_limit};
+
+#[derive(clap::Args)]
+#[command(
+    after_help = "Exit status: 0 after SIGTERM or Ctrl-C, 1 if the node failed, 2 if it did not start. If its disk fails or is full, \
+                  the node does not end: it logs the error and tries again."
+)]
+pub struct Args {
+    /// The node's configuration file (TOML).
+    #[arg(long)]
+    config: PathBuf,
+    /// Stop the node when standard input ends, as after SIGTERM. `cartwheel dev` holds the other end, so that its nodes also stop if it
+    /// crashes.
+    #[arg(long, hide = true)]
+    stop_with_input: bool,
+}
+
+pub fn run(Args { config, stop_with_input }: Args) -> CommandResult {
+    crate::common::files::keep_new_files_private();
+    let mut settings = Settings::load_with(&config, environment())?;
+    settings.commit = cartwheel_sim::COMMIT;
+    let _log = start_log(settings.file.log);
+    raise_file_limit(settings.file.connections_max);
+    let mut runtime = Builder::new_multi_thread();
+    if std::env::var_os(NETWORK_THREADS).is_none() {
+        match network_threads() {
+            // This scheduler runs tasks strictly in turn, which makes the rounds of the server task larger.
+            1 => runtime = Builder::new_current_thread(),
+            threads => _ = runtime.worker_threads(threads),
+        }
+    }
+    let runtime = runtime.enable_all().build().map_err(|error| format!("cannot start: {error}"))?;
+    Ok(runtime.block_on(serve(settings, stop_with_input)))
+}
+
+/// The environment variable that sets the number of threads that serve connections.
+const NETWORK_THREADS: &str = "TOKIO_WORKER_THREADS";
+
+/// Returns the number of threads that serve connections. Two cores are left for the threads of the store and of the flight
+/// recorder. With fewer threads, more requests stay on one thread, which makes them cheaper.
+fn network_threads() -> usize {
+    std::thread::available_parallelism().map_or(1, |cores| cores.get().saturating_sub(2).max(1))
+}
+
+/// Raises the limit for open files to the maximum that the system allows, because each connection is an open file.
+fn raise_file_limit(connections_max: u32) {
+    /// The number of open files for other purposes than client connections: peer connections, and the files of the store.
+    const OTHER_FILES: u64 = 2_000;
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = limit.maximum;
+    // If the limit cannot be raised, it stays as it was.
+    _ = setrlimit(Resource::Nofile, limit);
+    let wanted = u64::from(connections_max) + OTHER_FILES;
+    if let Some(allowed) = getrlimit(Resource::Nofile).current.filter(|allowed| *allowed < wanted) {
+        tracing::warn!(
+            allowed,
+            wanted,
+            "the system allows fewer open files than connections_max needs: raise the limit (ulimit -n), or lower connections_max"
+        );
+    }
+}
+
+async fn serve(settings: Settings, stop_with_input: bool) -> ExitCode {
+    // The signal handlers are installed first, so that no signal is missed while the store opens.
+    let stop = match stop(stop_with_input) {
+        Ok(stop) => stop,
+        Err(error) => return report_bad_input(&format!("cannot install the signal handlers: {error}")),
+    };
+    let mut stop = pin!(stop);
+    let node = settings.file.node.clone();
+    let mut settings = settings;
+    let mut retries = Retries::default();
+    let mut has_run = false;
+    loop {
+        let degraded = match cartwheel_node::start(settings.clone()).await {
+            Ok(running) => {
+                has_run = true;
+                let https = running.https.map(tracing::field::display);
+                let pb = running.pb.map(tracing::field::display);
+                tracing::info!(node, http = %running.http, https, pb, peer = %running.peer, "started");
+                match running.run_until(stop.as_mut()).await {
+                    Ok(()) => break,
+                    Err(RunError::Outdated { seen, number }) => match set_data_aside(&settings, seen, number)
+                    {
+                        Ok(()) => continue,
+                        Err(error) => return stopped_with_error(&node, &error),
+                    },
+                    Err(RunError::Gone { name, members }) => match cartwheel_node::set_aside(&settings) {
+                        Ok(old) => {
+                            tracing::info!(node, name, old = %old.display(), "this name has left the cluster; the node asks to join as a new member");
+                            settings.rejoin_as(&name, members);
+                            continue;
+                        }
+                        Err(error) => {
+                            return stopped_with_error(
+                                &node,
+                                &format!("its old data directory cannot be put aside: {error}"),
+                            );
+                        }
+                    },
+                    Err(error @ RunError::StoreFailed) => error.to_string(),
+                    Err(error) => return stopped_with_error(&node, &error.to_string()),
+                }
+            }
+            Err(StartError::Damaged) => match rebuild(&settings).await {
+                Ok(what) => {
+                    tracing::error!(
+                        node,
+                        "its data is damaged: {what}; the node continues, and fetches the missing data from the other nodes"
+                    );
+                    continue;
+                }
+                Err(error) if has_run || error.is_disk_problem() => error.to_string(),
+                Err(error) => return report_bad_input(&format!("node {node:?} was not started: {error}")),
+            },
+            Err(error) if has_run || error.is_disk_problem() => error.to_string(),
+            Err(error) => return report_bad_input(&format!("node {node:?} was not started: {error}")),
+        };
+        let pause = retries.pause(std::time::Instant::now());
+        tracing::error!(
+            node,
+            error = degraded,
+            ?pause,
+            "degraded: the node is out of service, and will retry"
+        );
+        tokio::select! {
+            () = degraded::serve_unavailable(&settings, &degraded, tokio::time::sleep(pause)) => {}
+            () = stop.as_mut() => return stopped_with_error(&node, &degraded),
+        }
+    }
+    tracing::info!(node, "stopped");
+    ExitCode::SUCCESS
+}
+
+/// Copies the readable part of damaged data. Meanwhile, the node tells clients why it cannot serve them.
+async fn rebuild(settings: &Settings) -> Result<String, StartError> {
+    let stopped_node = settings.clone();
+    let rebuild = tokio::task::spawn_blocking(move || cartwheel_node::rebuild(&stopped_node));
+    let why = "the data is damaged, and the node copies what can be read";
+    let rebuilt = degraded::serve_unavailable(settings, why, rebuild).await;
+    rebuilt.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
+}
+
+fn stopped_with_error(node: &str, error: &str) -> ExitCode {
+    tracing::error!(node, error, "stopped");
+    ExitCode::FAILURE
+}
+
+/// Renames the data directory, because it is an old copy. After the next start, the node fetches its data from the others.
+fn set_data_aside(settings: &Settings, seen: u64, number: u64) -> Result<(), String> {
+    let data = settings.file.data.display();
+    let aside = cartwheel_node::set_aside(settings)
+        .map_err(|error| format!("{data} is an old copy, and cannot be put aside: {error}"))?;
+    let aside = aside.display();
+    tracing::warn!(
+        "{data} lacks writes that, according to its peers, it had at start {seen}: it is an old copy, or its disk has lost data. This \
+         was start {number}. The directory is put aside as {aside}, and the node fetches its data from the others"
+    );
+    Ok(())
+}
+
+pub fn environment() -> impl Iterator<Item = (String, String)> {
+    std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+}
+
+fn stop(with_input: bool) -> std::io::Result<impl Future<Output = ()>> {
+    ignore_hangups()?;
+    survive_file_size_limit()?;
+    let signal = stop_signal()?;
+    let input = if with_input { Some(input_closed()?) } else { None };
+    Ok(async move {
+        let Some(input) = input else { return signal.await };
+        tokio::select! {
+            () = signal => {}
+            () = input => tracing::info!("the process that started this node has ended"),
+        }
+    })
+}
+
+/// The log goes to standard error. `RUST_LOG` overrides the default filter. A thread of its own writes the lines, so that a
+/// reader that stalls cannot stop the node. The remaining lines are written when the result is dropped.
+fn start_log(format: LogFormat) -> WorkerGuard {
+    const WAITING_LINES_MAX: usize = 10_000;
+    let filter = EnvFilter::try_from_default_env()
+        .unwrap_or_else(|_| EnvFilter::new("info,lsm_tree=warn,lsm_tree::table::block=off,sfa=warn"));
+    let writer = NonBlockingBuilder::default().buffered_lines_limit(WAITING_LINES_MAX).thread_name("log");
+    let (writer, guard) = writer.finish(std::io::stderr());
+    // A line that cannot be written, for example because the disk is full, is lost. Reporting the error on standard error too would panic.
+    let log =
+        tracing_subscriber::fmt().with_env_filter(filter).with_writer(writer).log_internal_errors(false);
+    match format {
+        LogFormat::Text => log.with_ansi(std::io::IsTerminal::is_terminal(&std::io::stderr())).init(),
+        LogFormat::Json => log.json().init(),
+    }
+    guard
+}

@@ -1,0 +1,13 @@
+//! `cartwheel app` simulates the visits of the program that has started it.
+
+use std::process::{self, ExitCode};
+
+use crate::common::output::{BAD_INPUT, CommandResult, report_bad_input};
+
+pub fn run() -> CommandResult {
+    cartwheel_app::process::serve(|why| {
+        report_bad_input(&why);
+        process::exit(BAD_INPUT.into())
+    });
+    Ok(ExitCode::SUCCESS)
+}

@@ -1,0 +1,112 @@
+//! Writes tables as Parquet and CSV. The file name determines the format. A table is written completely or not at all.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+pub use cartwheel_tables::frame;
+use cartwheel_tables::{csv_file, parquet_file};
+use tempfile::NamedTempFile;
+
+use self::frame::{Cell, Column, Frame, Metadata};
+use crate::common::files::{
+    Readers, behind_links, cannot_write, check_is_no_input, directory, temporary_for,
+};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Format {
+    Parquet,
+    Csv,
+}
+
+impl Format {
+    fn of(path: &Path) -> Result<Self, String> {
+        match path.extension().and_then(|extension| extension.to_str()) {
+            Some("parquet") => Ok(Self::Parquet),
+            Some("csv") => Ok(Self::Csv),
+            _ => Err(format!("{}: the file extension is unknown; allowed: .parquet, .csv", path.display())),
+        }
+    }
+}
+
+/// Reports a wrong path before the runs. An existing file is wrong, unless `force` is true.
+pub fn check(path: &Path, force: bool) -> Result<(), String> {
+    Format::of(path)?;
+    check_is_no_input(path).map_err(|error| cannot_write(path, &error))?;
+    if !force && path.exists() {
+        return Err(already_exists(path));
+    }
+    if path.is_dir() {
+        return Err(cannot_write(path, &io::ErrorKind::IsADirectory.into()));
+    }
+    let directory = directory(path);
+    if !directory.is_dir() {
+        return Err(format!("{}: there is no directory {}", path.display(), directory.display()));
+    }
+    Ok(())
+}
+
+pub fn write(frame: &Frame, path: &Path, force: bool) -> Result<(), String> {
+    let mut file = TableFile::create(path, &frame.columns, &frame.metadata)?;
+    frame.rows.iter().try_for_each(|row| file.push(row.clone()))?;
+    file.finish(force)
+}
+
+/// The rows go to a temporary file in the same directory, which at the end replaces the file at `path`.
+pub struct TableFile {
+    path: PathBuf,
+    file: NamedTempFile,
+    writer: Writer,
+    pub rows: u64,
+}
+
+enum Writer {
+    Parquet(Box<parquet_file::Writer>),
+    Csv(Box<csv_file::Writer>),
+}
+
+impl TableFile {
+    pub fn create(path: &Path, columns: &[Column], metadata: &Metadata) -> Result<Self, String> {
+        check(path, true)?;
+        let format = Format::of(path)?;
+        let create = || {
+            let file = temporary_for(&behind_links(path), Readers::Anyone)?;
+            let out = file.as_file().try_clone()?;
+            let writer = match format {
+                Format::Parquet => {
+                    Writer::Parquet(Box::new(parquet_file::Writer::new(out, columns, metadata)?))
+                }
+                Format::Csv => Writer::Csv(Box::new(csv_file::Writer::new(out, columns)?)),
+            };
+            Ok(Self { path: path.to_owned(), file, writer, rows: 0 })
+        };
+        create().map_err(|error| cannot_write(path, &error))
+    }
+
+    pub fn push(&mut self, row: Vec<Cell>) -> Result<(), String> {
+        self.rows += 1;
+        let written = match &mut self.writer {
+            Writer::Parquet(writer) => writer.push(row),
+            Writer::Csv(writer) => writer.push(&row),
+        };
+        written.map_err(|error| cannot_write(&self.path, &error))
+    }
+
+    pub fn finish(self, force: bool) -> Result<(), String> {
+        let Self { path, file, writer, .. } = self;
+        let written = match writer {
+            Writer::Parquet(writer) => writer.finish(),
+            Writer::Csv(writer) => writer.finish(),
+        };
+        written.and_then(|()| file.as_file().sync_all()).map_err(|error| cannot_write(&path, &error))?;
+        let target = behind_links(&path);
+        match if force { file.persist(target) } else { file.persist_noclobber(target) } {
+            Ok(_) => Ok(()),
+            Err(failed) if failed.error.kind() == io::ErrorKind::AlreadyExists => Err(already_exists(&path)),
+            Err(failed) => Err(cannot_write(&path, &failed.error)),
+        }
+    }
+}
+
+fn already_exists(path: &Path) -> String {
+    format!("{}: the file already exists; --force replaces it", path.display())
+}

@@ -1,0 +1,82 @@
+//! `cartwheel explore` serves the page of a run, and runs it again with the changes that the page asks for.
+
+mod changes;
+mod explorer;
+mod server;
+
+use std::path::PathBuf;
+use std::sync::OnceLock;
+
+use cartwheel_sim::Observers;
+use cartwheel_sim::cause::Cause;
+use cartwheel_sim::report::page::{Page, PageHead};
+use cartwheel_sim::scenario::PlantedBug;
+use cartwheel_sim::trace::fault_name;
+use serde_json::{Value, json};
+
+use self::explorer::{Explorer, check_size, outcome};
+use super::arguments::{flaws, refuse_leader};
+use super::scenario;
+use super::sim::with_progress;
+use crate::common::output::{CommandResult, print_line};
+
+#[derive(clap::Args)]
+#[command(after_help = "Exit status: 0 after Ctrl-C, 2 on bad input.")]
+pub struct Args {
+    /// The scenario file (TOML), or the name of a built-in scenario; `cartwheel sim list` shows these.
+    scenario: PathBuf,
+    /// The seed for all random choices. The default is the seed in the file, or 1.
+    #[arg(long)]
+    seed: Option<u64>,
+    /// Plant a bug in every node, to see its effects. Real systems of this family had these bugs.
+    #[arg(long, value_parser = flaws())]
+    flaw: Option<PlantedBug>,
+    /// The port on 127.0.0.1. By default, any free one is used.
+    #[arg(long, default_value_t = 0, hide_default_value = true)]
+    port: u16,
+    /// The directory in which changed runs are saved. No file is replaced.
+    #[arg(long, value_name = "DIR", default_value = ".")]
+    save: PathBuf,
+}
+
+pub fn run(args: Args) -> CommandResult {
+    let scenario = scenario::load(&args.scenario)?.with_bug(args.flaw);
+    refuse_leader(&scenario, "`cartwheel explore`")?;
+    let seed = args.seed.or(scenario.seed).unwrap_or(1);
+    if args.save.exists() && !args.save.is_dir() {
+        return Err(format!("--save {}: this is a file; allowed: a directory", args.save.display()).into());
+    }
+    let listener = server::bind(args.port)?;
+    let report = with_progress(&scenario, |now_ns| {
+        let mut observers = Observers::default();
+        observers.now_ns = Some(now_ns);
+        scenario.run_observed(seed, observers)
+    });
+    check_size(&report)?;
+    let (listed, (_, recording)) = std::thread::scope(|scope| {
+        let listed = scope.spawn(|| scenario.with_listed_faults(seed));
+        let recorded = scenario.run_recorded(seed);
+        (listed.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), recorded)
+    });
+    let faults = listed.fault.iter().map(|it| json!({ "name": fault_name(it), "at": it.at().ns() / 1_000 }));
+    let mut page = Vec::new();
+    Page {
+        window: &format!("{}, seed {seed}", report.scenario),
+        head: &PageHead::of(&scenario, &report),
+        cause: Cause::of_recording(&report, &recording).as_ref(),
+        explorer: Some(json!({ "faults": Value::from_iter(faults), "outcome": outcome(&report, &[]) })),
+        recording: &recording,
+    }
+    .write(&mut page)?;
+    drop(recording);
+    print_line(&format!("verdict       {}: {}", report.verdict, report.summary()));
+    let explorer = Explorer {
+        scenario,
+        listed,
+        report,
+        page: page.into(),
+        cause: OnceLock::new(),
+        directory: args.save,
+    };
+    server::serve(listener, explorer)
+}

@@ -1,0 +1,119 @@
+//! Serves the explorer on the loopback interface.
+//!
+//! Every web page in the user's browser, and every other user of the machine, can reach that interface. So each path begins with a
+//! secret, and a request must name this server as its host and, if it has one, as its origin.
+
+use std::convert::Infallible;
+use std::net::{Ipv4Addr, TcpListener};
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::header::{
+    CACHE_CONTROL, CONTENT_TYPE, HOST, ORIGIN, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS,
+};
+use http::{Method, Request, Response, StatusCode};
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+
+use super::explorer::Explorer;
+use crate::common::output::{CommandResult, print_line};
+use crate::common::signals::stop_signal;
+
+const BODY_BYTES_MAX: usize = 64 << 10;
+/// Each question can hold a recording, and further ones wait.
+const QUESTIONS_MAX: usize = 4;
+
+struct Server {
+    explorer: Explorer,
+    prefix: String,
+}
+
+type Refusal = (StatusCode, String);
+
+pub fn bind(port: u16) -> Result<TcpListener, String> {
+    TcpListener::bind((Ipv4Addr::LOCALHOST, port))
+        .map_err(|error| format!("--port {port}: {error}; choose another one, or none"))
+}
+
+pub fn serve(listener: TcpListener, explorer: Explorer) -> CommandResult {
+    let secret = getrandom::u64().and_then(|high| Ok(u128::from(high) << 64 | u128::from(getrandom::u64()?)));
+    let secret = secret.map_err(|error| format!("the system gives no random numbers: {error}"))?;
+    let server = Arc::new(Server { explorer, prefix: format!("/{secret:032x}/") });
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .max_blocking_threads(QUESTIONS_MAX)
+        .build()?;
+    listener.set_nonblocking(true)?;
+    let result = runtime.block_on(async {
+        let (listener, mut stop) = (tokio::net::TcpListener::from_std(listener)?, Box::pin(stop_signal()?));
+        print_line(&format!("open          http://{}{}", listener.local_addr()?, server.prefix));
+        print_line(&"              Ctrl-C ends the server.");
+        loop {
+            let (stream, _) = tokio::select! {
+                accepted = listener.accept() => accepted?,
+                () = &mut stop => return Ok(ExitCode::SUCCESS),
+            };
+            let server = Arc::clone(&server);
+            let service = service_fn(move |request| respond(Arc::clone(&server), request));
+            tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
+        }
+    });
+    // A run that is under way need not end first.
+    runtime.shutdown_background();
+    result
+}
+
+async fn respond(
+    server: Arc<Server>,
+    request: Request<Incoming>,
+) -> Result<Response<Full<Bytes>>, Infallible> {
+    let (status, kind, body) = match route(server, request).await {
+        Ok((kind, body)) => (StatusCode::OK, kind, body),
+        Err((status, why)) => (status, "text/plain; charset=utf-8", why.into()),
+    };
+    let headers = [
+        (CONTENT_TYPE, kind),
+        (CACHE_CONTROL, "no-store"),
+        (REFERRER_POLICY, "same-origin"),
+        (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (X_FRAME_OPTIONS, "DENY"),
+    ];
+    let head = headers
+        .into_iter()
+        .fold(Response::builder().status(status), |head, (name, value)| head.header(name, value));
+    Ok(head.body(Full::new(body)).expect("the headers are constant"))
+}
+
+async fn route(server: Arc<Server>, request: Request<Incoming>) -> Result<(&'static str, Bytes), Refusal> {
+    let (head, body) = request.into_parts();
+    let header = |name| head.headers.get(name).map(|value: &http::HeaderValue| value.to_str().unwrap_or("?"));
+    // A tunnel can give the server another port.
+    let host = header(HOST).filter(|host| matches!(host.split(':').next(), Some("127.0.0.1" | "localhost")));
+    let is_own = host
+        .is_some_and(|host| header(ORIGIN).is_none_or(|origin| origin.strip_prefix("http://") == Some(host)));
+    let Some(name) = head.uri.path().strip_prefix(&server.prefix).filter(|_| is_own).map(str::to_owned)
+    else {
+        return Err((
+            StatusCode::FORBIDDEN,
+            "Open the whole address that `cartwheel explore` has printed.".into(),
+        ));
+    };
+    let missing = || (StatusCode::NOT_FOUND, "There is no such page.".to_owned());
+    if head.method != Method::POST {
+        return name
+            .is_empty()
+            .then(|| ("text/html; charset=utf-8", server.explorer.page.clone()))
+            .ok_or_else(missing);
+    }
+    let bad = |why: String| (StatusCode::BAD_REQUEST, why);
+    let body = Limited::new(body, BODY_BYTES_MAX).collect().await.map_err(|error| bad(error.to_string()))?;
+    let question = serde_json::from_slice(&body.to_bytes()).map_err(|error| bad(error.to_string()))?;
+    let answer = tokio::task::spawn_blocking(move || server.explorer.answer(&name, &question)).await;
+    let answer = answer
+        .map_err(|panic| (StatusCode::INTERNAL_SERVER_ERROR, format!("The run has panicked: {panic}")))?;
+    Ok(("application/json", answer.map_err(bad)?.ok_or_else(missing)?.into()))
+}

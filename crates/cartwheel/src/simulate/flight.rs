@@ -1,0 +1,113 @@
+//! `cartwheel replay --flight` executes recordings of real nodes again.
+
+mod key_state;
+mod page;
+mod recordings;
+mod situation;
+mod summary;
+mod time_arg;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use cartwheel_core::id::NodeId;
+use cartwheel_core::{Key, Node};
+use cartwheel_flight::find;
+use cartwheel_sim::report::page::write_with_head;
+
+use self::key_state::RecordedKey;
+use self::recordings::{Recordings, ReplayedBoot, SHOWN_NS_DEFAULT};
+use self::situation::Situation;
+pub use self::time_arg::TimeArg;
+use super::record::{Trace, write_private_file};
+use crate::common::output::{print_line, print_progress, to_json};
+
+/// The options of `cartwheel replay` that concern recordings.
+pub struct Query<'a> {
+    pub flight: &'a [PathBuf],
+    pub until: Option<TimeArg>,
+    pub since: Option<TimeArg>,
+    pub key: Option<&'a str>,
+    pub node: Option<&'a str>,
+    pub json: bool,
+    pub report: Option<&'a Path>,
+}
+
+pub fn replay(query: &Query<'_>, trace: Option<Trace<'_>>) -> Result<ExitCode, String> {
+    let found = find(query.flight).map_err(|error| error.to_string())?;
+    found.unreadable.iter().for_each(|line| print_progress(&format!("note          {line}")));
+    if found.boots.is_empty() {
+        return Err("--flight: none of the recordings can be read; the notes above say why".into());
+    }
+    let mut recordings = Recordings::new(found);
+    let keys = query.key.map(possible_keys).transpose()?.unwrap_or_default();
+    let until = query.until.map(|when| when.to_offset_ns(recordings.base_us)).transpose()?;
+    let since = query.since.map(|when| when.to_offset_ns(recordings.base_us)).transpose()?;
+    // A later time would show nodes as down that were still running when their recordings ended.
+    let ends_ns = recordings.boots.iter().map(|boot| boot.ends_ns).max().unwrap_or(0);
+    if until.is_some_and(|until| until > ends_ns) {
+        let end = summary::seconds(ends_ns);
+        return Err(format!("--until: the recordings end at {end}; choose that time or an earlier one"));
+    }
+    let writes_files = query.report.is_some() || trace.is_some();
+    let from_ns = since.unwrap_or(until.unwrap_or(ends_ns).saturating_sub(SHOWN_NS_DEFAULT));
+    let mut merger =
+        writes_files.then(|| recordings.merger(from_ns, until.unwrap_or(u64::MAX), keys.clone()));
+    // Each node has one `RecordedKey` for each of `keys`.
+    let mut recorded_keys: BTreeMap<NodeId, Vec<RecordedKey>> = BTreeMap::new();
+    // This map contains the state of each node after its last boot, if this boot could be executed again.
+    let mut cores: BTreeMap<NodeId, Node> = BTreeMap::new();
+    let mut all = Vec::new();
+    for boot in &recordings.boots {
+        let stop = until.map(|until| boot.to_boot_clock(until));
+        if stop.is_some_and(|stop| stop.is_none()) {
+            continue;
+        }
+        let node = boot.boot.origin.node;
+        let recorded_keys =
+            recorded_keys.entry(node).or_insert_with(|| keys.iter().cloned().map(RecordedKey::new).collect());
+        let (replayed, core) =
+            boot.replay(stop.flatten(), recorded_keys, &mut recordings.names, merger.as_mut());
+        cores.remove(&node);
+        cores.extend(core.map(|core| (node, core)));
+        all.push(replayed);
+    }
+    all.sort_by_cached_key(|replayed| (replayed.boot.origin.name.clone(), replayed.begins_ns));
+    let at_ns = until.unwrap_or_else(|| all.iter().map(|replayed| replayed.ends_ns).max().unwrap_or(0));
+    let key = key_state::choose(&keys, &recorded_keys);
+    let situation = Situation::new(&recordings, &all, &cores, key.as_ref(), at_ns, query.node)?;
+    if query.json {
+        print_line(&recordings.with_node_names(&to_json(&situation)));
+    } else {
+        print_line(&recordings.with_node_names(&summary::summary(&recordings, &all)));
+        if query.until.is_some() || query.key.is_some() || query.node.is_some() {
+            print_line(&recordings.with_node_names(&format!("\n{situation}")));
+        }
+    }
+    if let Some(mut merger) = merger {
+        merger.add_names(&recordings.names);
+        let merged = merger.finish();
+        if let Some(path) = query.report {
+            let head = page::head(&recordings, &all, &merged, (since, until));
+            write_private_file(path, |out| write_with_head(&head.title, &head, &merged.recording, out))?;
+            let steps = merged.recording.steps();
+            print_progress(&format!("report        {steps} events in {}", path.display()));
+        }
+        trace.map_or(Ok(()), |trace| trace.write_private(&merged.recording))?;
+    }
+    Ok(ExitCode::from(u8::from(all.iter().any(ReplayedBoot::differs))))
+}
+
+/// Returns the keys that the argument can mean. `carts/cart-1` is a bucket and a key, and can have a bucket type in front.
+fn possible_keys(query: &str) -> Result<Vec<Key>, String> {
+    let words: Vec<&[u8]> = query.splitn(3, '/').map(str::as_bytes).collect();
+    match words[..] {
+        [bucket, key] => Ok(vec![Key::new(bucket, key)]),
+        [first, second, third] => {
+            let key = &query.as_bytes()[first.len() + 1..];
+            Ok(vec![Key::new(first, key), Key::typed(first, second, third)])
+        }
+        _ => Err(format!("--key {query}: allowed: a bucket and a key, such as carts/cart-1")),
+    }
+}

@@ -1,0 +1,184 @@
+//! Places the recordings of real nodes on one time axis, and executes each of them again.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::path::PathBuf;
+
+use cartwheel_core::id::NodeId;
+use cartwheel_core::message::{MembershipMessage, Message};
+use cartwheel_core::time::{Instant, Now};
+use cartwheel_core::{Input, Key, Node, NodeInput};
+use cartwheel_flight::{BootRecording, Item, Outcome, RecordingSet, Segment, re_execute};
+use cartwheel_sim::trace::{TraceFilter, TraceMerger};
+
+use super::key_state::RecordedKey;
+
+/// The duration that a report or a trace covers if the user does not set its start.
+pub const SHOWN_NS_DEFAULT: u64 = 30_000_000_000;
+
+const STEPS_MAX: usize = 200_000;
+
+/// Events that happened up to this long before the shown period are also recorded, because their responses may belong to the period.
+const MARGIN_NS: u64 = 10_000_000_000;
+
+const SAMPLE_INTERVAL_NS: u64 = 50_000_000;
+
+/// All recordings that were found, on a common time axis.
+pub struct Recordings {
+    pub boots: Vec<PlacedBoot>,
+    /// The start of the time axis: the earliest wall-clock time of a recording, in microseconds since 1970.
+    pub base_us: u64,
+    /// The names of the nodes with recordings, and of other nodes that they know.
+    pub names: BTreeMap<NodeId, String>,
+}
+
+/// A boot and its place on the time axis, in nanoseconds.
+pub struct PlacedBoot {
+    pub boot: BootRecording,
+    pub begins_ns: u64,
+    pub ends_ns: u64,
+}
+
+impl PlacedBoot {
+    /// Returns the position of an event on the time axis. Wall clocks can jump, so this adds the monotonic time since the start of the boot
+    /// to the position of that start.
+    fn at_ns(&self, now: Now) -> u64 {
+        let passed = now.monotonic.0.saturating_sub(self.boot.since.monotonic.0);
+        self.begins_ns.saturating_add(passed)
+    }
+
+    /// Converts a position on the time axis to the monotonic clock of the boot. It returns `None` if the boot began
+    /// later.
+    pub fn to_boot_clock(&self, at_ns: u64) -> Option<Instant> {
+        let passed = at_ns.checked_sub(self.begins_ns)?;
+        Some(Instant(self.boot.since.monotonic.0.saturating_add(passed)))
+    }
+
+    pub fn replay(
+        &self,
+        until: Option<Instant>,
+        recorded_keys: &mut [RecordedKey],
+        names: &mut BTreeMap<NodeId, String>,
+        mut merger: Option<&mut TraceMerger>,
+    ) -> (ReplayedBoot, Option<Node>) {
+        let (boot, origin, begins_ns) = (&self.boot, &self.boot.origin, self.begins_ns);
+        let node = origin.node;
+        recorded_keys.iter_mut().for_each(|key| key.on_start(origin.store));
+        if let Some(merger) = merger.as_deref_mut() {
+            merger.add_start(begins_ns, node, format!("starts, boot {} of its disk", origin.boot));
+        }
+        let (mut ends_ns, mut sampled_ns) = (begins_ns, None);
+        let (outcome, core) = re_execute(boot, until, &mut |step| {
+            let at_ns = self.at_ns(step.now);
+            ends_ns = at_ns;
+            let input = step.input.and_then(NodeInput::to_base);
+            for key in &mut *recorded_keys {
+                input.iter().for_each(|input| key.on_input(input));
+                step.outputs.iter().for_each(|output| key.on_output(output));
+            }
+            input.iter().for_each(|input| add_names(names, input));
+            if let Some(merger) = merger.as_deref_mut().filter(|merger| merger.may_show(at_ns, MARGIN_NS)) {
+                input.iter().for_each(|input| merger.add_input(at_ns, node, input));
+                step.outputs.iter().for_each(|output| merger.add_output(at_ns, node, output));
+                if sampled_ns.is_none_or(|sampled| at_ns >= sampled + SAMPLE_INTERVAL_NS) {
+                    sampled_ns = Some(at_ns);
+                    let hints = step.node.map(|node| node.status().hints()).unwrap_or_default();
+                    let keys: u64 = hints.iter().map(|(_, total)| total.keys).sum();
+                    merger.add_hints(at_ns, node, u32::try_from(keys).unwrap_or(u32::MAX));
+                }
+            }
+            ControlFlow::Continue(())
+        });
+        if let Some(merger) = merger {
+            merger.add_end(ends_ns, node, "its recording ends".into());
+        }
+        (ReplayedBoot { boot: boot.clone(), begins_ns, ends_ns, outcome }, core)
+    }
+}
+
+/// Places boots on a time axis that begins in 1970. Each one begins at its wall-clock time, but not before the previous one in its directory
+/// has ended: the clock may have been set back in between.
+fn place_boots(boots: Vec<BootRecording>) -> Vec<PlacedBoot> {
+    let mut placed: Vec<PlacedBoot> = Vec::new();
+    for boot in boots {
+        let before = placed.last().filter(|before| before.boot.directory() == boot.directory());
+        let begins_ns =
+            boot.since.wall.0.saturating_mul(1_000).max(before.map_or(0, |before| before.ends_ns));
+        let mut boot = PlacedBoot { boot, begins_ns, ends_ns: begins_ns };
+        boot.ends_ns = last_input(&boot.boot).map_or(begins_ns, |now| boot.at_ns(now));
+        placed.push(boot);
+    }
+    placed
+}
+
+/// Inputs that cannot be read do not count.
+fn last_input(boot: &BootRecording) -> Option<Now> {
+    let last_of = |path: &PathBuf| {
+        let inputs = Segment::open(path).ok()?.filter_map(|item| match item {
+            Item::Input(_, input) => Some(input.now),
+            Item::Damage(_) | Item::Torn(_) => None,
+        });
+        inputs.last()
+    };
+    boot.segments.iter().rev().find_map(last_of)
+}
+
+pub struct ReplayedBoot {
+    pub boot: BootRecording,
+    /// The start of the boot, in nanoseconds on the time axis.
+    pub begins_ns: u64,
+    pub ends_ns: u64,
+    pub outcome: Outcome,
+}
+
+impl ReplayedBoot {
+    /// Returns whether the node behaved differently this time, or crashed although it had not crashed in the recording.
+    pub fn differs(&self) -> bool {
+        let is_new_crash = self.outcome.panicked.is_some() && !self.outcome.is_cut_short;
+        self.outcome.difference.is_some() || is_new_crash
+    }
+}
+
+impl Recordings {
+    pub fn new(found: RecordingSet) -> Self {
+        let mut names = BTreeMap::new();
+        for birth in found.boots.iter().filter_map(|boot| boot.birth.as_ref()) {
+            let known = birth.boot.cluster.iter().flat_map(|cluster| cluster.members.iter());
+            names.extend(known.map(|(node, member)| (*node, member.contact.value.name.clone())));
+        }
+        names.extend(found.boots.iter().map(|boot| (boot.origin.node, boot.origin.name.clone())));
+        names.retain(|_, name| !name.is_empty());
+        let mut boots = place_boots(found.boots);
+        let base_us = boots.iter().map(|boot| boot.begins_ns).min().unwrap_or(0) / 1_000;
+        for boot in &mut boots {
+            boot.begins_ns -= base_us * 1_000;
+            boot.ends_ns -= base_us * 1_000;
+        }
+        Self { boots, base_us, names }
+    }
+
+    pub fn merger(&self, from_ns: u64, until_ns: u64, keys: Vec<Key>) -> TraceMerger {
+        let mut nodes: Vec<(NodeId, String)> = self.recorded_nodes().into_iter().collect();
+        nodes.sort_by(|(_, one), (_, other)| one.cmp(other));
+        TraceMerger::new(&nodes, TraceFilter { from_ns, until_ns, keys, steps_max: STEPS_MAX })
+    }
+
+    pub fn recorded_nodes(&self) -> BTreeMap<NodeId, String> {
+        self.boots.iter().map(|boot| (boot.boot.origin.node, boot.boot.origin.name.clone())).collect()
+    }
+
+    pub fn with_node_names(&self, text: &str) -> String {
+        self.names.iter().fold(text.to_owned(), |text, (node, name)| text.replace(&node.to_string(), name))
+    }
+}
+
+/// The names come from a cluster state that the node has received.
+fn add_names(names: &mut BTreeMap<NodeId, String>, input: &Input) {
+    let Input::Peer { message: Message::Membership(MembershipMessage::State { cluster, .. }), .. } = input
+    else {
+        return;
+    };
+    for (node, member) in cluster.members.iter().filter(|(_, member)| !member.contact.value.name.is_empty()) {
+        names.entry(*node).or_insert_with(|| member.contact.value.name.clone());
+    }
+}

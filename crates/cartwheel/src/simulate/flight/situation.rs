@@ -1,0 +1,206 @@
+//! Shows the state of the nodes at a given time, in the same format as `cartwheel replay` for simulated nodes.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use cartwheel_core::id::NodeId;
+use cartwheel_core::version::{Value, Version};
+use cartwheel_core::{Key, Node};
+use cartwheel_sim::replay::{HomeHints, KeyPlace, NodeState, RecordState, VersionState, View};
+use cartwheel_sim::trace::{data_type_in_words, text_of};
+use serde::Serialize;
+
+use super::key_state::RecordedKey;
+use super::recordings::{Recordings, ReplayedBoot};
+use super::summary::seconds;
+use super::time_arg::format_wall_time;
+
+#[derive(Serialize)]
+pub(super) struct Situation {
+    /// The time, in nanoseconds after the start of the recordings.
+    at_ns: u64,
+    at: String,
+    /// The homes and fallbacks of the requested key, according to the node with the latest ring.
+    key: Option<KeyPlace>,
+    nodes: Vec<NodeSituation>,
+    boots: Vec<BootSummary>,
+}
+
+#[derive(Serialize)]
+struct NodeSituation {
+    #[serde(flatten)]
+    state: NodeState,
+    /// This is true if the recording tells the state of the key on this node.
+    key_was_seen: bool,
+    unknown: Option<&'static str>,
+}
+
+#[derive(Serialize)]
+struct BootSummary {
+    node: String,
+    boot: u64,
+    begins_ns: u64,
+    ends_ns: u64,
+    inputs_read: u64,
+    inputs_executed: u64,
+    outputs_equal: bool,
+    notes: Vec<String>,
+}
+
+impl Situation {
+    pub fn new(
+        recordings: &Recordings,
+        all: &[ReplayedBoot],
+        cores: &BTreeMap<NodeId, Node>,
+        asked_key: Option<&(&Key, BTreeMap<NodeId, &RecordedKey>)>,
+        at_ns: u64,
+        asked_node: Option<&str>,
+    ) -> Result<Self, String> {
+        let recorded = recordings.recorded_nodes();
+        if let Some(node) = asked_node
+            && !recorded.values().any(|name| name == node)
+        {
+            let names: Vec<&str> = recorded.values().map(String::as_str).collect();
+            return Err(format!("--node {node}: no such node; allowed: {}", names.join(", ")));
+        }
+        let key = asked_key.and_then(|(key, _)| locate_key(key, cores.values()));
+        let mut nodes: Vec<NodeSituation> = recorded
+            .iter()
+            .filter(|(_, name)| asked_node.is_none_or(|node| node == *name))
+            .filter_map(|(node, name)| {
+                let boot = all.iter().rfind(|replayed| replayed.boot.origin.node == *node)?;
+                let recorded_key = asked_key.and_then(|(_, nodes)| nodes.get(node).copied());
+                let record = key.as_ref().zip(recorded_key);
+                Some(node_situation(name, boot, cores.get(node), record, at_ns))
+            })
+            .collect();
+        nodes.sort_by(|one, other| one.state.node.cmp(&other.state.node));
+        let boots = all.iter().map(|replayed| BootSummary {
+            node: replayed.boot.origin.name.clone(),
+            boot: replayed.boot.origin.boot,
+            begins_ns: replayed.begins_ns,
+            ends_ns: replayed.ends_ns,
+            inputs_read: replayed.outcome.read,
+            inputs_executed: replayed.outcome.executed,
+            outputs_equal: !replayed.differs(),
+            notes: replayed.outcome.notes.clone(),
+        });
+        let at = format_wall_time(recordings.base_us + at_ns / 1_000);
+        Ok(Self { at_ns, at, key, nodes, boots: boots.collect() })
+    }
+}
+
+/// Finds the homes and fallbacks of a key, according to the latest ring that any node knows. It returns `None` if no
+/// node could be executed again.
+fn locate_key<'a>(key: &Key, cores: impl Iterator<Item = &'a Node>) -> Option<KeyPlace> {
+    let cluster = |core: &'a Node| core.status().cluster();
+    let cluster = cores.map(cluster).max_by_key(|cluster| cluster.ring.version())?;
+    let placement = cluster.ring.placement(key.token(), cluster.n);
+    let homes = placement.homes();
+    let fallbacks = placement.list.fallbacks().iter().filter(|node| !homes.contains(node));
+    Some(KeyPlace {
+        key: key.to_string(),
+        fallbacks: fallbacks.map(NodeId::to_string).collect(),
+        homes: homes.iter().map(NodeId::to_string).collect(),
+    })
+}
+
+fn node_situation(
+    name: &str,
+    replayed: &ReplayedBoot,
+    core: Option<&Node>,
+    record: Option<(&KeyPlace, &RecordedKey)>,
+    at_ns: u64,
+) -> NodeSituation {
+    /// A node is considered down if its recording ended this long ago. The recording of a running node has no such gaps, because a node sends
+    /// gossip every second by default.
+    const SILENCE_NS_MAX: u64 = 5_000_000_000;
+    let is_up = at_ns <= replayed.ends_ns.saturating_add(SILENCE_NS_MAX);
+    let hints = core.filter(|_| is_up).map(|core| core.status().hints()).unwrap_or_default();
+    let hints = hints.into_iter().map(|(home, total)| HomeHints {
+        home: home.to_string(),
+        keys: total.keys,
+        bytes: total.bytes,
+    });
+    let record_state = record.and_then(|(place, recorded_key)| record_state(replayed, place, recorded_key));
+    let unknown = match core {
+        None => Some("its view of the cluster, because its recording could not be re-executed up to here"),
+        Some(_) if replayed.outcome.difference.is_some() => {
+            Some("whether the recorded node had this state: this release executes the inputs differently")
+        }
+        Some(_) => None,
+    };
+    NodeSituation {
+        key_was_seen: record_state.is_some(),
+        unknown: unknown.filter(|_| is_up),
+        state: NodeState {
+            node: name.to_owned(),
+            exists: true,
+            is_up,
+            since_ns: if is_up { replayed.begins_ns } else { replayed.ends_ns },
+            boot: replayed.boot.origin.boot,
+            record: record_state,
+            hints: hints.collect(),
+            view: core.filter(|_| is_up).map(View::of),
+        },
+    }
+}
+
+fn record_state(
+    replayed: &ReplayedBoot,
+    place: &KeyPlace,
+    recorded_key: &RecordedKey,
+) -> Option<RecordState> {
+    let siblings = recorded_key.siblings.as_ref()?;
+    let node = replayed.boot.origin.node.to_string();
+    let role = match () {
+        () if place.homes.contains(&node) => "home",
+        () if place.fallbacks.contains(&node) => "fallback",
+        () => "stranger",
+    };
+    Some(RecordState {
+        role: role.into(),
+        siblings: siblings.versions().iter().map(version_state).collect(),
+        is_durable: recorded_key.is_durable(),
+        counts_on: recorded_key.last_dot.map(|dot| dot.to_string()),
+        owed_to: recorded_key.hinted_homes.iter().map(NodeId::to_string).collect(),
+        disk_waits: recorded_key.pending_ops(),
+    })
+}
+
+fn version_state(version: &Version) -> VersionState {
+    let value = match &version.value {
+        Value::Tombstone => "a delete".to_owned(),
+        Value::DataType(value) => data_type_in_words(value),
+        Value::Data(bytes) => text_of(bytes).unwrap_or_else(|| format!("{} bytes", bytes.len())),
+    };
+    VersionState {
+        write: Some("version".into()),
+        dot: version.dot.to_string(),
+        past: version.past.entries().iter().map(ToString::to_string).collect(),
+        is_tombstone: version.value == Value::Tombstone,
+        value,
+        request: format!("{:032x}", version.request.0),
+        written_at: format_wall_time(version.written_at.0),
+    }
+}
+
+impl fmt::Display for Situation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "time          {} ({})", seconds(self.at_ns), self.at)?;
+        if let Some(KeyPlace { key, homes, fallbacks }) = &self.key {
+            let fallbacks = if fallbacks.is_empty() { "none".into() } else { fallbacks.join(" ") };
+            writeln!(f, "key           {key}: homes {}; fallbacks: {fallbacks}", homes.join(" "))?;
+        }
+        for node in &self.nodes {
+            write!(f, "\n{}", node.state)?;
+            if self.key.is_some() && !node.key_was_seen {
+                writeln!(f, "    holds     unknown: this recording contains nothing about the key")?;
+            }
+            if let Some(unknown) = node.unknown {
+                writeln!(f, "    unknown   {unknown}")?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,94 @@
+use std::collections::BTreeMap;
+
+use super::recordings::{Recordings, ReplayedBoot};
+use super::time_arg::format_wall_time;
+use crate::common::output::counted;
+
+/// If there are more boots, they are summarized by node, and only those with problems are listed.
+const BOOTS_LISTED_MAX: usize = 20;
+const OUTPUTS_LISTED_MAX: usize = 8;
+const CHARS_MAX: usize = 400;
+
+/// An explanation of what the user sees of a boot after the first difference.
+pub(super) const AFTER_DIFFERENCE: &str =
+    "this release executes the inputs differently; from there on, the results of the replay are shown";
+
+pub(super) fn summary(recordings: &Recordings, all: &[ReplayedBoot]) -> String {
+    let end_ns = all.iter().map(|replayed| replayed.ends_ns).max().unwrap_or(0);
+    let mut lines =
+        vec![format!("recorded      from {} on, {}", format_wall_time(recordings.base_us), seconds(end_ns))];
+    let mut by_node: BTreeMap<&str, Vec<&ReplayedBoot>> = BTreeMap::new();
+    all.iter().for_each(|replayed| by_node.entry(&replayed.boot.origin.name).or_default().push(replayed));
+    for (name, boots) in &by_node {
+        if all.len() > BOOTS_LISTED_MAX {
+            lines.push(format!("{name:<13} {} boots, {}", boots.len(), totals(boots.iter().copied())));
+        }
+        for replayed in boots {
+            describe_boot(&mut lines, replayed, all.len() <= BOOTS_LISTED_MAX);
+        }
+    }
+    let (boots, nodes) = (counted(all.len(), "boot"), counted(by_node.len(), "node"));
+    lines.push(format!("in all        {boots} of {nodes}, {}", totals(all.iter())));
+    lines.join("\n")
+}
+
+/// Returns a text such as `12345 inputs re-executed, outputs equal`.
+pub(super) fn totals<'a>(boots: impl Iterator<Item = &'a ReplayedBoot> + Clone) -> String {
+    let executed: u64 = boots.clone().map(|replayed| replayed.outcome.executed).sum();
+    let read: u64 = boots.clone().map(|replayed| replayed.outcome.read).sum();
+    let differ = boots.filter(|replayed| replayed.differs()).count();
+    let equal = match differ {
+        0 => "outputs equal".to_owned(),
+        differ => format!("{} DIFFER", counted(differ, "boot")),
+    };
+    let only_read = match read - executed.min(read) {
+        0 => String::new(),
+        only => format!(", and {only} only read"),
+    };
+    format!("{executed} inputs re-executed, {equal}{only_read}")
+}
+
+fn describe_boot(lines: &mut Vec<String>, replayed: &ReplayedBoot, is_listed: bool) {
+    let ReplayedBoot { boot, begins_ns, ends_ns, outcome } = replayed;
+    let has_problems = replayed.differs() || outcome.panicked.is_some() || !outcome.notes.is_empty();
+    if is_listed || has_problems {
+        let (from, to) = (seconds(*begins_ns), seconds(*ends_ns));
+        let label = format!("{} boot {}", boot.origin.name, boot.origin.boot);
+        lines.push(format!("{label:<13} {from} to {to}, {}", totals(std::iter::once(replayed))));
+    }
+    let mut add_detail = |detail: &str| lines.push(format!("              {detail}"));
+    outcome.notes.iter().for_each(|note| add_detail(note));
+    if let Some(difference) = &outcome.difference {
+        let index = difference.index.map_or_else(|| "its start".to_owned(), |index| format!("input {index}"));
+        let at = seconds(begins_ns + difference.now.monotonic.since(boot.since.monotonic).as_nanos() as u64);
+        add_detail(&format!("the first difference is at {index}, {at}: {}", truncate(&difference.input)));
+        let count = difference.outputs.len();
+        let outputs = if count == 0 { "nothing".into() } else { counted(count, "output") };
+        add_detail(&format!(
+            "only a digest of the original outputs is recorded, and it differs; the replay gives {outputs}"
+        ));
+        for output in difference.outputs.iter().take(OUTPUTS_LISTED_MAX) {
+            add_detail(&format!("  {}", truncate(output)));
+        }
+        add_detail(AFTER_DIFFERENCE);
+    }
+    if let Some(index) = outcome.panicked {
+        let what = if outcome.is_cut_short {
+            "the core panics on this input again, as it did when this recording ended"
+        } else {
+            "the core PANICS on this input, but did not in the recorded run"
+        };
+        add_detail(&format!("input {index}: {what}"));
+    }
+}
+
+fn truncate(text: &str) -> String {
+    match text.char_indices().nth(CHARS_MAX) {
+        Some((at, _)) => format!("{}...", &text[..at]),
+        None => text.to_owned(),
+    }
+}
+
+pub(super) fn seconds(ns: u64) -> String {
+    format!("{}.{:03} s", ns / 1_000_000_000, ns / 1_000_000 % 1_000)
+}

@@ -1,0 +1,46 @@
+//! Writes the findings of a campaign as a JUnit report, which every CI system can show.
+
+use std::path::Path;
+
+use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
+
+use super::findings::{Failure, Findings};
+use crate::common::files;
+
+pub fn write(path: &Path, findings: &Findings<'_>) -> Result<(), String> {
+    let mut suite = TestSuite::new("cartwheel fuzz");
+    suite.add_property(("build", cartwheel_sim::BUILD));
+    let status = findings.nothing_checked().map_or_else(TestCaseStatus::success, |reason| {
+        let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
+        status.set_message(reason);
+        status
+    });
+    let mut whole = TestCase::new(findings.seeds(), status);
+    whole.set_time(findings.took);
+    if let Some(note) = findings.stop_note() {
+        whole.set_system_out(note);
+    }
+    suite.add_test_case(whole);
+    suite.add_test_cases(findings.failures.iter().map(test_case));
+    let mut report = Report::new("cartwheel fuzz");
+    report.add_test_suite(suite);
+    let text = report.to_string().map_err(|error| error.to_string())?;
+    // Jenkins refuses a report with this attribute in `testsuites`. It is allowed in each `testsuite`.
+    files::write(path, &text.replacen(" skipped=\"0\"", "", 1))
+}
+
+fn test_case(failure: &Failure<'_>) -> TestCase {
+    let mut description = failure.summary();
+    if let Some(shrunk) = &failure.shrunk {
+        description += &format!("\n\n{}:\n\n{}", shrunk.file, shrunk.scenario);
+    }
+    if let Some(mutant) = &failure.mutant {
+        description += &format!("\n\nscenario of the first replay command:\n\n{mutant}");
+    }
+    description += &format!("\n\nreport of seed {}:\n\n{}\n", failure.report.seed, failure.report);
+    let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
+    status.set_message(&failure.cause).set_description(description);
+    let mut test_case = TestCase::new(format!("seed {}", failure.report.seed), status);
+    test_case.set_classname(&failure.report.scenario);
+    test_case
+}

@@ -1,0 +1,181 @@
+//! `cartwheel museum` plants known bugs, and checks that the simulator finds them.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::museum::{PlantedBugResult, SearchResult, find_bug};
+use cartwheel_sim::scenario::PlantedBug;
+use serde::Serialize;
+
+use super::arguments::{flaws, threads};
+use super::{scenario, timeline};
+use crate::common::output::{CommandResult, print_line, print_progress, progress_bar, to_json};
+
+#[derive(clap::Args)]
+#[command(
+    after_help = "Exit status: 0 if the expected oracles and the swarm find each planted bug, 1 if not, 2 on bad input."
+)]
+pub struct Args {
+    /// The directory with the scenarios of the planted bugs, or the built-in folder `judges`. The default is the
+    /// built-in folder `museum`.
+    #[arg(long, value_name = "DIR")]
+    scenarios: Option<PathBuf>,
+    /// Plant only this bug.
+    #[arg(long, value_parser = flaws())]
+    flaw: Option<PlantedBug>,
+    /// The maximum number of seeds that the general swarm may use to find a bug.
+    #[arg(long, default_value_t = 2_000)]
+    seeds_max: u64,
+    /// Run only the scenarios, without the general swarm.
+    #[arg(long)]
+    no_fuzz: bool,
+    /// Draw the successful requests over time, without the bug and with it. An existing file is replaced.
+    #[arg(long, value_name = "FILE.svg", requires = "flaw")]
+    plot: Option<PathBuf>,
+    /// Print the rows as JSON.
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(Serialize)]
+struct Row {
+    flaw: String,
+    oracle: String,
+    green_without: bool,
+    red_with: Vec<String>,
+    fuzz_seeds: Option<u64>,
+    fuzz_sim_seconds: Option<f64>,
+    wall_seconds: f64,
+    #[serde(skip)]
+    is_as_expected: bool,
+}
+
+pub fn run(args: &Args) -> CommandResult {
+    let scenarios = match &args.scenarios {
+        Some(directory) => scenario::load_all(directory)?,
+        None => scenario::load_folder(Path::new("museum"))?,
+    };
+    let wanted = |scenario: &&ScenarioFile| {
+        let flaw = scenario.museum.as_ref().map(|museum| &museum.flaw);
+        args.flaw.is_none_or(|only| flaw == Some(&only.to_string()))
+    };
+    // The scenarios take seconds, and the swarm can take minutes. So all scenarios run first.
+    let timed_show = |scenario: &ScenarioFile| {
+        let began = Instant::now();
+        Some((scenario.show_planted_bug()?, began.elapsed()))
+    };
+    let results: Vec<TimedResult> = scenarios.iter().filter(wanted).filter_map(timed_show).collect();
+    if results.is_empty() {
+        return Err("no scenario demonstrates that planted bug".into());
+    }
+    if let Some((path, scenario)) = args.plot.as_ref().zip(scenarios.iter().find(wanted)) {
+        let [without, with] =
+            [None, args.flaw].map(|bug| scenario.clone().with_bug(bug).run(scenario.seed.unwrap_or(1)));
+        timeline::write(path, scenario, &[("without the bug", &without), ("with the bug", &with)])?;
+    }
+    let widths = widths(&results);
+    if !args.json {
+        print_row(widths, &HEADER.map(str::to_owned));
+    }
+    let mut rows = Vec::new();
+    for result in results {
+        let row = row(args, result);
+        if !args.json {
+            print_row(widths, &cells(args, &row));
+        }
+        rows.push(row);
+    }
+    if args.json {
+        print_line(&to_json(&rows));
+    } else {
+        print_median(&rows);
+    }
+    Ok(ExitCode::from(u8::from(!rows.iter().all(|row| row.is_as_expected))))
+}
+
+type TimedResult = (PlantedBugResult, Duration);
+
+fn row(args: &Args, (result, took): TimedResult) -> Row {
+    let began = Instant::now();
+    let found = if args.no_fuzz { None } else { search(args, &result) };
+    let is_as_expected = result.is_as_expected() && (args.no_fuzz || found.is_some());
+    Row {
+        oracle: join(&result.oracles, ", "),
+        flaw: result.flaw,
+        green_without: result.green_without,
+        red_with: result.red_with.into_iter().collect(),
+        fuzz_seeds: found.map(|found| found.seeds),
+        fuzz_sim_seconds: found.map(|found| found.sim_seconds),
+        wall_seconds: (took + began.elapsed()).as_secs_f64(),
+        is_as_expected,
+    }
+}
+
+fn join(names: &BTreeSet<String>, separator: &str) -> String {
+    names.iter().map(String::as_str).collect::<Vec<_>>().join(separator)
+}
+
+fn search(args: &Args, result: &PlantedBugResult) -> Option<SearchResult> {
+    let template = "looking for {msg}: {pos} of at most {len} seeds, {elapsed}";
+    let bar = progress_bar(Some(args.seeds_max), template);
+    bar.set_message(result.flaw.clone());
+    if bar.is_hidden() {
+        print_progress(&format!("looking for {} with at most {} seeds", result.flaw, args.seeds_max));
+    }
+    let found = find_bug(result.flaw.parse().ok()?, args.seeds_max, threads(None), || bar.inc(1));
+    bar.finish_and_clear();
+    found
+}
+
+const HEADER: [&str; 7] =
+    ["flaw", "oracle", "green without", "red with", "fuzz seeds", "fuzz sim s", "wall s"];
+
+/// Rows are printed one by one, when the swarm has found the bug or has given up, so only the widths of names are
+/// calculated.
+fn widths(results: &[TimedResult]) -> [usize; 7] {
+    let width = |column: usize, cell: fn(&PlantedBugResult) -> usize| {
+        results.iter().map(|(result, _)| cell(result)).fold(HEADER[column].len(), usize::max)
+    };
+    let flaw = width(0, |result| result.flaw.len());
+    let oracle = width(1, |result| join(&result.oracles, ", ").len());
+    let red_with = width(3, |result| join(&result.red_with, " ").len());
+    [flaw, oracle, 13, red_with, 10, 10, 6]
+}
+
+/// The last three columns contain numbers, which are aligned to the right.
+fn print_row(widths: [usize; 7], cells: &[String; 7]) {
+    let cells = cells.iter().zip(widths).enumerate().map(|(column, (cell, width))| {
+        if column < 4 { format!("{cell:<width$}") } else { format!("{cell:>width$}") }
+    });
+    print_line(&cells.collect::<Vec<_>>().join("  "));
+}
+
+fn cells(args: &Args, row: &Row) -> [String; 7] {
+    let or_none = |value: Option<String>| {
+        value.unwrap_or_else(|| if args.no_fuzz { "-".into() } else { "not found".into() })
+    };
+    [
+        row.flaw.clone(),
+        row.oracle.clone(),
+        if row.green_without { "yes" } else { "NO" }.to_owned(),
+        if row.red_with.is_empty() { "NOTHING".to_owned() } else { row.red_with.join(" ") },
+        or_none(row.fuzz_seeds.map(|seeds| seeds.to_string())),
+        or_none(row.fuzz_sim_seconds.map(|seconds| format!("{seconds:.1}"))),
+        format!("{:.1}", row.wall_seconds),
+    ]
+}
+
+fn print_median(rows: &[Row]) {
+    let mut seeds: Vec<u64> = rows.iter().filter_map(|row| row.fuzz_seeds).collect();
+    seeds.sort_unstable();
+    if let Some(median) = seeds.get(seeds.len() / 2) {
+        print_line(&format!(
+            "found         {} of {} by the swarm; the median took {median} seeds",
+            seeds.len(),
+            rows.len()
+        ));
+    }
+}

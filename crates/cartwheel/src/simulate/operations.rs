@@ -1,0 +1,52 @@
+//! Defines the columns of the table with a row for each operation of a run.
+
+use std::path::Path;
+
+use cartwheel_sim::{OperationRow, ScenarioFile};
+
+use super::data_file::TableFile;
+use super::data_file::frame::{Cell, Column, Kind, count};
+
+type Field = (&'static str, Kind, fn(&OperationRow<'_>) -> Cell);
+
+const FIELDS: [Field; 18] = [
+    ("client", Kind::Int, |row| row.client.into()),
+    ("zone", Kind::Text, |row| row.zone.into()),
+    ("node", Kind::Int, |row| row.node.into()),
+    ("key", Kind::Text, |row| row.key.into()),
+    ("kind", Kind::Text, |row| row.kind.into()),
+    ("start_us", Kind::Int, |row| count(row.start_us)),
+    ("end_us", Kind::Int, |row| count(row.end_us)),
+    ("latency_us", Kind::Int, |row| count(row.latency_us)),
+    ("attempts", Kind::Int, |row| row.attempts.into()),
+    ("outcome", Kind::Text, |row| row.outcome.into()),
+    ("versions", Kind::Int, |row| row.versions.into()),
+    ("behind_versions", Kind::Int, |row| row.staleness.map(|it| it.versions).into()),
+    ("behind_us", Kind::Int, |row| row.staleness.map(|it| it.time_us).into()),
+    // As plain numbers, a single write and a list would give the columns of a CSV file different types in different rows.
+    ("write", Kind::Text, |row| row.write.map(|write| write.to_string()).into()),
+    ("returned", Kind::Text, |row| {
+        row.returned.iter().map(ToString::to_string).reduce(|all, write| all + " " + &write).into()
+    }),
+    ("sent_us", Kind::Int, |row| (row.attempts > 0).then_some(row.sent_us).into()),
+    ("behind_own_writes", Kind::Int, |row| row.staleness.map(|it| it.own_writes).into()),
+    ("behind_own_reads", Kind::Int, |row| row.staleness.map(|it| it.own_reads).into()),
+];
+
+pub fn create(path: &Path, scenario: &ScenarioFile, seed: u64) -> Result<TableFile, String> {
+    let columns: Vec<Column> = FIELDS.iter().map(|(name, kind, _)| Column::new(*name, *kind)).collect();
+    let metadata = [
+        ("version", cartwheel_sim::BUILD.to_owned()),
+        ("seed", seed.to_string()),
+        ("scenario", scenario.to_file()),
+    ];
+    TableFile::create(
+        path,
+        &columns,
+        &metadata.map(|(name, value)| (format!("cartwheel.{name}"), value)).to_vec(),
+    )
+}
+
+pub fn cells(row: &OperationRow<'_>) -> Vec<Cell> {
+    FIELDS.iter().map(|(.., cell)| cell(row)).collect()
+}

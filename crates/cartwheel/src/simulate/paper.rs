@@ -1,0 +1,239 @@
+//! `cartwheel paper` prints published results beside those of the simulator.
+
+use std::collections::BTreeSet;
+use std::fmt::Write;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use cartwheel_paper::pbs::{Latencies, Model};
+use cartwheel_paper::{Comparison, Lab, Row, fig8, jepsen, pbs, siblings};
+use cartwheel_sim::scenario::PublishedLatencies;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+
+use super::arguments;
+use crate::common::files;
+use crate::common::output::{CommandResult, print_line, print_progress, progress_bar, to_json};
+use crate::common::table::Table;
+
+/// Without a terminal, the progress is a line at this interval.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+
+#[derive(clap::Args)]
+#[command(
+    after_help = "Exit status: 0 if each number is within its tolerance or the table says why not, 1 if not, 2 on bad input."
+)]
+pub struct Args {
+    #[command(subcommand)]
+    paper: Paper,
+    /// Print the results as JSON.
+    #[arg(long, global = true)]
+    json: bool,
+    /// Draw the results into this SVG file. For `all`, this is a directory, which gets a file for each paper.
+    #[arg(long, global = true, value_name = "FILE.svg")]
+    plot: Option<PathBuf>,
+    /// The seed for all random choices.
+    #[arg(long, global = true, default_value_t = 1)]
+    seed: u64,
+    /// The number of threads. By default, all cores are used. The number does not affect the results.
+    #[arg(long, global = true, value_parser = clap::value_parser!(u16).range(1..))]
+    threads: Option<u16>,
+}
+
+#[derive(clap::Subcommand)]
+enum Paper {
+    /// Run all four with their published parameters. This takes some minutes.
+    All,
+    /// Figure 8 of the Dynamo paper: how evenly three ways to partition the keys spread the load.
+    Fig8 {
+        /// S, the number of nodes.
+        #[arg(long, value_name = "S", default_value_t = fig8::Parameters::PAPER.nodes)]
+        nodes: u32,
+        /// The number of homes of each key.
+        #[arg(short, default_value_t = fig8::Parameters::PAPER.n)]
+        n: u8,
+        /// T, the number of tokens of each node. By default, the ten values of the figure are used.
+        #[arg(long, value_name = "T")]
+        tokens: Option<u32>,
+        /// Q, the number of partitions in strategy 2. Strategy 3 has S times T.
+        #[arg(long, value_name = "Q", default_value_t = fig8::Parameters::PAPER.partitions)]
+        partitions: u32,
+    },
+    /// "Probabilistically Bounded Staleness": latencies, and the time until reads return a write.
+    ///
+    /// Without parameters, this reproduces the tables of the paper, which takes some minutes.
+    Pbs(PbsArgs),
+    /// Dotted version vectors: 101 writes leave 101 siblings without dots, and 2 with them.
+    Siblings {
+        /// The number of writes. The default is 101.
+        #[arg(long)]
+        writes: Option<u32>,
+    },
+    /// Jepsen's four runs on Riak: how many acknowledged writes last-write-wins loses.
+    JepsenRiak {
+        /// The number of clients. The default is 5.
+        #[arg(long)]
+        clients: Option<u32>,
+    },
+}
+
+#[derive(clap::Args)]
+struct PbsArgs {
+    /// The number of replicas. The default is 3.
+    #[arg(short)]
+    n: Option<u8>,
+    /// The number of replicas that a read waits for. The default is 1.
+    #[arg(short)]
+    r: Option<u8>,
+    /// The number of replicas that a write waits for. The default is 1.
+    #[arg(short)]
+    w: Option<u8>,
+    /// A published set of latencies. The default is lnkd-disk.
+    #[arg(long, value_name = "SET", value_parser = latency_sets(), conflicts_with = "w_exp")]
+    latencies: Option<PublishedLatencies>,
+    /// Writes have exponential latencies with this rate per millisecond: 0.1 gives a mean of 10 ms.
+    #[arg(long, value_name = "RATE", requires = "ars_exp")]
+    w_exp: Option<f64>,
+    /// Acks, reads and responses have exponential latencies with this rate per millisecond.
+    #[arg(long, value_name = "RATE", requires = "w_exp")]
+    ars_exp: Option<f64>,
+    /// The times after the acknowledgement, in milliseconds, for which to print the probability of a consistent read. The default is
+    /// 0,1,10.
+    #[arg(long, value_name = "MS", value_delimiter = ',')]
+    at: Vec<f64>,
+    /// The number of writes for each setting. The tolerances of the paper's tables assume the default.
+    #[arg(long, default_value_t = pbs::TRIALS)]
+    trials: usize,
+}
+
+fn latency_sets() -> impl TypedValueParser<Value = PublishedLatencies> {
+    PossibleValuesParser::new(["lnkd-ssd", "lnkd-disk", "ymmr", "wan"])
+        .try_map(|name| name.parse::<PublishedLatencies>())
+}
+
+pub fn run(args: &Args) -> CommandResult {
+    let is_all = matches!(args.paper, Paper::All);
+    let plot_file =
+        |path: &Path, name: &str| if is_all { path.join(format!("{name}.svg")) } else { path.to_owned() };
+    args.plot.as_deref().map_or(Ok(()), |path| files::check_plot(&plot_file(path, "fig8")))?;
+    let (bar, last_line) = (progress_bar(None, "{bar:30} {msg}, {elapsed}"), Mutex::new(Instant::now()));
+    let progress = |step: &str, done: usize, parts: usize| {
+        bar.set_length(parts as u64);
+        bar.set_position(done as u64);
+        bar.set_message(step.to_owned());
+        let mut last_line = last_line.lock().expect("no thread panics with the lock");
+        if bar.is_hidden() && last_line.elapsed() >= PROGRESS_INTERVAL {
+            *last_line = Instant::now();
+            print_progress(&format!("{step}: {} %", 100 * done / parts));
+        }
+    };
+    let comparisons = args.paper.compare(Lab {
+        seed: args.seed,
+        threads: arguments::threads(args.threads),
+        progress: &progress,
+    });
+    bar.finish_and_clear();
+    let comparisons = comparisons?;
+    match &comparisons[..] {
+        [comparison] if args.json => print_line(&to_json(comparison)),
+        _ if args.json => print_line(&to_json(&serde_json::json!({ "papers": comparisons }))),
+        _ => print_line(&comparisons.iter().map(text).collect::<Vec<_>>().join("\n\n")),
+    }
+    for (path, comparison) in args.plot.iter().flat_map(|path| comparisons.iter().map(move |it| (path, it))) {
+        files::write_plot(&plot_file(path, comparison.name), &comparison.figure)?;
+    }
+    Ok(ExitCode::from(u8::from(!comparisons.iter().all(Comparison::is_explained))))
+}
+
+impl Paper {
+    fn compare(&self, lab: Lab<'_>) -> Result<Vec<Comparison>, String> {
+        Ok(match self {
+            Self::All => vec![
+                fig8::compare(fig8::Parameters::PAPER, lab)?,
+                pbs::compare_all(pbs::TRIALS, lab)?,
+                siblings::compare(None, lab)?,
+                jepsen::compare(None, lab)?,
+            ],
+            &Self::Fig8 { nodes, n, tokens, partitions } => {
+                vec![fig8::compare(fig8::Parameters { nodes, n, tokens, partitions }, lab)?]
+            }
+            Self::Pbs(args) => vec![args.compare(lab)?],
+            Self::Siblings { writes } => vec![siblings::compare(*writes, lab)?],
+            Self::JepsenRiak { clients } => vec![jepsen::compare(*clients, lab)?],
+        })
+    }
+}
+
+impl PbsArgs {
+    fn compare(&self, lab: Lab<'_>) -> Result<Comparison, String> {
+        let exponential =
+            self.w_exp.zip(self.ars_exp).map(|(write, others)| Latencies::Exponential { write, others });
+        let latencies = exponential.or(self.latencies.map(Latencies::Published));
+        if self.n.or(self.r).or(self.w).is_none() && latencies.is_none() && self.at.is_empty() {
+            return pbs::compare_all(self.trials, lab);
+        }
+        let latencies = latencies.unwrap_or(Latencies::Published(PublishedLatencies::LnkdDisk));
+        let model =
+            Model { n: self.n.unwrap_or(3), r: self.r.unwrap_or(1), w: self.w.unwrap_or(1), latencies };
+        pbs::compare(model, if self.at.is_empty() { &[0.0, 1.0, 10.0] } else { &self.at }, self.trials, lab)
+    }
+}
+
+fn text(comparison: &Comparison) -> String {
+    let mut text = format!("{}: {}\n", comparison.name, comparison.source);
+    for section in &comparison.sections {
+        let mut table = Table::new([
+            section.heading,
+            "published",
+            "ours",
+            "made by",
+            "check",
+            "made by",
+            "difference",
+            "tolerance",
+            "",
+        ]);
+        section.rows.iter().for_each(|row| table.push(cells(row)));
+        _ = writeln!(text, "\n{table}");
+    }
+    text.push('\n');
+    let outside: Vec<&Row> = comparison.rows().filter(|row| row.is_within == Some(false)).collect();
+    for row in &outside {
+        _ = writeln!(text, "outside       {}: {}", row.what, row.why.unwrap_or("the reason is not known"));
+    }
+    comparison.notes.iter().for_each(|note| _ = writeln!(text, "note          {note}"));
+    let judged = comparison.rows().filter(|row| row.is_within.is_some());
+    match (judged.clone().count(), BTreeSet::from_iter(judged.map(|row| row.published.is_some()))) {
+        (0, _) => text + "result        nothing was published for these parameters",
+        (judged, kinds) => {
+            let by_check =
+                if kinds.contains(&false) { "; without a published number, the check counts" } else { "" };
+            format!(
+                "{text}result        {} of {judged} numbers are within their tolerance{by_check}",
+                judged - outside.len()
+            )
+        }
+    }
+}
+
+fn cells(row: &Row) -> Vec<String> {
+    let decimals = row.decimals;
+    let number =
+        |number: Option<f64>| number.map(|number| format!("{number:.decimals$}")).unwrap_or_default();
+    let tolerance = |[low, high]: [f64; 2]| match -low == high {
+        true => format!("±{high:.decimals$}"),
+        false => format!("{low:+.decimals$} to {high:+.decimals$}"),
+    };
+    vec![
+        row.what.clone(),
+        number(row.published),
+        number(Some(row.ours)),
+        row.source.name().to_owned(),
+        number(row.check),
+        row.check_source.map_or("", |source| source.name()).to_owned(),
+        row.difference.map(|difference| format!("{difference:+.decimals$}")).unwrap_or_default(),
+        row.tolerance.map(tolerance).unwrap_or_default(),
+        row.is_within.map_or("", |is_within| if is_within { "within" } else { "OUTSIDE" }).to_owned(),
+    ]
+}

@@ -1,0 +1,136 @@
+//! Writes traces of runs, in formats for other tools.
+
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use cartwheel_sim::trace::{Format, Recording, SHIVIZ_PARSER, TraceWriter};
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+
+use crate::common::files::{NewFile, Readers, cannot_write, fill};
+use crate::common::output::print_progress;
+
+#[derive(clap::Args, Clone, Debug, Default)]
+pub struct TraceArgs {
+    /// Write a trace of all events to this file. This does not change the run.
+    #[arg(long, value_name = "FILE")]
+    pub trace: Option<PathBuf>,
+    /// The format of the trace. By default, the file name determines it: .jsonl, .json (chrome), .shiviz or .log (shiviz).
+    #[arg(long, value_name = "FORMAT", requires = "trace", value_parser = formats())]
+    trace_format: Option<Format>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Trace<'a> {
+    path: &'a Path,
+    format: Format,
+}
+
+impl TraceArgs {
+    pub fn requested(&self) -> Result<Option<Trace<'_>>, String> {
+        let Some(path) = self.trace.as_deref() else { return Ok(None) };
+        match self.trace_format.or_else(|| Format::of_file(path)) {
+            Some(format) => Ok(Some(Trace { path, format })),
+            None => Err(format!(
+                "--trace {}: the file extension is unknown; allowed: .jsonl, .json, .shiviz, .log, or --trace-format",
+                path.display()
+            )),
+        }
+    }
+}
+
+impl<'a> Trace<'a> {
+    pub fn write(&self, recording: &Recording) -> Result<(), String> {
+        self.begin(NewFile::create(self.path, Readers::Anyone))?.write_whole(recording)
+    }
+
+    /// Writes the trace of real nodes, which has users' values.
+    pub fn write_private(&self, recording: &Recording) -> Result<(), String> {
+        self.begin(NewFile::create(self.path, Readers::Owner))?.write_whole(recording)
+    }
+
+    /// The file can be read while the run goes on, and after it was interrupted.
+    pub fn create(self) -> Result<TraceFile<'a>, String> {
+        self.begin(NewFile::in_place(self.path.into(), Readers::Anyone))
+    }
+
+    fn begin(self, file: io::Result<NewFile>) -> Result<TraceFile<'a>, String> {
+        let file = file.map_err(|error| cannot_write(self.path, &error))?;
+        Ok(TraceFile { trace: self, writer: TraceWriter::new(self.format), file })
+    }
+}
+
+/// The file gets the parts of a recording as they come.
+pub struct TraceFile<'a> {
+    trace: Trace<'a>,
+    writer: TraceWriter,
+    file: NewFile,
+}
+
+impl TraceFile<'_> {
+    pub fn write(&mut self, part: &Recording) -> Result<(), String> {
+        self.writer.write(part, &mut self.file.out).map_err(|error| cannot_write(self.trace.path, &error))
+    }
+
+    fn write_whole(mut self, recording: &Recording) -> Result<(), String> {
+        self.write(recording)?;
+        self.finish()
+    }
+
+    pub fn finish(mut self) -> Result<(), String> {
+        let Trace { path, format } = self.trace;
+        self.writer
+            .finish(&mut self.file.out)
+            .and_then(|()| self.file.finish())
+            .map_err(|error| cannot_write(path, &error))?;
+        let hint = match format {
+            Format::JsonLines => String::new(),
+            Format::Chrome => "; open it at ui.perfetto.dev".to_owned(),
+            Format::Shiviz => format!("; ShiViz parses it with {SHIVIZ_PARSER}"),
+        };
+        print_progress(&format!("trace         {} steps in {}{hint}", self.writer.steps(), path.display()));
+        Ok(())
+    }
+}
+
+pub fn write_file(path: &Path, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> Result<(), String> {
+    fill(path, Readers::Anyone, write)
+}
+
+/// Writes a file that has users' values.
+pub fn write_private_file(
+    path: &Path,
+    write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+) -> Result<(), String> {
+    fill(path, Readers::Owner, write)
+}
+
+fn formats() -> impl TypedValueParser<Value = Format> {
+    let names = Format::ALL.iter().map(|format| format.name());
+    PossibleValuesParser::new(names).try_map(|name| name.parse().map_err(|_| "no such format"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_file_name_determines_the_format_unless_one_is_given() {
+        let requested_format = |path: &str, trace_format| {
+            let args = TraceArgs { trace: Some(path.into()), trace_format };
+            args.requested().map(|trace| trace.map(|trace| trace.format))
+        };
+        for (path, format) in [
+            ("a.jsonl", Format::JsonLines),
+            ("a.json", Format::Chrome),
+            ("a.shiviz", Format::Shiviz),
+            ("a.log", Format::Shiviz),
+        ] {
+            assert_eq!(requested_format(path, None), Ok(Some(format)));
+        }
+        assert_eq!(requested_format("a.txt", Some(Format::Chrome)), Ok(Some(Format::Chrome)));
+        assert!(
+            requested_format("a.txt", None)
+                .is_err_and(|error| error.contains("a.txt") && error.contains(".shiviz"))
+        );
+    }
+}

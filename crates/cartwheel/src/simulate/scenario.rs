@@ -1,0 +1,111 @@
+//! Loads scenarios for the commands, each with its file of requests.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+pub use cartwheel_scenarios::{list, load_folder, parse, read, text};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::scenario::{ListedRequest, Origin, RequestFile, RequestKind, Span};
+use cartwheel_tables::requests::{Request, Requests, Verb};
+
+use crate::common::files;
+use crate::common::output::{print_progress, progress_bar};
+
+pub fn load(path: &Path) -> Result<ScenarioFile, String> {
+    let scenario = cartwheel_scenarios::load(path)?;
+    warn_of_other_build(&scenario);
+    RequestFiles::in_folder(files::directory(path)).attach(scenario)
+}
+
+pub fn warn_of_other_build(scenario: &ScenarioFile) {
+    scenario.origin.iter().filter_map(Origin::other_build).for_each(|text| print_origin(&text));
+}
+
+pub fn print_origin(text: &str) {
+    print_progress(&format!("origin        {}", text.replace('\n', "\n              ")));
+}
+
+pub fn load_all(directory: &Path) -> Result<Vec<ScenarioFile>, String> {
+    let mut files = RequestFiles::in_folder(directory);
+    cartwheel_scenarios::load_all(directory)?.into_iter().map(|scenario| files.attach(scenario)).collect()
+}
+
+/// Scans each file only once, however many scenarios name it.
+pub struct RequestFiles<'a> {
+    /// Relative paths count from here.
+    folder: &'a Path,
+    scanned: BTreeMap<PathBuf, RequestFile>,
+}
+
+impl<'a> RequestFiles<'a> {
+    pub const fn in_folder(folder: &'a Path) -> Self {
+        Self { folder, scanned: BTreeMap::new() }
+    }
+
+    /// Returns a digest of the requests in each file, unless there is no file.
+    pub fn digests(&self) -> Option<String> {
+        let digests: BTreeSet<u64> = self.scanned.values().map(RequestFile::digest).collect();
+        digests.iter().map(|digest| format!("{digest:016x}")).reduce(|all, digest| all + " " + &digest)
+    }
+
+    /// The path in the scenario becomes absolute, so that a copy in another folder still finds the file.
+    pub fn attach(&mut self, mut scenario: ScenarioFile) -> Result<ScenarioFile, String> {
+        let Some(file) = &mut scenario.further.workload.file else { return Ok(scenario) };
+        let path = self.folder.join(&*file);
+        let path = path.strip_prefix(".").unwrap_or(&path);
+        let absolute = std::path::absolute(path).map_err(|error| format!("workload.file: {error}"))?;
+        let not_text =
+            || format!("{}: a scenario cannot name it, because its path is not UTF-8", absolute.display());
+        *file = absolute.to_str().ok_or_else(not_text)?.to_owned();
+        let requests = match self.scanned.entry(absolute) {
+            Entry::Occupied(known) => known.get().clone(),
+            Entry::Vacant(new) => new.insert(scan(path)?).clone(),
+        };
+        scenario.set_requests(requests)?;
+        Ok(scenario)
+    }
+}
+
+fn scan(path: &Path) -> Result<RequestFile, String> {
+    files::protect_requests(path);
+    let (path, is_scanned) = (path.to_owned(), AtomicBool::new(false));
+    RequestFile::scan(path.display().to_string(), move || {
+        let requests = Requests::open(&path)?;
+        Ok(match is_scanned.swap(true, Ordering::Relaxed) {
+            true => Box::new(requests.map(|request| request.map(listed))),
+            false => Box::new(commented(&path, requests).map(|request| request.map(listed))),
+        })
+    })
+}
+
+/// Shows the progress, and warns of an assumed unit and of the first doubtful key.
+fn commented(path: &Path, requests: Requests) -> impl Iterator<Item = Result<Request, String>> + use<> {
+    const PROGRESS_LINES: u64 = 1 << 14;
+    let name = path.display().to_string();
+    if let Some(assumption) = requests.assumption() {
+        print_progress(&format!("warning: {name}: {assumption}"));
+    }
+    let bar = progress_bar(None, "{spinner} checking {msg}: {human_pos} lines").with_message(name.clone());
+    let mut has_warned = false;
+    requests.inspect(move |request| {
+        let Ok(request) = request else { return };
+        if request.line.is_multiple_of(PROGRESS_LINES) {
+            bar.set_position(request.line);
+        }
+        if !has_warned && let Some(doubt) = request.doubt() {
+            bar.suspend(|| print_progress(&format!("warning: {name}:{}: {doubt}", request.line)));
+            has_warned = true;
+        }
+    })
+}
+
+fn listed(Request { at_ns, key, verb, size_bytes, line }: Request) -> ListedRequest {
+    let kind = match verb {
+        Verb::Get => RequestKind::Get,
+        Verb::Put => RequestKind::Put,
+        Verb::Delete => RequestKind::Delete,
+    };
+    ListedRequest::new(Span::from_ns(at_ns), key, kind, size_bytes, line)
+}

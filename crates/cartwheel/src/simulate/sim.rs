@@ -1,0 +1,234 @@
+//! `cartwheel sim` runs one simulated scenario, or lists the built-in ones.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use cartwheel_sim::cause::Sentence;
+use cartwheel_sim::report::page;
+use cartwheel_sim::scenario::{Origin, PlantedBug};
+use cartwheel_sim::trace::Recording;
+use cartwheel_sim::{Observers, OperationRow, Report, ScenarioFile};
+
+use super::arguments::{SwarmArgs, flaws, refuse_leader};
+use super::record::{Trace, TraceArgs, write_file};
+use super::why::WhyArgs;
+use super::{operations, scenario, timeline, why};
+use crate::common::files;
+use crate::common::output::{
+    CommandResult, print_line, print_progress, print_success, progress_bar, to_json,
+};
+use crate::common::table::Table;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+const PROGRESS_DELAY: Duration = Duration::from_secs(1);
+
+#[derive(clap::Subcommand)]
+pub enum Command {
+    /// Run a scenario with a seed, and print the result.
+    ///
+    /// The same scenario and seed give the same trace digest on every machine, with the same build. The exit status is 0 if the expectations
+    /// of the scenario are met, 1 if not, and 2 on bad input.
+    Run {
+        /// The scenario file (TOML), or the name of a built-in scenario; `cartwheel sim list` shows these.
+        scenario: PathBuf,
+        /// The seed for all random choices. The default is the seed in the file, or 1.
+        #[arg(long)]
+        seed: Option<u64>,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// List the built-in scenarios. Every command that takes a scenario file also takes their names.
+    List {
+        /// Print the file of this scenario instead, for example to change a copy of it.
+        #[arg(long, value_name = "NAME")]
+        show: Option<String>,
+    },
+    /// Run the random scenario of one seed. `cartwheel fuzz` runs many of these (the general swarm).
+    Swarm {
+        /// The seed, which also determines the scenario.
+        #[arg(long)]
+        seed: u64,
+        #[command(flatten)]
+        swarm: SwarmArgs,
+        /// Print the scenario of this seed as a file, instead of its result.
+        #[arg(long)]
+        show: bool,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+}
+
+#[derive(clap::Args, Default)]
+pub struct OutputArgs {
+    /// Print the report as JSON.
+    #[arg(long)]
+    json: bool,
+    /// Also print all measurements, oracles, expectations and examples of violations.
+    #[arg(long)]
+    details: bool,
+    #[command(flatten)]
+    why: WhyArgs,
+    /// Plant a bug in every node, to check that the simulator finds it. Real systems of this family had these bugs.
+    #[arg(long, value_parser = flaws())]
+    flaw: Option<PlantedBug>,
+    /// Write the run as one HTML page, with all its messages. The page of a failure opens at its cause.
+    #[arg(long, value_name = "FILE.html")]
+    report: Option<PathBuf>,
+    /// Draw the successful requests and their latency over time. An existing file is replaced.
+    #[arg(long, value_name = "FILE.svg")]
+    plot: Option<PathBuf>,
+    /// Write a table with a row for each operation of a client to this file, .parquet or .csv. An existing file is replaced.
+    #[arg(long, value_name = "FILE")]
+    operations: Option<PathBuf>,
+    #[command(flatten)]
+    trace: TraceArgs,
+}
+
+pub fn run(command: Command) -> CommandResult {
+    match command {
+        Command::Run { scenario, seed, output } => {
+            files::protect_scenario(
+                &scenario,
+                output.report.iter().chain(&output.operations).chain(&output.plot).chain(&output.trace.trace),
+            )?;
+            let scenario = scenario::load(&scenario)?;
+            let seed = seed.or(scenario.seed).unwrap_or(1);
+            run_scenario(scenario, seed, &output)
+        }
+        Command::List { show: Some(name) } => print_success(&scenario::text(&name)?.trim_end()),
+        Command::List { show: None } => {
+            let mut table = Table::new(["scenario", "folder", "about"]);
+            scenario::list()?.into_iter().for_each(|row| table.push(row.into()));
+            print_success(&table)
+        }
+        Command::Swarm { seed, swarm, show: true, output } => {
+            let mut scenario = swarm.scenario(seed).with_bug(output.flaw);
+            scenario.seed = Some(seed);
+            // The file must appear also if its run hangs or panics.
+            print_line(&scenario.to_file_with_defaults().trim_end());
+            print_success(&format!("\n# {}", Origin::comment(&scenario.run(seed))))
+        }
+        Command::Swarm { seed, swarm, show: false, output } => {
+            run_scenario(swarm.scenario(seed), seed, &output)
+        }
+    }
+}
+
+#[derive(serde::Serialize)]
+struct Explained<'a> {
+    #[serde(flatten)]
+    report: &'a Report,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    why: Option<&'a [Sentence]>,
+}
+
+fn run_scenario(scenario: ScenarioFile, seed: u64, output: &OutputArgs) -> CommandResult {
+    let options = [
+        ("--flaw", output.flaw.is_some()),
+        ("--trace", output.trace.trace.is_some()),
+        ("--report", output.report.is_some()),
+    ];
+    options
+        .iter()
+        .filter(|(_, is_given)| *is_given)
+        .try_for_each(|(option, _)| refuse_leader(&scenario, option))?;
+    let scenario = scenario.with_bug(output.flaw);
+    let (report, recording) =
+        with_progress(&scenario, |now_ns| run_and_write(&scenario, seed, output, now_ns))?;
+    let explain = || output.why.explain(&scenario, &report);
+    let cause = if output.json {
+        let cause = (output.why.why_seeds.is_some() || output.report.is_some()).then(explain).flatten();
+        print_line(&to_json(&Explained { report: &report, why: cause.as_ref().map(|it| &it.sentences[..]) }));
+        cause
+    } else {
+        print_line(&if output.details { report.to_string() } else { report.brief().to_string() });
+        explain()
+    };
+    scenario
+        .origin
+        .iter()
+        .filter_map(|it| it.compare(&report))
+        .for_each(|text| scenario::print_origin(&text));
+    output.plot.iter().try_for_each(|path| timeline::write(path, &scenario, &[("", &report)]))?;
+    if let Some(path) = &output.report {
+        write_file(path, |out| page::write_with_cause(&scenario, &report, cause.as_ref(), &recording, out))?;
+        print_progress(&format!("report        {}", path.display()));
+    }
+    cause.iter().filter(|_| !output.json).for_each(|cause| print_line(&why::text(cause)));
+    Ok(ExitCode::from(u8::from(!report.expectations_hold)))
+}
+
+/// After an error, a file gets nothing more. The run goes on, because nothing can stop it.
+fn run_and_write(
+    scenario: &ScenarioFile,
+    seed: u64,
+    output: &OutputArgs,
+    now_ns: &AtomicU64,
+) -> Result<(Report, Recording), String> {
+    let trace = output.trace.requested()?;
+    let mut table =
+        output.operations.as_deref().map(|path| operations::create(path, scenario, seed)).transpose()?;
+    let (mut trace, mut last_part) = (trace.map(Trace::create).transpose()?, Recording::default());
+    let (has_table, has_trace, mut table_written, mut trace_written) =
+        (table.is_some(), trace.is_some(), Ok(()), Ok(()));
+    let mut on_operation = |row: &OperationRow<'_>| {
+        if let (Some(table), Ok(())) = (&mut table, &table_written) {
+            table_written = table.push(operations::cells(row));
+        }
+    };
+    let mut on_recording = |part: Recording| {
+        if let (Some(trace), Ok(())) = (&mut trace, &trace_written) {
+            trace_written = trace.write(&part);
+        }
+        last_part = part;
+    };
+    let mut observers = Observers::default();
+    observers.now_ns = Some(now_ns);
+    observers.wants_whole_recording = output.report.is_some();
+    observers.on_operation = has_table.then_some(&mut on_operation);
+    observers.on_recording = (has_trace || output.report.is_some()).then_some(&mut on_recording);
+    let report = scenario.run_observed(seed, observers);
+    table_written.and(trace_written)?;
+    trace.map_or(Ok(()), |trace| trace.finish())?;
+    if let Some((table, path)) = table.zip(output.operations.as_ref()) {
+        let rows = table.rows;
+        table.finish(true)?;
+        print_progress(&format!("operations    {rows} rows in {}", path.display()));
+    }
+    Ok((report, last_part))
+}
+
+/// `run` stores its simulated time. The progress bar appears only if it takes longer than [`PROGRESS_DELAY`].
+pub fn with_progress<T: Send>(scenario: &ScenarioFile, run: impl FnOnce(&AtomicU64) -> T + Send) -> T {
+    let now_ns = AtomicU64::new(0);
+    std::thread::scope(|scope| {
+        let running = scope.spawn(|| run(&now_ns));
+        let duration_ms = scenario.duration.ns() / 1_000_000;
+        let bar = progress_bar(Some(duration_ms), "{bar:40} {msg} simulated, {elapsed} of {duration}");
+        let began = Instant::now();
+        while !running.is_finished() {
+            std::thread::sleep(POLL_INTERVAL);
+            if began.elapsed() > PROGRESS_DELAY {
+                let now_ms = now_ns.load(Ordering::Relaxed) / 1_000_000;
+                bar.set_message(format!("{} s", now_ms / 1_000));
+                bar.set_position(now_ms.min(duration_ms));
+            }
+        }
+        bar.finish_and_clear();
+        running.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_scenario_is_bad_input() {
+        let (scenario, output) = ("no-such-file.toml".into(), OutputArgs::default());
+        let missing = Command::Run { scenario, seed: None, output };
+        assert!(run(missing).is_err_and(|why| why.to_string().contains("cannot read it")));
+    }
+}

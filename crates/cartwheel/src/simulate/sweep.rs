@@ -1,0 +1,170 @@
+//! `cartwheel sweep` runs a scenario with many settings and seeds, and writes one table row for each run.
+
+mod comparison;
+mod label;
+mod measure;
+mod merge;
+mod plan;
+mod statistics;
+mod summary;
+mod vary;
+
+use std::ops::Range;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::sync::Mutex;
+
+use cartwheel_sim::fuzz::Shard;
+
+use self::comparison::ComparisonArgs;
+use self::plan::Plan;
+use self::vary::VariedSetting;
+use super::data_file::frame::{Cell, Frame, json};
+use super::watch::{OrderedLines, Watch};
+use super::{arguments, data_file, watch};
+use crate::common::output::{CommandResult, print_line, print_progress, progress_bar};
+
+#[derive(clap::Args)]
+#[command(
+    args_conflicts_with_subcommands = true,
+    subcommand_negates_reqs = true,
+    after_help = "Exit status: 0 if all runs were made, whatever their results are, 2 on bad input. On SIGINT or SIGTERM, the \
+                  command writes the rows that it has, and then ends by that signal."
+)]
+pub struct Args {
+    #[command(subcommand)]
+    command: Option<Command>,
+    #[command(flatten)]
+    sweep: SweepArgs,
+}
+
+#[derive(clap::Subcommand)]
+enum Command {
+    /// Merge the tables of shards, or convert a table between .csv and .parquet.
+    Merge(merge::Args),
+}
+
+#[derive(clap::Args)]
+struct SweepArgs {
+    /// The scenario file (TOML), or the name of a built-in scenario.
+    #[arg(required = true)]
+    scenario: Option<PathBuf>,
+    /// A setting to vary: its path in the file, and its values, such as workload.cart.clients=5,10,20. A name without a path belongs to
+    /// `cluster`. Ranges are possible: r=1..4 (1, 2, 3) or r=1..=3. All combinations of values are run.
+    #[arg(long, value_name = "PATH=VALUES")]
+    vary: Vec<VariedSetting>,
+    /// The seeds for each combination, as FROM..TO (without TO), or as a number of seeds from 0 on.
+    #[arg(long, default_value = "0..100", value_parser = arguments::seeds)]
+    seeds: Range<u64>,
+    /// Run only every Nth run, starting with the Kth, so that N machines can share the work.
+    #[arg(long, value_name = "K/N", value_parser = arguments::shard)]
+    shard: Option<Shard>,
+    /// The number of threads. By default, all cores are used. The number does not affect the table.
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
+    threads: Option<u16>,
+    /// The file for the table, .parquet or .csv.
+    #[arg(short, long, value_name = "FILE")]
+    output: Option<PathBuf>,
+    /// Replace the output file if it exists.
+    #[arg(long)]
+    force: bool,
+    /// Print only the rows as JSON, one per line.
+    #[arg(long, conflicts_with = "output")]
+    json: bool,
+    #[command(flatten)]
+    comparison: ComparisonArgs,
+}
+
+pub fn run(args: &Args) -> CommandResult {
+    match &args.command {
+        Some(Command::Merge(merge)) => print_merged(&merge::run(merge)?, &merge.comparison)?,
+        None => sweep(&args.sweep)?,
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn sweep(args: &SweepArgs) -> Result<(), String> {
+    let scenario = args.scenario.as_deref().ok_or("a scenario is missing")?;
+    let plan = Plan::new(scenario, &args.vary, args.seeds.clone())?;
+    if let Some(output) = &args.output {
+        data_file::check(output, args.force)?;
+    }
+    let lines = args.vary.split_first().map(|(_, others)| others.iter().map(|it| it.values.len()).product());
+    args.comparison.check(&plan.columns, lines)?;
+    let title = scenario.file_stem().unwrap_or_default().to_string_lossy();
+    watch::catch_signals().map_err(|error| error.to_string())?;
+    let frame = Frame { rows: run_shard(args, &plan), columns: plan.columns, metadata: plan.metadata };
+    if frame.rows.is_empty() && watch::signal().is_some() {
+        return Ok(());
+    }
+    if args.json {
+        return args.comparison.draw(&frame, &title);
+    }
+    if let Some(output) = &args.output {
+        data_file::write(&frame, output, args.force)?;
+    }
+    print_summary(&frame, &args.comparison)?;
+    if let Some(output) = &args.output {
+        let (rows, columns) = (frame.rows.len(), frame.columns.len());
+        print_line(&format!("wrote         {rows} rows of {columns} columns to {}", output.display()));
+    }
+    args.comparison.draw(&frame, &title)
+}
+
+/// Returns one row for each run. The rows are ordered by run number, independent of the threads.
+fn run_shard(args: &SweepArgs, plan: &Plan) -> Vec<Vec<Cell>> {
+    let runs = args.shard.unwrap_or(Shard::WHOLE).seeds(0..plan.runs);
+    let template = "{bar:30} {pos}/{len} runs, {per_sec}, {eta} left";
+    let planned = args.shard.unwrap_or(Shard::WHOLE).count(&(0..plan.runs));
+    let (bar, watch) = (progress_bar(Some(planned), template), Watch::default());
+    let (lines, next) = (Mutex::new(OrderedLines::new(runs.clone())), Mutex::new(runs));
+    let take_run = || next.lock().expect("no thread panics while it takes a run").next();
+    let show = |(run, row): &(u64, Vec<Cell>)| {
+        bar.inc(1);
+        if args.json {
+            bar.suspend(|| {
+                lines.lock().expect("no thread panics while it prints").add(*run, json(&plan.columns, row));
+            });
+        }
+    };
+    let work = || {
+        let rows = std::iter::from_fn(take_run).map_while(|run| Some((run, plan.run(run, &watch)?)));
+        rows.inspect(show).collect::<Vec<_>>()
+    };
+    let mut rows: Vec<_> = watch.during(&bar, || {
+        std::thread::scope(|scope| {
+            let workers: Vec<_> = (0..arguments::threads(args.threads)).map(|_| scope.spawn(work)).collect();
+            workers.into_iter().flat_map(|worker| worker.join().expect("no run panics")).collect()
+        })
+    });
+    bar.finish_and_clear();
+    lines.into_inner().into_iter().for_each(OrderedLines::finish);
+    if let Some(signal) = watch::signal() {
+        let unfinished: String = watch.unfinished().iter().map(|run| format!("; {run}")).collect();
+        print_progress(&format!(
+            "the sweep was stopped by {signal} after {} of {planned} runs{unfinished}",
+            rows.len()
+        ));
+    }
+    rows.sort_by_key(|(run, _)| *run);
+    rows.into_iter().map(|(_, row)| row).collect()
+}
+
+fn print_summary(frame: &Frame, comparison: &ComparisonArgs) -> Result<(), String> {
+    if let Some(table) = summary::summary(frame) {
+        print_line(&table);
+    }
+    summary::missed_faults(frame).iter().for_each(print_line);
+    comparison.print(frame)
+}
+
+fn print_merged(frame: &Frame, comparison: &ComparisonArgs) -> Result<(), String> {
+    print_summary(frame, comparison)?;
+    let missing = match merge::missing(frame) {
+        Some(0) => "; the sweep is complete".to_owned(),
+        Some(missing) => format!("; {missing} runs of the sweep are missing"),
+        None => String::new(),
+    };
+    print_line(&format!("merged        {} rows{missing}", frame.rows.len()));
+    comparison.draw(frame, "cartwheel sweep")
+}

@@ -1,0 +1,235 @@
+//! Defines the columns that a sweep calculates from the report of each run, such as counters, latencies and broken promises.
+
+use std::fmt::Debug;
+
+use cartwheel_sim::report::{
+    Counter, Exemption, Guarantee, Measurements, NodeLoad, Promise, Quantiles, Report, Requests, Ruling,
+    Traffic,
+};
+
+use crate::simulate::data_file::frame::{Cell, Column, Kind, count};
+
+/// The column with a sentence for each fault that never struck.
+pub const MISSED_FAULTS: &str = "missed_faults";
+
+pub struct Measure {
+    pub column: Column,
+    evaluate: Box<dyn Fn(&Report) -> Cell + Sync>,
+}
+
+impl Measure {
+    fn new(name: impl Into<String>, kind: Kind, evaluate: impl Fn(&Report) -> Cell + Sync + 'static) -> Self {
+        Self { column: Column::new(name, kind), evaluate: Box::new(evaluate) }
+    }
+
+    fn count(name: impl Into<String>, of: impl Fn(&Report) -> u64 + Sync + 'static) -> Self {
+        Self::new(name, Kind::Int, move |report| count(of(report)))
+    }
+
+    pub fn cell(&self, report: &Report) -> Cell {
+        (self.evaluate)(report)
+    }
+}
+
+pub fn measures() -> Vec<Measure> {
+    let mut all = vec![
+        Measure::new("verdict", Kind::Text, |report| report.verdict.as_str().into()),
+        Measure::new("as_expected", Kind::Bool, |report| report.expectations_hold.into()),
+        Measure::new("simulated_s", Kind::Float, |report| (report.simulated_ns as f64 / 1e9).into()),
+        Measure::count("events", |report| report.events),
+        Measure::count("messages_sent", |report| report.messages_sent),
+        Measure::count("bytes_received", |report| report.bytes_received),
+        Measure::count("operations", Report::operations),
+        Measure::count("operations_succeeded", |report| report.gets.succeeded + report.puts.succeeded),
+        Measure::new("availability", Kind::Float, |report| report.availability.into()),
+    ];
+    add_request_measures(&mut all, "get", |report| &report.gets);
+    add_request_measures(&mut all, "put", |report| &report.puts);
+    all.extend([
+        Measure::count("acknowledged_writes", |report| report.acked_writes),
+        Measure::new("lost_writes", Kind::Int, |report| violations(report.oracles.get("NoLostAck"))),
+        Measure::count("siblings_max", |report| report.siblings_max.into()),
+        Measure::count("diverged_keys", |report| report.diverged_keys),
+        Measure::count("hints_left", |report| report.hints_left),
+        Measure::count("unfinished", |report| report.unfinished.len() as u64),
+    ]);
+    all.extend(Counter::ALL.iter().map(|&counter| {
+        Measure::new(counter.name(), Kind::Int, move |report| {
+            // The simulator does not recognize stale reads and false conflicts of data types. Only runs with data types have the
+            // promise `Merged`.
+            let is_known = ![Counter::StaleReads, Counter::FalseConflicts].contains(&counter)
+                || !report.promises.contains_key(&Promise::Merged);
+            if is_known { count(report.count(counter)) } else { Cell::Null }
+        })
+    }));
+    all.extend(Promise::ALL.map(promise_measure));
+    all.push(Measure::new("trace_digest", Kind::Text, |report| report.trace_digest.as_str().into()));
+    all.extend([Promise::Merged, Promise::NoUndo, Promise::Expires].map(promise_measure));
+    for guarantee in Guarantee::ALL {
+        let name = to_snake_case(&guarantee);
+        all.push(Measure::count(format!("{name}_cases"), move |report| {
+            report.judgement.guarantees.get(&guarantee).map_or(0, Ruling::cases)
+        }));
+        all.push(Measure::new(format!("{name}_broken"), Kind::Int, move |report| {
+            violations(report.judgement.guarantees.get(&guarantee))
+        }));
+    }
+    all.extend(Exemption::ALL.iter().map(|exemption| {
+        Measure::count(format!("exempt_{}", exemption.name()), |report| {
+            report.judgement.exemptions.get(exemption).copied().unwrap_or(0)
+        })
+    }));
+    all.push(Measure::new(MISSED_FAULTS, Kind::Text, |report| match &report.missed_faults[..] {
+        [] => Cell::Null,
+        sentences => sentences.join(" | ").into(),
+    }));
+    all.push(Measure::new("build", Kind::Text, |report| report.build.as_str().into()));
+    add_measurements(&mut all);
+    all
+}
+
+fn add_measurements(all: &mut Vec<Measure>) {
+    type Number = fn(&Measurements) -> Option<u64>;
+    let numbers: [(&str, Number); 9] = [
+        ("visits", |it| Some(it.visits)),
+        ("visits_succeeded", |it| Some(it.visits_succeeded)),
+        ("gets_first_attempt", |it| Some(it.gets_first_attempt)),
+        ("puts_first_attempt", |it| Some(it.puts_first_attempt)),
+        ("converge_us", |it| it.converge_us),
+        ("detect_first_us", |it| it.detect_first_us),
+        ("detect_all_us", |it| it.detect_all_us),
+        ("spread_us", |it| it.spread_us),
+        ("clock_entries_max", |it| it.clock_entries_mean.map(|_| it.clock_entries_max)),
+    ];
+    all.extend(numbers.map(|(name, of)| {
+        Measure::new(name, Kind::Int, move |report| of(&report.measurements).map_or(Cell::Null, count))
+    }));
+    all.push(Measure::new("clock_entries_mean", Kind::Float, |report| {
+        report.measurements.clock_entries_mean.into()
+    }));
+    all.push(Measure::new("first_attempt_availability", Kind::Float, |report| {
+        report.first_attempt_availability().into()
+    }));
+    // Newer columns come last, so that the others keep their places.
+    all.extend(Traffic::ALL.iter().copied().filter(|it| *it != Traffic::Log).map(bytes_measure));
+    add_node_measures(all, "copies", |node| node.copies);
+    add_node_measures(all, "client_requests", |node| node.client_requests);
+    add_node_measures(all, "disk_requests", |node| node.disk_requests);
+    all.push(Measure::count("copies", |report| {
+        report.measurements.nodes.iter().map(|node| node.copies).sum()
+    }));
+    all.extend([
+        Measure::new("imbalance", Kind::Float, |it| it.measurements.imbalance.into()),
+        Measure::new("out_of_balance", Kind::Float, |it| it.measurements.out_of_balance.into()),
+        Measure::new("read_your_writes_violations", Kind::Int, |it| {
+            it.measurements.read_your_writes_violations.into()
+        }),
+        Measure::new("monotonic_reads_violations", Kind::Int, |it| {
+            it.measurements.monotonic_reads_violations.into()
+        }),
+        Measure::new("gap_us", Kind::Int, |it| it.measurements.gap_us.into()),
+        Measure::count("conflicts", |it| it.measurements.conflicts),
+        Measure::new("elections", Kind::Int, |it| it.measurements.elections.into()),
+        Measure::new("linearizable_broken", Kind::Int, |it| violations(it.oracles.get(Report::LINEARIZABLE))),
+        bytes_measure(Traffic::Log),
+    ]);
+}
+
+fn bytes_measure(traffic: Traffic) -> Measure {
+    Measure::count(format!("bytes_{}", traffic.name()), move |report| {
+        report.measurements.bytes.get(&traffic).copied().unwrap_or(0)
+    })
+}
+
+/// Adds the lowest, the mean and the highest value among the members.
+fn add_node_measures(all: &mut Vec<Measure>, name: &str, of: fn(&NodeLoad) -> u64) {
+    let values = move |report: &Report| -> Vec<u64> {
+        report.measurements.nodes.iter().filter(|node| node.is_member).map(of).collect()
+    };
+    all.push(Measure::new(format!("node_{name}_min"), Kind::Int, move |it| {
+        values(it).into_iter().min().into()
+    }));
+    all.push(Measure::new(format!("node_{name}_mean"), Kind::Float, move |report| {
+        let values = values(report);
+        (values.iter().sum::<u64>() as f64 / values.len() as f64).into()
+    }));
+    all.push(Measure::new(format!("node_{name}_max"), Kind::Int, move |it| {
+        values(it).into_iter().max().into()
+    }));
+}
+
+fn promise_measure(promise: Promise) -> Measure {
+    let name = format!("{}_broken", to_snake_case(&promise));
+    Measure::new(name, Kind::Int, move |report| violations(report.oracles.get(&promise.to_string())))
+}
+
+/// If a run has not checked something, the result is unknown, so the cell is empty.
+fn violations(ruling: Option<&Ruling>) -> Cell {
+    ruling.filter(|ruling| ruling.cases() > 0).map_or(Cell::Null, |ruling| count(ruling.violations()))
+}
+
+type Quantile = fn(&Quantiles) -> u64;
+
+fn add_request_measures(all: &mut Vec<Measure>, kind: &str, of: fn(&Report) -> &Requests) {
+    all.push(Measure::count(format!("{kind}s"), move |report| of(report).attempted));
+    all.push(Measure::count(format!("{kind}s_succeeded"), move |report| of(report).succeeded));
+    for (index, (reason, _)) in Requests::default().failed.by_reason().into_iter().enumerate() {
+        let name = format!("{kind}s_failed_{reason}");
+        all.push(Measure::count(name, move |report| of(report).failed.by_reason()[index].1));
+    }
+    let quantiles: [(&str, Quantile); 5] = [
+        ("p50", |latency| latency.p50_us),
+        ("p95", |latency| latency.p95_us),
+        ("p99", |latency| latency.p99_us),
+        ("p999", |latency| latency.p999_us),
+        ("max", |latency| latency.max_us),
+    ];
+    for (name, quantile) in quantiles {
+        all.push(Measure::new(format!("{kind}_{name}_us"), Kind::Int, move |report| {
+            let requests = of(report);
+            if requests.succeeded == 0 { Cell::Null } else { count(quantile(&requests.latency)) }
+        }));
+    }
+}
+
+fn to_snake_case(name: &impl Debug) -> String {
+    let mut snake_case = String::new();
+    for letter in format!("{name:?}").chars() {
+        if letter.is_uppercase() && !snake_case.is_empty() {
+            snake_case.push('_');
+        }
+        snake_case.extend(letter.to_lowercase());
+    }
+    snake_case
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use cartwheel_sim::report::Violations;
+
+    use super::*;
+
+    #[test]
+    fn stale_reads_of_data_types_are_unknown() {
+        let measures = measures();
+        let stale = measures.iter().find(|measure| measure.column.name == "stale_reads").unwrap();
+        assert_eq!(stale.cell(&Report::default()), count(0));
+        let promises = [(Promise::Merged, Violations::default())].into();
+        assert_eq!(stale.cell(&Report { promises, ..Report::default() }), Cell::Null);
+    }
+
+    #[test]
+    fn column_names_are_unique_and_in_snake_case() {
+        let names: Vec<String> = measures().into_iter().map(|measure| measure.column.name).collect();
+        assert_eq!(names.iter().collect::<BTreeSet<_>>().len(), names.len());
+        let is_snake = |name: &str| {
+            name.chars().all(|letter| letter.is_ascii_lowercase() || letter.is_ascii_digit() || letter == '_')
+        };
+        assert!(names.iter().all(|name| is_snake(name)), "{names:?}");
+        for expected in ["get_p999_us", "puts_failed_quorum_unmet", "stale_reads", "dot_unique_broken"] {
+            assert!(names.iter().any(|name| name == expected), "{expected}");
+        }
+    }
+}

@@ -1,0 +1,293 @@
+//! `cartwheel sweep merge` makes one table of several, with the columns in the order and of the types that a sweep writes.
+
+mod input;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use self::input::Input;
+use super::comparison::ComparisonArgs;
+use super::measure::measures;
+use crate::common::output::print_progress;
+use crate::simulate::data_file;
+use crate::simulate::data_file::frame::{Cell, Column, Frame, Kind, Metadata, RUN};
+
+#[derive(clap::Args)]
+pub struct Args {
+    /// The tables of one sweep, .parquet or .csv.
+    #[arg(required = true)]
+    inputs: Vec<PathBuf>,
+    /// The file for the merged table, .parquet or .csv.
+    #[arg(short, long, value_name = "FILE")]
+    output: PathBuf,
+    /// Replace the output file if it exists.
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    pub comparison: ComparisonArgs,
+}
+
+pub fn run(args: &Args) -> Result<Frame, String> {
+    data_file::check(&args.output, args.force)?;
+    let frame = merge(&args.inputs.iter().map(|path| Input::read(path)).collect::<Result<Vec<_>, _>>()?)?;
+    warn_of_several_builds(&frame);
+    args.comparison.check(&frame.columns, Some(1))?;
+    data_file::write(&frame, &args.output, args.force)?;
+    Ok(frame)
+}
+
+fn warn_of_several_builds(frame: &Frame) {
+    let Some(at) = frame.columns.iter().position(|column| column.name == "build") else { return };
+    let mut builds = frame.rows.iter().filter_map(|row| row[at].as_str());
+    if let Some(first) = builds.next()
+        && let Some(other) = builds.find(|build| *build != first)
+    {
+        print_progress(&format!(
+            "warning: the runs come from different builds, such as {first:?} and {other:?}, so they may not be comparable"
+        ));
+    }
+}
+
+fn merge(inputs: &[Input]) -> Result<Frame, String> {
+    check_column_names(inputs)?;
+    let metadata = common_metadata(inputs)?;
+    let model = inputs
+        .iter()
+        .find(|input| !input.metadata.is_empty())
+        .or(inputs.first())
+        .ok_or("a table is missing")?;
+    if model.position(RUN).is_none() {
+        return Err(format!("{}: no column `{RUN}` of whole numbers", model.path.display()));
+    }
+    let measures: Vec<Column> = measures().into_iter().map(|measure| measure.column).collect();
+    let column = |name: &String| match measures.iter().find(|measure| measure.name == *name) {
+        Some(measure) => measure.clone(),
+        None => Column::new(name, kind_of_setting(name, inputs)),
+    };
+    let columns: Vec<Column> = usual_order(model, &measures).into_iter().map(column).collect();
+    let mut rows: BTreeMap<i64, (&Path, Vec<Cell>)> = BTreeMap::new();
+    for input @ Input { path, .. } in inputs {
+        for (row, (place, _)) in input.typed_rows(&columns)?.into_iter().zip(&input.rows) {
+            let run =
+                row[0].as_i64().ok_or_else(|| format!("{}: a row without `{RUN}`", place.within(path)))?;
+            if let Some((other, _)) = rows.insert(run, (path, row)) {
+                return Err(format!("{} and {}: both have run {run}", other.display(), path.display()));
+            }
+        }
+    }
+    Ok(Frame { columns, rows: rows.into_values().map(|(_, row)| row).collect(), metadata })
+}
+
+fn check_column_names(inputs: &[Input]) -> Result<(), String> {
+    let Some((first, rest)) = inputs.split_first() else { return Ok(()) };
+    let missing_column = |from: &Input, other: &Input| {
+        let name = other.names.iter().find(|name| from.position(name).is_none())?;
+        Some(format!("{} has no column `{name}`", from.path.display()))
+    };
+    for other in rest {
+        let both = format!("{} and {}", first.path.display(), other.path.display());
+        if let Some(missing) = missing_column(other, first).or_else(|| missing_column(first, other)) {
+            return Err(format!("{both} differ: {missing}"));
+        }
+    }
+    for input in inputs {
+        if let Some((_, name)) =
+            input.names.iter().enumerate().find(|(at, name)| input.position(name) != Some(*at))
+        {
+            return Err(format!("{}: two columns have the name `{name}`", input.path.display()));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the names of the columns as a sweep writes them: the run, the settings, the seed, and the measures. Other columns count
+/// as settings, unless they were added behind the seed of a table that begins with the run.
+fn usual_order<'a>(input: &'a Input, measures: &[Column]) -> Vec<&'a String> {
+    let measure = |name: &String| measures.iter().position(|measure| measure.name == *name);
+    let first_measure = input.names.iter().position(|name| measure(name).is_some());
+    let added_from = first_measure.max(input.position("seed")).filter(|_| input.position(RUN) == Some(0));
+    let mut names: Vec<&String> = input.names.iter().collect();
+    names.sort_by_cached_key(|name| match measure(name) {
+        Some(measure) => 3 + measure,
+        None if *name == RUN => 0,
+        None if *name == "seed" => 2,
+        None if added_from.is_some() && input.position(name) > added_from => usize::MAX,
+        None => 1,
+    });
+    names
+}
+
+/// Ignores tables without metadata. It fails if the tables belong to different sweeps.
+fn common_metadata(inputs: &[Input]) -> Result<Metadata, String> {
+    let mut known = inputs.iter().filter(|input| !input.metadata.is_empty());
+    let Some(first) = known.next() else { return Ok(Metadata::new()) };
+    for other in known {
+        let differs = |(name, here): &(String, String)| {
+            let (_, there) = other.metadata.iter().find(|(key, there)| key == name && there != here)?;
+            // An error message has a single line, so it cannot contain the scenario.
+            Some(if here.contains('\n') { name.clone() } else { format!("{name} ({here}; {there})") })
+        };
+        if let Some(how) = first.metadata.iter().find_map(differs) {
+            let (first, other) = (first.path.display(), other.path.display());
+            return Err(format!("{first} and {other} come from different sweeps: {how}"));
+        }
+    }
+    Ok(first.metadata.clone())
+}
+
+/// Returns the type that a sweep has written, if a table still has its metadata. Otherwise it is the narrowest type that fits all
+/// values, among those of the Parquet tables if possible.
+fn kind_of_setting(name: &str, inputs: &[Input]) -> Kind {
+    if [RUN, "seed"].contains(&name) {
+        return Kind::Int;
+    }
+    let written =
+        inputs.iter().filter(|input| !input.metadata.is_empty()).filter_map(|input| input.kind(name));
+    let narrow_first = [Kind::Bool, Kind::Int, Kind::Float, Kind::Text].into_iter();
+    let declared =
+        narrow_first.clone().filter(|kind| inputs.iter().any(|input| input.kind(name) == Some(*kind)));
+    let has_decimals = inputs.iter().any(|input| input.has_decimals(name));
+    let mut kinds =
+        written.chain(declared).chain(narrow_first.filter(|kind| *kind != Kind::Int || !has_decimals));
+    kinds.find(|kind| inputs.iter().all(|input| input.fits(name, *kind))).unwrap_or(Kind::Text)
+}
+
+/// Returns the number of runs that are missing in the table, or `None` if the metadata does not contain the total.
+pub fn missing(frame: &Frame) -> Option<u64> {
+    let (_, rows) = frame.metadata.iter().find(|(name, _)| name == "cartwheel.rows")?;
+    Some(rows.parse::<u64>().ok()?.saturating_sub(frame.rows.len() as u64))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shard(runs: &[i64], metadata: &str) -> Frame {
+        let columns = vec![Column::new(RUN, Kind::Int), Column::new("w", Kind::Text)];
+        let rows = runs.iter().map(|run| vec![Cell::from(*run), Cell::from("one")]).collect();
+        Frame { columns, rows, metadata: vec![("cartwheel.command".into(), metadata.into())] }
+    }
+
+    fn parquet(frame: &Frame) -> Vec<u8> {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("a.parquet");
+        data_file::write(frame, &path, false).unwrap();
+        std::fs::read(path).unwrap()
+    }
+
+    fn texts(lines: &str) -> Vec<u8> {
+        lines.into()
+    }
+
+    fn merge_inputs(files: Vec<Vec<u8>>) -> Result<Frame, String> {
+        let directory = tempfile::tempdir().unwrap();
+        let input = |(bytes, name)| {
+            let path = directory.path().join::<&str>(name);
+            std::fs::write::<_, Vec<u8>>(&path, bytes).unwrap();
+            Input::read(&path)
+        };
+        let inputs: Result<Vec<_>, _> = files.into_iter().zip(["a", "b", "c"]).map(input).collect();
+        let folder = format!("{}/", directory.path().display());
+        inputs.and_then(|inputs| merge(&inputs)).map_err(|error| error.replace(&folder, ""))
+    }
+
+    #[test]
+    fn merged_rows_are_ordered_by_run() {
+        let whole = merge_inputs(vec![
+            parquet(&shard(&[1, 3], "x")),
+            texts("run,w\n2,one\n"),
+            parquet(&shard(&[0], "x")),
+        ])
+        .unwrap();
+        let expected = shard(&[0, 1, 2, 3], "x");
+        assert_eq!(whole, expected);
+    }
+
+    #[test]
+    fn csv_columns_get_the_types_of_measures_or_of_their_values() {
+        let whole =
+            merge_inputs(vec![texts("run,r,availability\n0,1,1.0\n"), texts("run,r,availability\n1,2,1\n")])
+                .unwrap();
+        let kinds: Vec<Kind> = whole.columns.iter().map(|column| column.kind).collect();
+        assert_eq!(kinds, [Kind::Int, Kind::Int, Kind::Float]);
+    }
+
+    #[test]
+    fn a_table_that_another_program_has_saved_gives_the_same_rows() {
+        let merged = |text: &str| merge_inputs(vec![texts(text)]).unwrap();
+        let clean =
+            merged("run,r,seed,as_expected,availability,lost_writes\n0,1,7,true,0.5,\n1,2,7,false,1.0,12\n");
+        for text in [
+            ",run,r,seed,as_expected,availability,lost_writes\n0,0,1,7,True,0.5,\n1,1,2,7,False,1.0,12.0\n",
+            "\u{feff}sep=;\r\nrun;r;seed;as_expected;availability;lost_writes;\r\n0;1;7;TRUE;0,5;;\r\n1;2;7;FALSE;1;12;\r\n;;;;;;\r\n",
+            "index,run,r,seed,as_expected,availability,lost_writes\n0,0,1,7,TRUE,5E-01,NA\n1,1,2,7,FALSE,1,1.2E+01\n",
+            "as_expected,availability,lost_writes,r,run,seed\nfalse,1.0,12,2,1,7\ntrue,0.5,,1,0,7\n",
+        ] {
+            assert_eq!(merged(text), clean, "{text}");
+        }
+        let two = merge_inputs(vec![texts("seed,run,r\n7,0,1\n"), texts("r,seed,run\n2,8,1\n")]).unwrap();
+        assert_eq!(two, merged("run,r,seed\n0,1,7\n1,2,8\n"));
+    }
+
+    #[test]
+    fn a_setting_gets_the_narrowest_type_that_fits_all_tables() {
+        let kind = |one: &str, other: &str| {
+            let inputs = vec![texts(&format!("run,x\n0,{one}\n")), texts(&format!("run,x\n1,{other}\n"))];
+            merge_inputs(inputs).unwrap().columns[1].kind
+        };
+        assert_eq!([kind("1", ""), kind("1.0", "3")], [Kind::Int, Kind::Float]);
+        assert_eq!([kind("true", "FALSE"), kind("1", "quorum")], [Kind::Bool, Kind::Text]);
+    }
+
+    #[test]
+    fn text_becomes_no_formula_and_is_read_back_as_it_was() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("a.csv");
+        let rows = (0..)
+            .zip(["=1+1", "'=1", "@a", "-a", "-1.5", "'a"])
+            .map(|(run, text)| vec![Cell::from(run), text.into()]);
+        let frame = Frame { rows: rows.collect(), metadata: Metadata::new(), ..shard(&[], "") };
+        data_file::write(&frame, &path, false).unwrap();
+        let written = std::fs::read_to_string(path).unwrap();
+        assert_eq!(written, "run,w\n0,'=1+1\n1,''=1\n2,'@a\n3,'-a\n4,-1.5\n5,'a\n");
+        assert_eq!(merge_inputs(vec![texts(&written)]).unwrap(), frame);
+    }
+
+    #[test]
+    fn tables_that_do_not_match_are_refused_with_a_reason() {
+        let wrong = |inputs| merge_inputs(inputs).unwrap_err();
+        assert_eq!(
+            wrong(vec![parquet(&shard(&[0], "x")), parquet(&shard(&[0], "x"))]),
+            "a and b: both have run 0"
+        );
+        assert_eq!(
+            wrong(vec![parquet(&shard(&[0], "x")), parquet(&shard(&[1], "y"))]),
+            "a and b come from different sweeps: cartwheel.command (x; y)"
+        );
+        assert_eq!(
+            wrong(vec![parquet(&shard(&[0], "x")), texts("run\n1\n")]),
+            "a and b differ: b has no column `w`"
+        );
+        assert_eq!(
+            wrong(vec![texts("run,availability\n0,much\n")]),
+            "a:2: availability: `much`; allowed: a number"
+        );
+        for (text, reason) in [
+            (
+                "run,trace_digest\n0,1.23457E+31\n",
+                "a:2: trace_digest: `1.23457E+31`; allowed: 32 hexadecimal",
+            ),
+            ("run,trace_digest\n0,12345678901234500000000000000000\n", "allowed: 32 hexadecimal"),
+            ("run,seed\n\n0,1.23457E+15\n", "a:3: seed: `1.23457E+15`; a spreadsheet has cut off digits"),
+            (
+                "run;events\n0;1.200\n",
+                "a:2: events: `1.200`; its mark can stand before decimals or thousands",
+            ),
+            ("run,seed,events\n0,1,5\n1,2", "a:3: the row ends before the last column"),
+        ] {
+            let error = wrong(vec![texts(text)]);
+            assert!(error.contains(reason), "{error}");
+        }
+        assert_eq!(wrong(vec![texts("w\none\n")]), "a: no column `run` of whole numbers");
+    }
+}

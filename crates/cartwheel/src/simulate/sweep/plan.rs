@@ -1,0 +1,157 @@
+//! Determines the runs of a sweep, and the columns of its table.
+
+use std::ops::Range;
+use std::path::Path;
+
+use cartwheel_sim::ScenarioFile;
+use serde::Deserialize;
+use toml::de::DeTable;
+use toml::{Table, Value};
+
+use super::measure::{Measure, measures};
+use super::vary::VariedSetting;
+use crate::common::files::directory;
+use crate::common::output::quoted;
+use crate::simulate::data_file::frame::{Cell, Column, Kind, Metadata, RUN, count};
+use crate::simulate::scenario;
+use crate::simulate::scenario::RequestFiles;
+use crate::simulate::watch::Watch;
+
+const COMBINATIONS_MAX: usize = 100_000;
+
+/// All runs of a sweep: each combination of values with each seed. The values of the first setting change least often.
+pub struct Plan {
+    scenarios: Vec<ScenarioFile>,
+    settings: Vec<Vec<Cell>>,
+    seeds: Range<u64>,
+    measures: Vec<Measure>,
+    pub runs: u64,
+    pub columns: Vec<Column>,
+    pub metadata: Metadata,
+}
+
+impl Plan {
+    /// Loads the scenario of every combination, so that no invalid setting is found only after hours.
+    pub fn new(path: &Path, varied: &[VariedSetting], seeds: Range<u64>) -> Result<Self, String> {
+        let is_repeated = |&at: &usize| varied[..at].iter().any(|other| other.path() == varied[at].path());
+        if let Some(twice) = (1..varied.len()).find(is_repeated) {
+            return Err(format!("--vary {}: it occurs twice", varied[twice].path()));
+        }
+        if i64::try_from(seeds.end).is_err() {
+            return Err(format!("--seeds: up to {}; allowed: up to {}", seeds.end, i64::MAX));
+        }
+        let file = path.display().to_string();
+        let text = scenario::read(path)?;
+        // The unchanged file is checked first, because its error messages contain line numbers.
+        scenario::warn_of_other_build(&scenario::parse(path, &text)?);
+        let base = parse_without_seed(&text).map_err(|error| format!("{file}: {}", error.message()))?;
+        let cells: Vec<Vec<Cell>> = varied.iter().map(VariedSetting::cells).collect();
+        let (mut scenarios, mut settings) = (Vec::new(), Vec::new());
+        let mut request_files = RequestFiles::in_folder(directory(path));
+        for combination in combinations(varied)? {
+            scenarios.push(request_files.attach(varied_scenario(&file, &base, varied, &combination)?)?);
+            settings
+                .push(cells.iter().zip(&combination).map(|(cells, index)| cells[*index].clone()).collect());
+        }
+        let runs = (scenarios.len() as u64).saturating_mul(seeds.end - seeds.start);
+        let mut metadata = metadata(path, &text, varied, &seeds, runs);
+        metadata.extend(request_files.digests().map(|digests| ("cartwheel.requests".into(), digests)));
+        let measures = measures();
+        let columns = columns(varied, &measures);
+        Ok(Self { scenarios, settings, seeds, measures, runs, columns, metadata })
+    }
+
+    /// Returns `None` if the sweep was stopped.
+    pub fn run(&self, run: u64, watch: &Watch) -> Option<Vec<Cell>> {
+        let seeds = self.seeds.end - self.seeds.start;
+        let (combination, seed) = ((run / seeds) as usize, self.seeds.start + run % seeds);
+        let report = watch.run(&format!("run {run} (seed {seed})"), &self.scenarios[combination], seed)?;
+        let mut row = Vec::with_capacity(self.columns.len());
+        row.push(count(run));
+        row.extend(self.settings[combination].iter().cloned());
+        row.push(count(seed));
+        row.extend(self.measures.iter().map(|measure| measure.cell(&report)));
+        Some(row)
+    }
+}
+
+/// A sweep does not use the file's seed. A `Table` has no integers from 2^63 on, but a seed can be that large.
+fn parse_without_seed(text: &str) -> Result<Table, toml::de::Error> {
+    let mut document = DeTable::parse(text)?;
+    document.get_mut().remove("seed");
+    Table::deserialize(toml::Deserializer::from(document))
+}
+
+fn columns(varied: &[VariedSetting], measures: &[Measure]) -> Vec<Column> {
+    let is_taken = |name: &str| {
+        [RUN, "seed"].contains(&name) || measures.iter().any(|measure| measure.column.name == name)
+    };
+    let mut columns = vec![Column::new(RUN, Kind::Int)];
+    columns.extend(varied.iter().map(|vary| vary.column(is_taken)));
+    columns.push(Column::new("seed", Kind::Int));
+    columns.extend(measures.iter().map(|measure| measure.column.clone()));
+    columns
+}
+
+/// The metadata does not depend on the shard or the machine, so the merged table is the same as that of a single
+/// machine.
+fn metadata(path: &Path, text: &str, varied: &[VariedSetting], seeds: &Range<u64>, rows: u64) -> Metadata {
+    let name = path.file_name().unwrap_or_default();
+    let varied: String = varied.iter().map(|vary| format!(" --vary {vary}")).collect();
+    let command = format!("cartwheel sweep {}{varied} --seeds {}..{}", quoted(name), seeds.start, seeds.end);
+    let entry = |name: &str, value: String| (format!("cartwheel.{name}"), value);
+    vec![
+        entry("version", env!("CARGO_PKG_VERSION").to_owned()),
+        entry("command", command),
+        entry("rows", rows.to_string()),
+        entry("scenario", text.to_owned()),
+    ]
+}
+
+fn varied_scenario(
+    file: &str,
+    base: &Table,
+    varied: &[VariedSetting],
+    combination: &[usize],
+) -> Result<ScenarioFile, String> {
+    let mut scenario = Value::Table(base.clone());
+    let mut settings = Vec::new();
+    for (vary, &index) in varied.iter().zip(combination) {
+        vary.apply(index, &mut scenario).map_err(|error| format!("--vary {error}"))?;
+        settings.push(format!("{} = {}", vary.path(), vary.values[index]));
+    }
+    let with = if settings.is_empty() { String::new() } else { format!(" with {}", settings.join(", ")) };
+    let Value::Table(table) = scenario else { unreachable!("a setting cannot replace the whole file") };
+    ScenarioFile::of_table(&format!("{file}{with}"), &table).map_err(|error| error.to_string())
+}
+
+/// Each combination contains the index of a value for each setting.
+fn combinations(varied: &[VariedSetting]) -> Result<Vec<Vec<usize>>, String> {
+    let mut all = vec![Vec::new()];
+    for vary in varied {
+        let values = vary.values.len();
+        if all.len().saturating_mul(values) > COMBINATIONS_MAX {
+            return Err(format!("--vary: too many combinations; allowed: up to {COMBINATIONS_MAX}"));
+        }
+        let with_each = |one: &Vec<usize>| (0..values).map(|index| [&one[..], &[index]].concat()).collect();
+        all = all.iter().flat_map::<Vec<_>, _>(with_each).collect();
+    }
+    Ok(all)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_setting_varies_slowest() {
+        let varied: Vec<VariedSetting> =
+            ["r=1,2", "w=1,2,3"].iter().map(|text| text.parse().unwrap()).collect();
+        let all = combinations(&varied).unwrap();
+        assert_eq!(all, [[0, 0], [0, 1], [0, 2], [1, 0], [1, 1], [1, 2]]);
+        assert_eq!(combinations(&[]).unwrap(), [[0_usize; 0]]);
+        let many: Vec<VariedSetting> =
+            ["r=0..100000", "w=0..2"].iter().map(|text| text.parse().unwrap()).collect();
+        assert!(combinations(&many).is_err());
+    }
+}

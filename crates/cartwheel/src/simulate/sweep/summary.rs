@@ -1,0 +1,79 @@
+use std::collections::BTreeMap;
+
+use super::measure::MISSED_FAULTS;
+use crate::common::table::Table;
+use crate::simulate::data_file::frame::{Cell, Frame, RUN, text};
+
+/// Summarizes consecutive rows with the same settings in one line. The settings are the columns between the run number
+/// and the seed. It returns `None` if there are no rows, or if a column is missing.
+pub fn summary(frame: &Frame) -> Option<Table> {
+    let (run, seed) = (frame.position(RUN)?, frame.position("seed")?);
+    let settings = run + 1..seed;
+    let mut header: Vec<&str> = frame.columns[settings.clone()].iter().map(|it| it.name.as_str()).collect();
+    header.extend(["runs", "green", "availability", "lost writes", "stale reads", "stale"]);
+    header.extend(["get p99 ms", "put p99 ms"]);
+    let mut table = Table::new(header);
+    for rows in frame.rows.chunk_by(|one, other| one[settings.clone()] == other[settings.clone()]) {
+        let numbers = |name: &str| -> Option<Vec<f64>> {
+            let at = frame.position(name)?;
+            Some(rows.iter().filter_map(|row| row[at].as_f64()).collect())
+        };
+        let sum = |name: &str| Some(numbers(name)?.iter().sum::<f64>());
+        // Runs of data types have no numbers of stale reads and lost writes.
+        let known_sum =
+            |name: &str| numbers(name).filter(|numbers| !numbers.is_empty()).and_then(|_| sum(name));
+        let stale = known_sum("stale_reads");
+        // The mean includes only the runs that have a value.
+        let mean = |name: &str| {
+            let numbers = numbers(name).filter(|numbers| !numbers.is_empty())?;
+            Some(numbers.iter().sum::<f64>() / numbers.len() as f64)
+        };
+        let verdict = frame.position("verdict");
+        let is_green = |row: &&Vec<Cell>| verdict.is_some_and(|at| row[at] == "green");
+        let gets = sum("gets_succeeded")?;
+        let mut cells: Vec<String> = rows[0][settings.clone()].iter().map(text).collect();
+        cells.extend([
+            rows.len().to_string(),
+            rows.iter().filter(is_green).count().to_string(),
+            percent(mean("availability")),
+            known_sum("lost_writes").map_or("-".into(), |lost| lost.to_string()),
+            stale.map_or("-".into(), |stale| stale.to_string()),
+            percent(stale.filter(|_| gets > 0.0).map(|stale| stale / gets)),
+            ms(mean("get_p99_us")),
+            ms(mean("put_p99_us")),
+        ]);
+        table.push(cells);
+    }
+    (!table.is_empty()).then_some(table)
+}
+
+/// Returns a line for each combination of settings and each fault that never struck in some of its runs.
+pub fn missed_faults(frame: &Frame) -> Vec<String> {
+    let [Some(run), Some(seed), Some(missed)] = [RUN, "seed", MISSED_FAULTS].map(|name| frame.position(name))
+    else {
+        return Vec::new();
+    };
+    let mut lines = Vec::new();
+    for rows in frame.rows.chunk_by(|one, other| one[run + 1..seed] == other[run + 1..seed]) {
+        let setting = |at: usize| format!(" {}={}", frame.columns[at].name, text(&rows[0][at]));
+        let settings: String = (run + 1..seed).map(setting).collect();
+        let mut runs: BTreeMap<&str, usize> = BTreeMap::new();
+        for sentence in rows.iter().filter_map(|row| row[missed].as_str()).flat_map(|cell| cell.split(" | "))
+        {
+            *runs.entry(sentence).or_default() += 1;
+        }
+        let line = |(sentence, runs)| {
+            format!("missed fault  in {runs} of {} runs{settings}: {sentence}", rows.len())
+        };
+        lines.extend(runs.into_iter().map(line));
+    }
+    lines
+}
+
+fn percent(part: Option<f64>) -> String {
+    part.map_or("-".into(), |part| format!("{:.3} %", part * 100.0))
+}
+
+fn ms(us: Option<f64>) -> String {
+    us.map_or("-".into(), |us| format!("{:.2}", us / 1_000.0))
+}

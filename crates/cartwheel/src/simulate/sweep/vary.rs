@@ -1,0 +1,229 @@
+//! Parses `--vary PATH=VALUES`, which gives the settings that differ between the runs of a sweep.
+
+use std::fmt;
+use std::str::FromStr;
+
+use toml::{Table, Value};
+
+use crate::common::output::quoted;
+use crate::simulate::data_file::frame::{Cell, Column, Kind, count};
+
+/// The top-level keys of a scenario file that can be varied. Every other name without a path belongs to `[cluster]`.
+const TOP_LEVEL_KEYS: [&str; 3] = ["duration", "settle", "judge_every"];
+
+const RANGE_MAX: i64 = 100_000;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct VariedSetting {
+    path: Vec<Step>,
+    pub values: Vec<Value>,
+    /// The values as the user has written them.
+    text: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Step {
+    Key(String),
+    Index(usize),
+}
+
+impl FromStr for VariedSetting {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (path, values) = text
+            .split_once('=')
+            .ok_or("allowed: PATH=VALUE,VALUE,... such as r=1,2,3 or network.loss=0,0.01")?;
+        let values = values.trim();
+        let path = steps(path.trim())?;
+        let text = values.to_owned();
+        let values = if let Some(range) = range(values)? { range } else { list(values)? };
+        Ok(Self { path, values, text })
+    }
+}
+
+impl VariedSetting {
+    /// The path has the same format as in the error messages for scenario files.
+    pub fn path(&self) -> String {
+        self.path.iter().fold(String::new(), |path, step| match step {
+            Step::Key(key) if path.is_empty() => key.clone(),
+            Step::Key(key) => format!("{path}.{key}"),
+            Step::Index(index) => format!("{path}[{index}]"),
+        })
+    }
+
+    /// Settings of the cluster have no prefix, unless `is_taken` says that another column already has this name.
+    pub fn column(&self, is_taken: impl Fn(&str) -> bool) -> Column {
+        let path = self.path().replace(['.', '['], "_").replace(']', "");
+        let name = path.strip_prefix("cluster_").unwrap_or(&path);
+        let name = if is_taken(name) { self.path().replace('.', "_") } else { name.to_owned() };
+        match self.durations() {
+            Some((unit, _)) => Column::new(format!("{name}_{unit}"), Kind::Int),
+            None => Column::new(name, self.kind()),
+        }
+    }
+
+    pub fn cells(&self) -> Vec<Cell> {
+        if let Some((_, counts)) = self.durations() {
+            return counts.into_iter().map(|it| count(u64::try_from(it).unwrap_or(u64::MAX))).collect();
+        }
+        let kind = self.kind();
+        self.values.iter().map(|value| cell(kind, value)).collect()
+    }
+
+    /// Sets value `index` in a scenario. This does not check whether the scenario is still valid; the loader does.
+    pub fn apply(&self, index: usize, scenario: &mut Value) -> Result<(), String> {
+        let mut place = scenario;
+        for (depth, step) in (1..).zip(&self.path) {
+            let is_last = depth == self.path.len();
+            place = child(place, step)
+                .filter(|value| is_last || value.is_table() || value.is_array())
+                .ok_or_else(|| self.not_found(step))?;
+        }
+        *place = self.values[index].clone();
+        Ok(())
+    }
+
+    fn not_found(&self, step: &Step) -> String {
+        let step = match step {
+            Step::Key(key) => format!("`{key}`"),
+            Step::Index(index) => format!("[{index}]"),
+        };
+        format!("{}: there is no {step} in the scenario", self.path())
+    }
+
+    /// Returns a unit and the values in this unit, if all values are durations.
+    fn durations(&self) -> Option<(&'static str, Vec<u128>)> {
+        let to_ns = |value: &Value| Some(humantime::parse_duration(value.as_str()?).ok()?.as_nanos());
+        let all_ns: Vec<u128> = self.values.iter().map(to_ns).collect::<Option<_>>()?;
+        let (unit, unit_ns) = if all_ns.iter().all(|ns| ns % 1_000 == 0) { ("us", 1_000) } else { ("ns", 1) };
+        Some((unit, all_ns.iter().map(|ns| ns / unit_ns).collect()))
+    }
+
+    fn kind(&self) -> Kind {
+        let all = |predicate: fn(&Value) -> bool| self.values.iter().all(predicate);
+        if all(Value::is_integer) {
+            Kind::Int
+        } else if all(|value| value.is_integer() || value.is_float()) {
+            Kind::Float
+        } else if all(Value::is_bool) {
+            Kind::Bool
+        } else {
+            Kind::Text
+        }
+    }
+}
+
+fn cell(kind: Kind, value: &Value) -> Cell {
+    match (kind, value) {
+        (Kind::Int, Value::Integer(value)) => (*value).into(),
+        (Kind::Float, Value::Integer(value)) => (*value as f64).into(),
+        (Kind::Float, Value::Float(value)) => (*value).into(),
+        (Kind::Bool, Value::Boolean(value)) => (*value).into(),
+        (_, Value::String(text)) => text.as_str().into(),
+        (_, value) => value.to_string().into(),
+    }
+}
+
+impl fmt::Display for VariedSetting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text = format!("{}={}", self.path(), self.text);
+        let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "_-.,=:/".contains(letter);
+        if text.chars().all(is_plain) { f.write_str(&text) } else { f.write_str(&quoted(&text)) }
+    }
+}
+
+/// Returns the element at `step`. It creates a missing table, but not a missing array element.
+fn child<'a>(value: &'a mut Value, step: &Step) -> Option<&'a mut Value> {
+    match (value, step) {
+        (Value::Table(table), Step::Key(key)) => {
+            Some(table.entry(key.clone()).or_insert_with(|| Value::Table(Table::new())))
+        }
+        (Value::Array(array), Step::Index(index)) => array.get_mut(*index),
+        _ => None,
+    }
+}
+
+fn steps(path: &str) -> Result<Vec<Step>, String> {
+    let invalid = || format!("`{path}` is not a path; use one such as r, network.loss, fault[0].crash.node");
+    let mut steps = Vec::new();
+    for part in path.split('.') {
+        let (key, indices) = part.split_at(part.find('[').unwrap_or(part.len()));
+        let is_key = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
+        if key.is_empty() || !key.chars().all(is_key) {
+            return Err(invalid());
+        }
+        steps.push(Step::Key(key.to_owned()));
+        for index in indices.split('[').skip(1) {
+            let index = index.strip_suffix(']').and_then(|index| index.parse().ok()).ok_or_else(invalid)?;
+            steps.push(Step::Index(index));
+        }
+    }
+    match &steps[..] {
+        [Step::Key(key)] if key == "seed" => Err("allowed: anything but seed; --seeds sets the seeds".into()),
+        [Step::Key(key)] if !TOP_LEVEL_KEYS.contains(&key.as_str()) => {
+            Ok(vec![Step::Key("cluster".into()), Step::Key(key.clone())])
+        }
+        _ => Ok(steps),
+    }
+}
+
+/// Parses `A..B` (without B) or `A..=B` (with B), as in Rust.
+fn range(text: &str) -> Result<Option<Vec<Value>>, String> {
+    let Some((from, to)) = text.split_once("..") else { return Ok(None) };
+    let (to, is_inclusive) = to.strip_prefix('=').map_or((to, false), |to| (to, true));
+    let (Ok(from), Ok(to)) = (from.parse::<i64>(), to.parse::<i64>()) else { return Ok(None) };
+    let end = to.saturating_add(i64::from(is_inclusive));
+    if !(1..=RANGE_MAX).contains(&end.saturating_sub(from)) {
+        return Err(format!(
+            "{text} is not a range of 1 to {RANGE_MAX} numbers, such as 1..4 (1, 2, 3) or 1..=3"
+        ));
+    }
+    Ok(Some((from..end).map(Value::Integer).collect()))
+}
+
+/// Commas separate the values. Each value is a TOML value or a word without quotes.
+fn list(text: &str) -> Result<Vec<Value>, String> {
+    let values: Vec<Value> = split(text).into_iter().map(str::trim).map(value).collect::<Result<_, _>>()?;
+    if values.iter().enumerate().any(|(index, value)| values[..index].contains(value)) {
+        return Err("a value occurs twice".into());
+    }
+    Ok(values)
+}
+
+fn value(text: &str) -> Result<Value, String> {
+    if text.is_empty() {
+        return Err("a value is missing; allowed: PATH=VALUE,VALUE,...".into());
+    }
+    let parsed = format!("value = {text}").parse::<Table>().ok().filter(|table| table.len() == 1);
+    let parsed = parsed.and_then(|mut table| table.remove("value"));
+    match parsed {
+        Some(value) => Ok(value),
+        // Accept durations and words without the quotes that TOML requires.
+        None if !text.contains(['"', '\'', '{', '}', '[', ']', '\n']) => Ok(Value::String(text.to_owned())),
+        None => Err(format!("`{text}` is not a value; allowed: TOML values, bare words and durations")),
+    }
+}
+
+/// Splits the text at commas that are not inside quotes or brackets.
+fn split(text: &str) -> Vec<&str> {
+    let (mut parts, mut begin, mut depth, mut quote) = (Vec::new(), 0, 0_i32, None);
+    for (at, letter) in text.char_indices() {
+        match (quote, letter) {
+            (Some(open), letter) if letter == open => quote = None,
+            (None, '"' | '\'') => quote = Some(letter),
+            (None, '{' | '[') => depth += 1,
+            (None, '}' | ']') => depth -= 1,
+            (None, ',') if depth == 0 => {
+                parts.push(&text[begin..at]);
+                begin = at + 1;
+            }
+            _ => {}
+        }
+    }
+    parts.push(&text[begin..]);
+    parts
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,132 @@
+//! Watches a campaign: stops it on SIGINT or SIGTERM so that it can write what it has, and names the runs that do not end.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+use cartwheel_sim::{Observers, Report, ScenarioFile};
+use indicatif::ProgressBar;
+use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::{flag, low_level};
+
+use crate::common::output::print_progress;
+
+/// A run is named after this time, and again whenever its time has doubled.
+const SLOW: Duration = Duration::from_secs(10);
+
+static IS_STOPPED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
+static SIGNAL: LazyLock<Arc<AtomicUsize>> = LazyLock::new(Arc::default);
+
+/// From now on, these signals only set a flag. A second signal does not end the process either, because `timeout` and CI systems send
+/// two at once.
+pub fn catch_signals() -> std::io::Result<()> {
+    for signal in [SIGINT, SIGTERM] {
+        flag::register_usize(signal, Arc::clone(&SIGNAL), signal as usize)?;
+        flag::register(signal, Arc::clone(&IS_STOPPED))?;
+    }
+    Ok(())
+}
+
+/// Returns the name of the signal that has come, if any has.
+pub fn signal() -> Option<&'static str> {
+    low_level::signal_name(SIGNAL.load(Ordering::SeqCst) as i32).filter(|_| IS_STOPPED.load(Ordering::SeqCst))
+}
+
+/// Ends the process as the signal would have, if one has come. So shells and CI systems still see that the command was stopped.
+pub fn end_by_signal() {
+    if signal().is_some() {
+        _ = low_level::emulate_default_handler(SIGNAL.load(Ordering::SeqCst) as i32);
+    }
+}
+
+#[derive(Default)]
+pub struct Watch {
+    running: Mutex<BTreeMap<String, Running>>,
+}
+
+struct Running {
+    began: Instant,
+    named_after: Duration,
+    simulated_ns: Arc<AtomicU64>,
+}
+
+impl Watch {
+    fn running(&self) -> MutexGuard<'_, BTreeMap<String, Running>> {
+        self.running.lock().expect("no thread panics with the lock")
+    }
+
+    /// Returns `None` if a signal has stopped the campaign.
+    pub fn run(&self, name: &str, scenario: &ScenarioFile, seed: u64) -> Option<Report> {
+        if signal().is_some() {
+            return None;
+        }
+        let simulated_ns = Arc::new(AtomicU64::new(0));
+        let running =
+            Running { began: Instant::now(), named_after: SLOW, simulated_ns: Arc::clone(&simulated_ns) };
+        let mut observers = Observers::default();
+        (observers.now_ns, observers.is_stopped) = (Some(&*simulated_ns), Some(&**IS_STOPPED));
+        self.running().insert(name.into(), running);
+        let report = Some(scenario.run_observed(seed, observers)).filter(|_| signal().is_none())?;
+        self.running().remove(name);
+        Some(report)
+    }
+
+    /// Names slow runs while `work` goes on.
+    pub fn during<T>(&self, bar: &ProgressBar, work: impl FnOnce() -> T) -> T {
+        let (working, ended) = channel::<()>();
+        std::thread::scope(|scope| {
+            scope.spawn(move || {
+                while ended.recv_timeout(Duration::from_secs(1)) == Err(RecvTimeoutError::Timeout) {
+                    for (name, run) in
+                        self.running().iter_mut().filter(|(_, run)| run.began.elapsed() >= run.named_after)
+                    {
+                        run.named_after *= 2;
+                        bar.suspend(|| print_progress(&format!("slow          {}", run.describe(name))));
+                    }
+                }
+            });
+            let _working = working;
+            work()
+        })
+    }
+
+    /// Describes the runs that a signal has cut off.
+    pub fn unfinished(&self) -> Vec<String> {
+        self.running().iter().map(|(name, run)| run.describe(name)).collect()
+    }
+}
+
+impl Running {
+    fn describe(&self, name: &str) -> String {
+        let (wall, simulated) =
+            (self.began.elapsed().as_secs_f64(), self.simulated_ns.load(Ordering::Relaxed) as f64 / 1e9);
+        format!("{name} has not ended after {wall:.1} s, at {simulated:.1} s of simulated time")
+    }
+}
+
+/// Prints the lines of numbered runs in their order, each as soon as all earlier ones are there.
+pub struct OrderedLines<I: Iterator<Item = u64>> {
+    numbers: std::iter::Peekable<I>,
+    early: BTreeMap<u64, String>,
+}
+
+impl<I: Iterator<Item = u64>> OrderedLines<I> {
+    pub fn new(numbers: I) -> Self {
+        Self { numbers: numbers.peekable(), early: BTreeMap::new() }
+    }
+
+    pub fn add(&mut self, number: u64, line: String) {
+        self.early.insert(number, line);
+        while let Some(line) = self.numbers.peek().and_then(|next| self.early.remove(next)) {
+            self.numbers.next();
+            crate::common::output::print_line(&line);
+        }
+    }
+
+    /// Prints the lines that still wait for an earlier run.
+    pub fn finish(self) {
+        self.early.values().for_each(crate::common::output::print_line);
+    }
+}

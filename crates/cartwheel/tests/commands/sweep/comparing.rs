@@ -1,0 +1,57 @@
+//! Tests the paired differences and the plot of a sweep.
+
+use super::{directory, list_files, read_file, run_refused, run_six, run_successfully};
+
+#[test]
+fn a_setting_without_effect_has_a_paired_difference_of_exactly_zero() {
+    let directory = directory();
+    let args =
+        ["small.toml", "--vary", "hint_bytes_max=1000000,2000000", "--seeds", "3", "--column", "get_p99_us"];
+    let text = run_successfully(directory.path(), &args);
+    let (means, differences) = text.split_once("differences from hint_bytes_max=1000000").expect(&text);
+    assert!(!means.trim_end().ends_with("± 0") && differences.trim_end().ends_with("+0 ± 0"), "{text}");
+}
+
+#[test]
+fn a_plot_names_its_column_and_its_setting() {
+    let directory = directory();
+    run_six(directory.path(), &["--column", "get_p99_us", "--plot", "r.svg"]);
+    let plot = String::from_utf8(read_file(directory.path(), "r.svg")).unwrap();
+    assert!(plot.starts_with("<svg"), "{plot}");
+    assert!(plot.contains("99th percentile of gets (ms)") && plot.contains("read quorum R"), "{plot}");
+}
+
+#[test]
+fn a_setting_with_words_has_them_on_its_axis() {
+    let directory = directory();
+    let varied = ["--vary", "read_policy=all_at_once,hedged", "--vary", "hint_interval=200ms,3s"];
+    run_successfully(
+        directory.path(),
+        &[&["small.toml", "--seeds", "1", "--plot", "a.svg"], &varied[..]].concat(),
+    );
+    let plot = String::from_utf8(read_file(directory.path(), "a.svg")).unwrap();
+    for text in [
+        "read policy",
+        "hedged",
+        "hint interval: 200 ms",
+        "hint interval: 3 s",
+        "requests that succeed (%)",
+        "100",
+    ] {
+        assert!(plot.lines().any(|line| line == text), "{text}: {plot}");
+    }
+}
+
+#[test]
+fn a_wrong_column_or_plot_is_refused_before_the_runs() {
+    let directory = directory();
+    for (args, reason) in [
+        (&["--column", "get_p99"][..], "the nearest is get_p99_us"),
+        (&["--plot", "a.svg"], "add --vary"),
+        (&["--vary", "r=1,2", "--plot", "a.png"], ".svg"),
+    ] {
+        let error = run_refused(directory.path(), &[&["small.toml", "--seeds", "1000000"], args].concat());
+        assert!(error.contains(reason), "{error}");
+    }
+    assert_eq!(list_files(directory.path()), [""; 0]);
+}

@@ -1,0 +1,167 @@
+//! Names the kinds of failed requests for programs. Riak's APIs have only sentences, so each error response carries a code beside its
+//! sentence: in the header `X-Cartwheel-Error-Code`, or in the field `code` of [`RpbErrorResp`].
+
+mod older_releases;
+
+use cartwheel_core::datatype::Refusal;
+use cartwheel_core::listing::ListingError;
+use cartwheel_core::{ClientError, InvalidRequest, UnmetCondition};
+use http::{HeaderName, HeaderValue};
+
+use crate::http::Response;
+use crate::pb::message::RpbErrorResp;
+
+const HEADER: HeaderName = HeaderName::from_static("x-cartwheel-error-code");
+
+/// The name of a code never changes, and neither does its answer to [`Self::may_be_done`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumString, strum::IntoStaticStr, strum::VariantArray)]
+#[strum(serialize_all = "snake_case")]
+#[non_exhaustive]
+pub enum ErrorCode {
+    /// The request is malformed, beyond a limit, or not supported.
+    Invalid,
+    Denied,
+    NoSuchType,
+    /// The bucket holds another data type, or none.
+    WrongType,
+    /// The change removes something that the set or the map does not contain.
+    NotPresent,
+    TooManySiblings,
+    /// A condition in a header of HTTP does not hold.
+    PreconditionFailed,
+    KeyExists,
+    KeyMissing,
+    KeyModified,
+    Overloaded,
+    /// The node opens its store, or waits for its peers.
+    Starting,
+    /// The node is no member of the cluster, or may not act as one yet.
+    NotServing,
+    /// The node's store has failed before the write was stored or passed on.
+    StorageFailed,
+    /// No home of some partition answers a listing.
+    Uncovered,
+    Timeout,
+    QuorumUnmet,
+    Stopping,
+    /// The change was made, but the new value of a counter does not fit into the response.
+    CounterTooLarge,
+    /// A stored value cannot be decoded for the response.
+    Undecodable,
+    /// The request has failed in another way, or the code is one of a later release.
+    Failed,
+}
+
+impl ErrorCode {
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+
+    /// Returns `false` only if a write that fails with this code has no effect.
+    pub fn may_be_done(self) -> bool {
+        matches!(
+            self,
+            Self::Timeout
+                | Self::QuorumUnmet
+                | Self::Stopping
+                | Self::CounterTooLarge
+                | Self::Undecodable
+                | Self::Failed
+        )
+    }
+
+    /// The status of `response` must be that of an error.
+    pub fn of_response(response: &Response) -> Self {
+        match response.headers().get(HEADER) {
+            Some(name) => Self::named(name.as_bytes()),
+            None => older_releases::code_of_response(response),
+        }
+    }
+
+    pub fn add_to<B>(self, mut response: http::Response<B>) -> http::Response<B> {
+        response.headers_mut().insert(HEADER, HeaderValue::from_static(self.name()));
+        response
+    }
+
+    fn named(name: &[u8]) -> Self {
+        str::from_utf8(name).ok().and_then(|name| name.parse().ok()).unwrap_or(Self::Failed)
+    }
+}
+
+impl RpbErrorResp {
+    pub fn error_code(&self) -> ErrorCode {
+        match &self.code {
+            Some(name) => ErrorCode::named(name),
+            None => older_releases::code_of_message(&self.text()),
+        }
+    }
+
+    /// A client may send its next request before it sees that the node has hung up, so it must be told.
+    pub fn ends_connection(&self) -> bool {
+        self.closes.unwrap_or_else(|| older_releases::ends_connection(&self.text()))
+    }
+
+    pub fn text(&self) -> String {
+        String::from_utf8_lossy(&self.errmsg).into_owned()
+    }
+}
+
+impl From<&ClientError> for ErrorCode {
+    fn from(error: &ClientError) -> Self {
+        match error {
+            ClientError::Invalid(InvalidRequest::OneValue) => Self::WrongType,
+            ClientError::Refused(Refusal::NoElement(_) | Refusal::NoField(_)) => Self::NotPresent,
+            ClientError::Invalid(_) | ClientError::Refused(_) => Self::Invalid,
+            ClientError::Overloaded { .. } => Self::Overloaded,
+            ClientError::Timeout { .. } => Self::Timeout,
+            ClientError::QuorumUnmet { .. } => Self::QuorumUnmet,
+            ClientError::Unfit(UnmetCondition::Found) => Self::KeyExists,
+            ClientError::Unfit(UnmetCondition::NotFound) => Self::KeyMissing,
+            ClientError::Unfit(UnmetCondition::Modified) => Self::KeyModified,
+            ClientError::NotAMember => Self::NotServing,
+            ClientError::StorageFailed => Self::StorageFailed,
+            ClientError::NoType => Self::NoSuchType,
+            ClientError::SiblingsTooLarge { .. } => Self::TooManySiblings,
+        }
+    }
+}
+
+impl From<&ListingError> for ErrorCode {
+    fn from(error: &ListingError) -> Self {
+        match error {
+            ListingError::Uncovered { .. } => Self::Uncovered,
+            ListingError::Timeout => Self::Timeout,
+            ListingError::Overloaded { .. } => Self::Overloaded,
+            ListingError::NotAMember => Self::NotServing,
+            ListingError::NoType => Self::NoSuchType,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use strum::VariantArray;
+
+    use super::*;
+
+    #[test]
+    fn the_manual_lists_each_code_with_its_effect() {
+        let manual = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/use/errors.md");
+        let manual = std::fs::read_to_string(manual).expect("the page exists");
+        for code in ErrorCode::VARIANTS {
+            let row =
+                format!("| `{}` | {} |", code.name(), if code.may_be_done() { "perhaps" } else { "no" });
+            assert!(manual.contains(&row), "{row}");
+        }
+    }
+
+    #[test]
+    fn a_code_outranks_the_text_and_an_unknown_code_promises_nothing() {
+        let code_of = |name: &'static str| {
+            RpbErrorResp { errmsg: "overload".into(), code: Some(name.into()), ..Default::default() }
+                .error_code()
+        };
+        assert_eq!(code_of("timeout"), ErrorCode::Timeout);
+        assert!(code_of("of_a_later_release").may_be_done());
+    }
+}

@@ -1,0 +1,184 @@
+//! Finds the code of an error by its text, for Riak and for nodes before 0.1.1, which send no codes. No other Rust code reads these texts.
+//! A text can quote keys, patterns and values, so its middle never decides.
+
+use super::ErrorCode::{self, *};
+use crate::http::Response;
+
+const WHOLE_MESSAGES: [(&str, ErrorCode); 7] = [
+    ("match_found", KeyExists),
+    ("notfound", KeyMissing),
+    ("modified", KeyModified),
+    ("timeout", Timeout),
+    ("insufficient_vnodes_available", Uncovered),
+    ("the coordinator's store failed", StorageFailed),
+    ("the node is stopping", Stopping),
+];
+
+const FIRST_WORDS: &[(&[&str], ErrorCode)] = &[
+    (&["the change was made"], CounterTooLarge),
+    (&["Permission denied", "Security is enabled", "Authentication failed"], Denied),
+    (&["no_type", "No bucket-type named", "Invalid bucket type:", "Error no bucket type"], NoSuchType),
+    (&["Operation type is", "\"Counters require bucket", "Counters require bucket"], WrongType),
+    (&["{precondition,{not_present"], NotPresent),
+    (&["overload", "the requests under way", "the bodies of all", "too many passwords wait"], Overloaded),
+    (&["this node is not a member"], NotServing),
+    (&["takes no requests: it is starting"], Starting),
+    (&["degraded: "], StorageFailed),
+    (&["too many siblings"], TooManySiblings),
+    (&["request timed out"], Timeout),
+    (&["{r_val_unsatisfied,", "{pr_val_unsatisfied,", "{w_val_unsatisfied,"], QuorumUnmet),
+    (&["{dw_val_unsatisfied,", "{pw_val_unsatisfied,", "{node_confirms_val_unsatisfied,"], QuorumUnmet),
+    (&["R-value unsatisfied", "PR-value unsatisfied", "PW-value unsatisfied"], QuorumUnmet),
+    (&["Too Many write failures"], QuorumUnmet),
+    (INVALID, Invalid),
+];
+
+const INVALID: &[&str] = &[
+    "Bucket cannot be",
+    "Key cannot be",
+    "Type cannot be",
+    "{n_val_violation",
+    "{precommit_fail",
+    "Invalid bucket properties",
+    "Unknown message code",
+    "value too large",
+    "bucket type, bucket and key are too long",
+    "n_val ",
+    "request_id:",
+    "index entry of",
+    "maps are nested deeper",
+    "the value would take",
+    "the list is longer than",
+    "Invalid query",
+    "Invalid range query",
+    "Invalid equality query",
+    "Invalid max_results",
+    "Invalid term regular expression",
+    "Can not use term regular expression",
+    // After these first words, Riak also reports crashes, which can happen after a write.
+    "Error processing incoming message: vclock cannot be decoded",
+    "Error processing incoming message: a message of",
+];
+
+/// Other refusals begin with a number, and go on with these words.
+const AFTER_A_NUMBER: [&str; 2] = [" is not followed by its message", " removes already wait for"];
+
+const UNPROCESSED: &str = "Error processing incoming message: ";
+
+pub(super) fn ends_connection(text: &str) -> bool {
+    [UNPROCESSED, "the requests under way", "Security is enabled"].iter().any(|words| text.starts_with(words))
+}
+
+pub(super) fn code_of_response(response: &Response) -> ErrorCode {
+    match (response.status().as_u16(), code_of_message(String::from_utf8_lossy(response.body()).trim_end())) {
+        (401 | 403 | 426, _) => Denied,
+        (412, _) => PreconditionFailed,
+        (400..500, Failed) => Invalid,
+        (_, code) => code,
+    }
+}
+
+pub(super) fn code_of_message(text: &str) -> ErrorCode {
+    let whole = WHOLE_MESSAGES.iter().find(|(message, _)| text == *message).map(|(_, code)| *code);
+    let begun = FIRST_WORDS.iter().find(|(all, _)| all.iter().any(|words| text.starts_with(words)));
+    if let Some(code) = whole.or(begun.map(|(_, code)| *code)) {
+        return code;
+    }
+    let after_number = text.trim_start_matches(UNPROCESSED).trim_start_matches(char::is_numeric);
+    if text.trim_end_matches(['.', '\n']).ends_with("is not a supported type") {
+        WrongType
+    } else if text.ends_with("nothing was done")
+        || text.ends_with("is not supported")
+        || AFTER_A_NUMBER.iter().any(|words| after_number.starts_with(words))
+    {
+        Invalid
+    } else {
+        Failed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_core::listing::{ListingError, Query};
+    use cartwheel_core::{ClientError, InvalidRequest, Key, QuorumKind, UnmetCondition, datatype};
+
+    use super::*;
+    use crate::pb::frame::FrameError;
+    use crate::pb::{Refusal, listing_refusal};
+
+    fn quorum_errors() -> [ClientError; 4] {
+        [QuorumKind::R, QuorumKind::Pr, QuorumKind::W, QuorumKind::Pw]
+            .map(|quorum| ClientError::QuorumUnmet { quorum, needed: 2, got: 1 })
+    }
+
+    fn common_errors() -> Vec<ClientError> {
+        let key = Key::new(b"b", b"is not a supported type");
+        let others = [
+            ClientError::Invalid(InvalidRequest::Quorum { asked: 0, n: 3 }),
+            ClientError::Invalid(InvalidRequest::Replicas { asked: 9, n: 3 }),
+            ClientError::Timeout { needed: 2, got: 1 },
+            ClientError::Overloaded { limit: 0 },
+            ClientError::Overloaded { limit: 9 },
+            ClientError::NotAMember,
+            ClientError::StorageFailed,
+            ClientError::SiblingsTooLarge { key, bytes: 9, limit: 8 },
+        ];
+        quorum_errors().into_iter().chain(others).collect()
+    }
+
+    #[test]
+    fn the_text_of_a_message_gives_its_code() {
+        let query = Query::Buckets { bucket_type: "default".into() };
+        let refusals = [
+            Refusal::UnknownCode(99),
+            Refusal::Undecodable { code: 21, why: "an update without an operation".to_owned() },
+            Refusal::Frame(FrameError::TooLarge { size: 9, max: 8 }),
+            Refusal::EmptyBucket,
+            Refusal::EmptyKey,
+            Refusal::EmptyType,
+            Refusal::KeyTooLong,
+            Refusal::QuorumBeyondN { n: 3 },
+            Refusal::Replicas { asked: 9, n: 3 },
+            Refusal::Vclock("too short".to_owned()),
+            Refusal::RequestId { bytes: 5 },
+            Refusal::IndexTooLong("age_int".to_owned()),
+            Refusal::Unsupported("asis"),
+            Refusal::ValueTooLarge { limit: 8 },
+            Refusal::Overloaded { limit: 8 },
+            Refusal::TlsRequired,
+            Refusal::NoDataTypeOf(b"x".to_vec()),
+            Refusal::NoDataType,
+            Refusal::OtherDataType { asked: "set", kind: "counter" },
+            listing_refusal(&query, &ListingError::NotAMember),
+            listing_refusal(&query, &ListingError::NoType),
+        ];
+        let errors = [
+            ClientError::Unfit(UnmetCondition::Found),
+            ClientError::Unfit(UnmetCondition::NotFound),
+            ClientError::Unfit(UnmetCondition::Modified),
+            ClientError::Refused(datatype::Refusal::NoElement("nope".into())),
+            ClientError::Refused(datatype::Refusal::TooDeep { max: 16 }),
+            ClientError::Refused(datatype::Refusal::TooManyDeferred { max: 1_024 }),
+            ClientError::Refused(datatype::Refusal::TooLarge { bytes: 9, max: 8 }),
+        ];
+        for refusal in
+            refusals.into_iter().chain(errors.into_iter().chain(common_errors()).map(Refusal::Failed))
+        {
+            assert_eq!(code_of_message(&refusal.to_string()), refusal.code(), "{refusal}");
+        }
+    }
+
+    #[test]
+    fn the_body_of_a_response_gives_its_code() {
+        for error in common_errors() {
+            assert_eq!(code_of_response(&crate::http::failed(&error)), ErrorCode::from(&error), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_write_may_be_done_when_riak_reports_a_crash() {
+        for crash in ["error:badarg", "<<\"2 removes already wait for\">>"] {
+            assert!(code_of_message(&format!("{UNPROCESSED}{crash}")).may_be_done());
+        }
+    }
+}

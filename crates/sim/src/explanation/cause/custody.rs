@@ -1,0 +1,194 @@
+//! Follows the copies of one write: which disks held it, and which event took it from each.
+//!
+//! A disk *holds* a write as long as it has the write's version, or a later one that contains it.
+
+use std::collections::BTreeMap;
+
+use cartwheel_check::{Violation, WriteId};
+use cartwheel_core::id::RequestId;
+use cartwheel_core::version::Dot;
+
+use super::Cause;
+use super::trail::{Event, Trail, strikes};
+use crate::explanation::trace::record_change::{DiskChange, Occasion, State};
+use crate::explanation::trace::{Lane, request_name};
+use crate::explanation::words::{and, join};
+use crate::scenario::Fault;
+
+/// A plain write, or a change of a data type.
+pub struct Subject<'a> {
+    /// This is a name such as `w4` or `c1.7`.
+    pub name: String,
+    pub write: Option<WriteId>,
+    /// The update in which a coordinator first stored it.
+    pub coordination: &'a Event,
+    /// The index of a plain write among those of its key.
+    place: Option<usize>,
+    dots: Vec<Dot>,
+}
+
+impl<'a> Subject<'a> {
+    pub fn of(trail: &'a Trail, violation: &Violation) -> Option<Self> {
+        let of_write = violation.write.and_then(|write| Self::of_write(trail, write));
+        of_write.or_else(|| Self::of_change(trail, RequestId(violation.request?)))
+    }
+
+    pub fn of_write(trail: &'a Trail, write: WriteId) -> Option<Self> {
+        let ((coordination, _), issued) = trail.coordination(write)?;
+        Some(Self {
+            name: write.to_string(),
+            write: Some(write),
+            coordination,
+            place: issued.place,
+            dots: Vec::new(),
+        })
+    }
+
+    pub fn of_change(trail: &'a Trail, request: RequestId) -> Option<Self> {
+        let stores =
+            || trail.stores().filter(move |(it, change)| it.request == Some(request) && change.dot.is_some());
+        let (coordination, dots) =
+            (stores().next()?.0, stores().filter_map(|(_, change)| change.dot).collect());
+        Some(Self { name: request_name(request), write: None, coordination, place: None, dots })
+    }
+
+    pub fn is_in(&self, state: &State) -> bool {
+        self.place.is_some_and(|place| state.known.contains(place))
+            || self.dots.iter().any(|dot| state.has_seen(*dot))
+    }
+
+    /// Returns the event in which its client was told that it had succeeded.
+    pub fn acknowledgement(&self, trail: &'a Trail) -> Option<&'a Event> {
+        let request = self.write.and_then(|write| trail.put(write)).unwrap_or(self.coordination).request;
+        trail.after(self.coordination).find(|it| it.receives("answer") && it.request == request)
+    }
+
+    pub fn holders(&self, trail: &'a Trail, now: &Event) -> Vec<Lane> {
+        self.copies(trail, now)
+            .into_iter()
+            .filter(|(_, copy)| copy.removal.is_none())
+            .map(|(node, _)| node)
+            .collect()
+    }
+
+    /// Returns the last copy on each node that has held the write before `end`.
+    pub fn copies(&self, trail: &'a Trail, end: &Event) -> BTreeMap<Lane, Custody<'a>> {
+        let mut copies = BTreeMap::<Lane, Custody<'a>>::new();
+        for event in &trail.events[..end.index] {
+            let Some(state) = event.state() else { continue };
+            match (copies.get_mut(&event.lane).filter(|it| it.removal.is_none()), self.is_in(state)) {
+                (Some(copy), false) => copy.removal = Some(event),
+                (None, true) => _ = copies.insert(event.lane, Custody { arrival: event, removal: None }),
+                _ => {}
+            }
+        }
+        copies
+    }
+}
+
+/// The time in which one disk holds a write without a break.
+#[derive(Clone, Copy)]
+pub struct Custody<'a> {
+    pub arrival: &'a Event,
+    pub removal: Option<&'a Event>,
+}
+
+impl Custody<'_> {
+    /// Returns what has ended the custody, as the predicate of a sentence about its node, such as `lost it through the fault …`.
+    pub fn end(&self, trail: &Trail, subject: &Subject<'_>, cause: &mut Cause) -> Option<String> {
+        let event = self.removal?;
+        if let Some(change) = event.disk_change() {
+            return Some(self.loss(trail, (event, change), cause));
+        }
+        let ((_, change), at) = (event.store()?, event.at());
+        let (kind, how) = match event.field("update").as_str() {
+            Some("expire") => ("expiry", format!("deleted it at {at} because it had expired")),
+            Some("delete_hint") => ("delivery", format!("deleted it at {at} together with the last hint")),
+            Some("drop") if change.before.is_deleted() => {
+                ("reaping", format!("reaped the tombstone that stood for it at {at}"))
+            }
+            Some("drop") => ("handoff", format!("dropped it at {at} in a handoff to the homes")),
+            _ => {
+                ("replacement", format!("kept {} instead of {} at {at}", change.after.names(), subject.name))
+            }
+        };
+        cause.note(kind);
+        Some(how)
+    }
+
+    fn loss(&self, trail: &Trail, (event, change): (&Event, &DiskChange), cause: &mut Cause) -> String {
+        let (node, at) = (event.lane, event.at());
+        let last = |is_wanted: fn(&Fault) -> bool| {
+            trail
+                .before(event)
+                .find(|it| it.fault().is_some_and(|fault| is_wanted(fault) && strikes(fault, node)))
+        };
+        let Some(fault) = trail.fault_behind(event) else {
+            return match change.occasion {
+                Occasion::StartOver => {
+                    format!(
+                        "started over with an empty disk at {at}{}",
+                        cause.blame_with(", after", last(brings_old_data))
+                    )
+                }
+                Occasion::Stop { .. } => {
+                    let fault = last(|it| matches!(it, Fault::SyncErrors { .. } | Fault::DiskFull { .. }));
+                    let during = cause.blame_with(" during", fault.filter(|it| it.lasts_at(event.at_ns)));
+                    format!("had not synced it yet, and stopped at {at}{during}")
+                }
+                Occasion::Destruction => {
+                    format!("ceased to exist at {at}{}", cause.blame_with(", after", last(destroys)))
+                }
+                _ => format!(
+                    "started without it at {at}{}",
+                    cause.blame_with(", after", last(brings_old_data))
+                ),
+            };
+        };
+        let is_plain_stop = matches!(
+            fault.fault(),
+            Some(Fault::Crash { .. } | Fault::PowerCut { .. } | Fault::Kill { .. } | Fault::Restart { .. })
+        );
+        let name = cause.blame(fault);
+        let during_custody = |it: &&Event| it.ends_ns() > self.arrival.at_ns;
+        match change.occasion {
+            Occasion::Stop { was_synced } if is_plain_stop => {
+                let lie = last(|it| matches!(it, Fault::LyingSync { .. })).filter(during_custody);
+                if let Some(lie) = lie.filter(|_| was_synced) {
+                    return format!(
+                        "had only pretended to sync it during {}, and lost it through {name}",
+                        cause.blame(lie)
+                    );
+                }
+                let stall =
+                    last(|it| matches!(it, Fault::DiskStall { .. })).filter(|it| it.lasts_at(event.at_ns));
+                format!(
+                    "had not synced it yet{}, and lost it through {name}",
+                    cause.blame_with(" because of", stall)
+                )
+            }
+            _ => format!("lost it through {name}"),
+        }
+    }
+}
+
+fn brings_old_data(fault: &Fault) -> bool {
+    ["restore_disk", "start_copy", "copy_beside", "roll_back", "damage_disk", "lying_sync"]
+        .contains(&fault.name())
+}
+
+pub fn destroys(fault: &Fault) -> bool {
+    ["remove", "replace", "cancel"].contains(&fault.name())
+}
+
+/// Joins the nodes that share a predicate: `n1 and n2 lost it; n3 dropped it`. So a predicate must fit one node and several.
+pub fn clauses(predicates: impl IntoIterator<Item = (Lane, String)>) -> String {
+    let mut groups: Vec<(Vec<Lane>, String)> = Vec::new();
+    for (node, predicate) in predicates {
+        match groups.iter_mut().find(|(_, other)| *other == predicate) {
+            Some((nodes, _)) => nodes.push(node),
+            None => groups.push((vec![node], predicate)),
+        }
+    }
+    join(groups.iter().map(|(nodes, predicate)| format!("{} {predicate}", and(nodes))), "; ")
+}

@@ -1,0 +1,202 @@
+//! Finds out how a value came back after it was deleted or replaced.
+
+use cartwheel_check::{Violation, WriteId};
+
+use super::custody::Subject;
+use super::trail::{Event, Store, Trail, lane};
+use super::{Cause, missing_copies, obstacles, versions};
+use crate::explanation::trace::{Lane, MessageTrace};
+use crate::explanation::words::{and, seconds};
+
+pub const HINT: &str = "hint (a note that a home still lacks a write)";
+
+pub fn returned(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
+    if violation.successor.is_some() {
+        return versions::kept_beside(trail, violation, cause)
+            .or_else(|| cause.sentences.is_empty().then(|| outlived(trail, violation, cause))?);
+    }
+    let (write, node) = (violation.write?, lane(violation.node?));
+    let arrival = trail
+        .stores_of(violation)
+        .find(|(_, change)| change.after.has(write) || change.incoming.has(write))?;
+    let verb = if arrival.1.after.has(write) { "stored" } else { "received" };
+    let (event, key, source) = (arrival.0, trail.key(), trail.source(arrival));
+    let how =
+        source.filter(|_| arrival.1.incoming.has(write)).map_or_else(String::new, |(arrived, message)| {
+            format!(" from {} ({})", message.from, purpose(arrived))
+        });
+    cause.tell(
+        event,
+        format!(
+            "The version {write} of {key} came back after a later delete: {node} {verb} it at {}{how}",
+            event.at()
+        ),
+    );
+    let written = trail.coordination(write)?.0.0;
+    let is_reaping = |(it, change): &Store<'_>| {
+        it.seq > written.seq && change.before.is_deleted() && change.after.is_empty()
+    };
+    let reapings: Vec<Store<'_>> =
+        trail.stores().take_while(|(it, _)| it.seq < event.seq).filter(is_reaping).collect();
+    let of_home = |(it, change): &&Store<'_>| change.homes.iter().any(|home| Lane::of(*home) == it.lane);
+    let reaping = *reapings.iter().find(of_home)?;
+    if reaped_early(trail, reaping, Some(write), cause).is_some() {
+        return Some(());
+    }
+    let holder = source.filter(|_| !arrival.1.before.has(write)).map_or(node, |(_, message)| message.from);
+    let copy = trail.before(event).filter(|it| it.lane == holder && it.state().is_some());
+    let regained = copy.take_while(|it| it.state().is_some_and(|state| state.has(write))).last();
+    if let Some(fault) = regained.and_then(|it| trail.fault_behind(it)) {
+        let name = cause.blame(fault);
+        cause.tell(
+            fault,
+            format!("{holder} had got {write} back through {name}, and went on with what its disk held then"),
+        );
+        cause.tell(
+            reaping.0,
+            format!(
+                "Nothing stood against it, because {} had {} at {}",
+                reaping.0.lane,
+                reaped(reaping.0)?,
+                reaping.0.at()
+            ),
+        );
+        return Some(());
+    }
+    let (_, message) = source.filter(|_| arrival.1.before.is_empty() && arrival.1.after.has(write))?;
+    let (own, _) = reapings.iter().rfind(|(it, _)| it.lane == node)?;
+    accepted_late(trail, (event, message), own, cause)
+}
+
+/// A version is there again, because the write that had replaced it is gone.
+fn outlived(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
+    let (old, successor) = (
+        violation.write.filter(|_| violation.at_ns.is_none())?,
+        Subject::of_write(trail, violation.successor?)?,
+    );
+    let (key, new) = (trail.key(), &successor.name);
+    cause.tell(
+        successor.coordination,
+        format!(
+            "In the end, {key} has {old}, although the writer of {new} had read it, and so replaced it at {}",
+            successor.coordination.at()
+        ),
+    );
+    missing_copies::fate(trail, &successor, trail.moment(violation), cause)
+}
+
+/// The node has stored a version at `event`, although it had reaped the key at `own`.
+fn accepted_late(
+    trail: &Trail,
+    (event, message): (&Event, &MessageTrace),
+    own: &Event,
+    cause: &mut Cause,
+) -> Option<()> {
+    let node = event.lane;
+    cause.tell(
+        own,
+        format!(
+            "{node} accepted it although it had {} at {}, and so had no record of the key",
+            reaped(own)?,
+            own.at()
+        ),
+    );
+    let is_it = |it: &&Event| it.lane == message.from && it.sends("write") && it.peer() == Some(node);
+    let sent = trail.during(message.sent_ns..=message.sent_ns).find(is_it).filter(|it| it.seq < own.seq)?;
+    let (from, at, took) = (message.from, sent.at(), seconds(event.at_ns - sent.at_ns));
+    cause.tell(
+        sent,
+        format!(
+            "{from} had sent that message at {at}, before the reaping, and it took {took} to take effect"
+        ),
+    );
+    Some(())
+}
+
+fn purpose(arrival: &Event) -> &'static str {
+    match arrival.field("purpose").as_str() {
+        Some("read_repair") => "a read repair, which updates a copy that a read has found behind",
+        Some("hints") => "hinted handoff, which delivers a write that a home has missed",
+        Some("anti_entropy") => "anti-entropy, which compares copies in the background",
+        Some("handoff") => "a handoff, which moves a record to its homes",
+        _ => "as part of a client's request",
+    }
+}
+
+fn reaped(event: &Event) -> Option<String> {
+    Some(format!("reaped the tombstone (erased the mark of {} for good)", event.store()?.1.before.names()))
+}
+
+/// Explains a reaping while another node held `write`, or any value. It adds nothing if none did.
+pub fn reaped_early(
+    trail: &Trail,
+    (event, _): Store<'_>,
+    write: Option<WriteId>,
+    cause: &mut Cause,
+) -> Option<()> {
+    let mut seen = vec![event.lane];
+    let mut latest = trail.before(event).filter_map(Event::store).filter(|(it, _)| {
+        let is_new = !seen.contains(&it.lane);
+        seen.push(it.lane);
+        is_new
+    });
+    let (held, change) = latest.find(|(_, change)| match write {
+        Some(write) => change.after.has(write),
+        None => !change.after.is_empty() && !change.after.is_deleted(),
+    })?;
+    let (holder, is_home) = (held.lane, change.homes.iter().any(|home| Lane::of(*home) == held.lane));
+    let role = match &change.hints[..] {
+        _ if is_home => "a home of the key".into(),
+        [] => "no home of the key".into(),
+        hints => format!("a fallback with a {HINT} for {}", and(hints)),
+    };
+    let (node, at, names) = (event.lane, event.at(), change.after.names());
+    cause.tell(
+        event,
+        format!("{node} {} at {at}, while {holder}, {role}, had last stored {names}", reaped(event)?),
+    );
+    let result = agreement(trail, event, holder, cause);
+    cause.go_on(result);
+    Some(())
+}
+
+/// Tells the part of `holder` in the round that allowed `reaping`.
+fn agreement(trail: &Trail, reaping: &Event, holder: Lane, cause: &mut Cause) -> Option<()> {
+    let ask = trail.before(reaping).find(|it| it.has_key && it.sends("reap-ask"))?;
+    let orders = trail
+        .before(reaping)
+        .take_while(|it| it.seq > ask.seq)
+        .filter(|it| it.has_key && it.sends("reap-drop"));
+    let (leader, decision) = (ask.lane, orders.last().unwrap_or(reaping));
+    let round = || trail.before(decision).filter(|it| it.lane == leader && it.field("op") == ask.field("op"));
+    let peers = |is_wanted: fn(&Event) -> bool| {
+        let mut peers: Vec<Lane> = round().filter(|it| is_wanted(it)).filter_map(Event::peer).collect();
+        peers.sort();
+        peers.dedup();
+        peers
+    };
+    let (asked, agreed) =
+        (peers(|it| it.sends("reap-ask")), peers(|it| it.has_key && it.receives("reap-agree")));
+    let opening = format!(
+        "All members must agree to a reaping, and {leader} had asked {} at {}",
+        and(&asked),
+        ask.at()
+    );
+    if agreed.contains(&holder) {
+        let consent =
+            round().find(|it| it.has_key && it.receives("reap-agree") && it.peer() == Some(holder))?;
+        cause.tell(consent, format!("{opening}; {holder} agreed in spite of its copy"));
+    } else if asked.contains(&holder) {
+        let agreed =
+            if agreed.is_empty() { "no other node".into() } else { format!("only {}", and(&agreed)) };
+        cause.tell(ask, format!("{opening}, but it went ahead when {agreed} had agreed, without {holder}"));
+    } else if holder != leader {
+        cause.tell(ask, format!("{opening}, but not {holder}"));
+    }
+    if let Some(fault) = trail.down_at(ask, holder).and_then(|down| obstacles::behind_stop(trail, down, ask))
+    {
+        let name = cause.blame(fault);
+        cause.tell(fault, format!("{holder} was down then, since {name}"));
+    }
+    Some(())
+}

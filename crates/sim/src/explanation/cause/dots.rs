@@ -1,0 +1,107 @@
+//! Finds out how one dot came to name two writes.
+
+use cartwheel_check::Violation;
+use cartwheel_core::version::Dot;
+
+use super::Cause;
+use super::trail::{Event, Store, Trail};
+use crate::explanation::words::seconds;
+
+pub const DOT: &str = "dot (the name of a write: an actor and its count)";
+pub const VECTOR_CLOCK: &str = "vector clock (the dots that its writer had read)";
+
+pub fn issued_twice(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
+    let mut dots = trail.stores_of(violation).filter_map(|(_, change)| Some(change.issued.as_ref()?.dot));
+    let subject = format!("A {DOT} of {}", trail.key());
+    dots.find_map(|dot| reused_dot(trail, dot, &subject, cause))
+}
+
+pub fn miscounted(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
+    let (store, issued) =
+        trail.stores_of(violation).find_map(|store| Some((store, store.1.issued.as_ref()?)))?;
+    let (node, key, at, problem) = (store.0.lane, trail.key(), store.0.at(), &violation.detail);
+    cause.tell(
+        store.0,
+        format!("{node} gave {} of {key} the {DOT} {} at {at}, but {problem}", issued.write, issued.dot),
+    );
+    forgotten_count(trail, trail.stores_before(store.0, node).last()?.0, store, cause)
+}
+
+/// It adds nothing if `dot` names only one write.
+pub fn reused_dot(trail: &Trail, dot: Dot, subject: &str, cause: &mut Cause) -> Option<()> {
+    let mut uses = trail.coordinations().filter(|(_, issued)| issued.dot == dot);
+    let ((first, _), one) = uses.next()?;
+    let (second, other) = uses.find(|(_, issued)| issued.write != one.write)?;
+    let (node, at) = (second.0.lane, second.0.at());
+    cause.tell(
+        second.0,
+        format!(
+            "{subject} names two writes: {} gave {dot} to {} at {}, and {node} gave it to {} at {at}",
+            first.lane,
+            one.write,
+            first.at(),
+            other.write
+        ),
+    );
+    if first.lane == node {
+        let result = forgotten_count(trail, first, second, cause);
+        cause.go_on(result);
+    } else if let [Some(one), Some(other)] = [first, second.0].map(|it| last_start(trail, it)) {
+        let [one_at, other_at] = [one, other].map(|start| seconds(start.at_ns));
+        cause.tell(
+            first,
+            format!(
+                "An actor must belong to one store alone, but {} (started at {one_at}) and {node} (started at {other_at}) each \
+                 counted under the same actor",
+                first.lane
+            ),
+        );
+    }
+    Some(())
+}
+
+fn last_start<'a>(trail: &'a Trail, event: &Event) -> Option<&'a Event> {
+    trail.before(event).find(|it| it.lane == event.lane && !it.field("boot").is_null())
+}
+
+/// Looks for a gap between two updates of the node, in which its record was gone or changed by itself.
+fn forgotten_count(trail: &Trail, first: &Event, second: Store<'_>, cause: &mut Cause) -> Option<()> {
+    let node = first.lane;
+    let earlier = trail.stores_before(second.0, node).take_while(|(event, _)| event.seq >= first.seq);
+    let stores: Vec<Store<'_>> = [second].into_iter().chain(earlier).collect();
+    let is_gap =
+        |pair: &&[Store<'_>]| !pair[0].1.before.is_same(&pair[1].1.after) || pair[1].1.after.is_empty();
+    let gap = stores.windows(2).find(is_gap)?;
+    let [(next, found), (previous, left)] = [gap[0], gap[1]];
+    let how = match trail.source(gap[0]) {
+        _ if next.seq == second.0.seq && found.before.is_empty() => {
+            "had no record of the key, and began to count again under its old actor instead of a new one"
+                .into()
+        }
+        Some((_, message)) if found.before.is_empty() => format!(
+            "had no record of the key until it received {} from {} at {}, and then counted on under its old actor from the \
+             count in that copy",
+            found.incoming.names(),
+            message.from,
+            next.at()
+        ),
+        _ => format!(
+            "found {} in its record at {}, and counted on under its old actor",
+            found.before.names(),
+            next.at()
+        ),
+    };
+    cause.tell(next, format!("{node} {how}"));
+    if left.after.is_empty() {
+        cause.tell(
+            previous,
+            format!("It had deleted its record itself at {}, and with it the count", previous.at()),
+        );
+        return Some(());
+    }
+    let loss = trail.between(previous, next).find(|it| it.lane == node && it.disk_change().is_some())?;
+    let fault = trail.fault_behind(loss)?;
+    let name = cause.blame(fault);
+    cause.tell(fault, format!("Its record had held {} and its count, until {name}", left.after.names()));
+    Some(())
+}

@@ -1,0 +1,310 @@
+//! Finds out why a request has failed: for each attempt, which nodes it needed, and what kept them from answering.
+
+use cartwheel_check::{Service, Violation};
+
+use super::custody::clauses;
+use super::obstacles::{self, Kind, Obstacle};
+use super::trail::{Event, Trail, strikes};
+use super::{Cause, members, requests, settings};
+use crate::explanation::report::percent;
+use crate::explanation::trace::Lane;
+use crate::explanation::trace::recording::StepKind;
+use crate::explanation::words::{counted, seconds};
+use crate::scenario::Counter;
+
+/// Of more attempts, the last ones are told.
+const ATTEMPTS_MAX: usize = 3;
+
+type Obstacles<'a> = Vec<(Lane, Obstacle<'a>)>;
+
+pub fn failed(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
+    let is_of_client =
+        |it: &&Event| violation.client.is_none_or(|client| it.lane == Lane::Client(client - 1));
+    let end = trail.at(violation.at_ns?).filter(is_of_client).find(|it| ends_attempt(it))?;
+    let is_attempt =
+        |it: &&Event| it.lane == end.lane && it.what == StepKind::Send && it.request == end.request;
+    let mut attempts: Vec<&Event> = trail.before(end).filter(is_attempt).collect();
+    // A judge rules on one attempt, and the availability counts whole requests.
+    let is_whole = violation.request.is_some();
+    attempts.truncate(if is_whole { ATTEMPTS_MAX } else { 1 });
+    cause.tell(end, if is_whole { availability(trail, violation) } else { trail.summary.clone() });
+    cause.note(attempts.first()?.message.as_ref()?.kind);
+    cause.note(end.field("error").as_str().unwrap_or("no error"));
+    let (mut met, first) = (Vec::new(), *attempts.last()?);
+    for sent in attempts.into_iter().rev() {
+        let end = trail.after(sent).find(|it| it.lane == sent.lane && ends_attempt(it))?;
+        let result = match end.message.as_ref().map(|it| it.kind) {
+            Some("answer") => "succeeded".into(),
+            Some(_) => format!("got the error \"{}\"", end.text),
+            None => "the attempt ended without a response".into(),
+        };
+        let mut found = obstacles_of(trail, sent, end);
+        found.retain(|(_, it)| {
+            !end.receives("answer") || it.fault.is_some() || matches!(it.kind, Kind::SlowDisk(_))
+        });
+        met.extend(found.iter().filter(|(_, it)| it.fault.is_none()).map(|(_, it)| it.kind));
+        let reasons =
+            match clauses(found.iter().map(|(node, it)| (*node, it.predicate(cause))).collect::<Vec<_>>()) {
+                reasons if reasons.is_empty() => "; the recording shows no fault in its way".into(),
+                reasons => format!(": {reasons}"),
+            };
+        let (client, node) = (sent.lane, sent.peer()?);
+        cause.tell(
+            end,
+            format!(
+                "{client} asked {node} for {} at {}, and {result} at {}{reasons}",
+                trail.key(),
+                sent.at(),
+                end.at()
+            ),
+        );
+    }
+    name_setting(trail, (first, end), &met, cause);
+    settings::quorums(trail, Some(end).filter(|it| it.receives("refusal")), cause);
+    if violation.check == Service::Recovers.to_string() {
+        overload(trail, end, cause);
+    }
+    Some(())
+}
+
+/// Names the setting behind a request that began with `first`, and has `met` these obstacles without a fault.
+fn name_setting(trail: &Trail, (first, end): (&Event, &Event), met: &[Kind<'_>], cause: &mut Cause) {
+    let is_overloaded = met.iter().any(|it| matches!(it, Kind::Overloaded | Kind::Error("overloaded")));
+    let has_queued =
+        met.iter().any(|it| matches!(it, Kind::Busy | Kind::SlowDisk(_) | Kind::FullSlowDisk(_)));
+    if end.receives("answer") {
+        let way = way_of_client(trail, first, end).map(|ns| {
+            format!("{} of it passed between the client and its node (`network.client`), and a", seconds(ns))
+        });
+        let opening = way.unwrap_or_else(|| "A".into());
+        cause.tell(end, format!("{opening} client makes one request at a time, so its further visits had to wait (`clients`, `rate`)"));
+    } else if trail.has_device && (has_queued || is_overloaded) {
+        cause.note("queue");
+        cause.tell(end, "Each disk serves one request at a time (`disk.device`), so its queue grows with the load (`rate`, `clients`)");
+    } else if first.field("strict") == true {
+        cause.note("strict");
+        cause.tell(first, "The request was `strict`, so no fallback could stand in for a home");
+    } else if is_overloaded {
+        cause.tell(end, "A node refuses work that would wait too long for its disk (`storage_wait_max`), which depends on the load and on `[disk]`");
+    } else if let Some(cluster) =
+        trail.cluster.as_ref().filter(|_| cause.faults.is_empty() && end.field("error") == "timeout")
+    {
+        cause.tell(
+            end,
+            format!(
+                "An attempt without a timeout of its own may take {} (`request_timeout`)",
+                cluster.request_timeout
+            ),
+        );
+    }
+}
+
+/// Returns the time that the request `sent` and its response were under way, if that is most of its duration.
+fn way_of_client(trail: &Trail, sent: &Event, end: &Event) -> Option<u64> {
+    let response = trail.before(end).find(|it| it.what == StepKind::Send && it.peer() == Some(sent.lane))?;
+    let way_ns = (trail.arrival(sent, end)?.at_ns - sent.at_ns) + (end.at_ns - response.at_ns);
+    (2 * way_ns > end.at_ns - sent.at_ns).then_some(way_ns)
+}
+
+fn ends_attempt(event: &Event) -> bool {
+    matches!(event.lane, Lane::Client(_)) && matches!(event.what, StepKind::Receive | StepKind::Broken)
+}
+
+fn availability(trail: &Trail, Violation { sentence, detail, .. }: &Violation) -> String {
+    let report = &trail.report;
+    let (share, failed) =
+        (percent(report.availability), report.gets.failed.total() + report.puts.failed.total());
+    let missed = match report.count(Counter::MissedVisits) {
+        0 => String::new(),
+        missed => format!(" and {} never began because clients were busy", counted(missed as usize, "visit")),
+    };
+    let reason = if detail.is_empty() { String::new() } else { format!(" ({detail})") };
+    format!(
+        "The availability was {share}, as {} failed{reason}{missed}; for example, {sentence}",
+        counted(failed as usize, "request")
+    )
+}
+
+/// The failures have outlasted their fault.
+fn overload(trail: &Trail, end: &Event, cause: &mut Cause) {
+    let Some(fault) =
+        trail.events[..end.index].iter().filter(|it| it.fault().is_some()).max_by_key(|it| it.ends_ns())
+    else {
+        return;
+    };
+    let (name, over) = (cause.blame(fault), seconds(fault.ends_ns()));
+    cause.tell(fault, format!("The last fault to end was {name}, at {over}, so only the load of clients and repairs kept the nodes busy then"));
+}
+
+/// `sent` and `end` are the events of the client.
+fn obstacles_of<'a>(trail: &'a Trail, sent: &'a Event, end: &'a Event) -> Obstacles<'a> {
+    let Some(node) = sent.peer() else { return Vec::new() };
+    let only = |obstacle: Option<Obstacle<'a>>| Vec::from_iter(obstacle.map(|it| (node, it)));
+    if sent.is_lost() {
+        return only(Some(Obstacle {
+            kind: Kind::CutOff,
+            event: sent,
+            fault: obstacles::cut(trail, sent, |(_, to)| to == node),
+        }));
+    }
+    let arrival = trail.arrival(sent, end);
+    let Some(arrival) = arrival.filter(|it| it.what == StepKind::Receive) else {
+        let under_way = Obstacle { kind: Kind::UnderWay, event: sent, fault: None };
+        return only(obstacles::standstill(trail, node, arrival.unwrap_or(end)).or(Some(under_way)));
+    };
+    let is_response =
+        |it: &&Event| it.lane == node && it.what == StepKind::Send && it.peer() == Some(sent.lane);
+    let response = trail.between(arrival, end).find(is_response);
+    if let Some(event) = response.filter(|it| it.is_lost()) {
+        return only(Some(Obstacle {
+            kind: Kind::ReplyLost,
+            event,
+            fault: obstacles::cut(trail, event, |(from, _)| from == node),
+        }));
+    }
+    if let Some(stop) = obstacles::interruption(trail, node, (arrival, end)).filter(|_| response.is_none()) {
+        return only(Some(stop));
+    }
+    let end = response.unwrap_or(end);
+    let mut found = match requests::reads(trail, end).filter(|_| sent.sends("get")) {
+        Some((_, reads)) => of_peers(trail, (arrival, end), &reads),
+        None => of_put(trail, sent, (arrival, end)),
+    };
+    found.extend(of_own(trail, sent, (arrival, end)).map(|it| (node, it)));
+    found.sort_by_key(|(node, _)| *node);
+    found.dedup_by_key(|(node, _)| *node);
+    found
+}
+
+/// Returns the obstacles of the homes, and of the other nodes that got one of the messages `sent`.
+fn of_peers<'a>(trail: &'a Trail, (start, end): (&'a Event, &'a Event), sent: &[&'a Event]) -> Obstacles<'a> {
+    let mut peers: Vec<Lane> = sent.iter().filter_map(|it| it.peer()).chain(start.homes()).collect();
+    peers.retain(|peer| *peer != start.lane);
+    let obstacle = |peer: Lane| {
+        let tries =
+            sent.iter().filter(|it| it.peer() == Some(peer)).map(|it| obstacles::of_message(trail, it, end));
+        let tries: Vec<Obstacle<'_>> = tries.collect::<Option<_>>()?;
+        let tried = tries.iter().find(|it| it.fault.is_some()).or(tries.first()).copied();
+        Some((peer, tried.or_else(|| obstacles::between_nodes(trail, (start.lane, peer), start))?))
+    };
+    peers.into_iter().filter_map(obstacle).collect()
+}
+
+fn of_put<'a>(trail: &'a Trail, sent: &'a Event, (arrival, end): (&'a Event, &'a Event)) -> Obstacles<'a> {
+    let node = arrival.lane;
+    let offers = trail
+        .between(arrival, end)
+        .filter(|it| it.lane == node && it.sends("forward") && it.request == sent.request);
+    let offers: Vec<&Event> = offers.collect();
+    let is_candidate = |lane| lane == node || offers.iter().any(|it| it.peer() == Some(lane));
+    let stored = trail
+        .before(end)
+        .find(|it| it.store().is_some() && it.request == sent.request && is_candidate(it.lane));
+    let Some(stored) = stored else {
+        let mut found = of_peers(trail, (arrival, end), &offers);
+        // A node that has given up by itself has not missed its peers, unless it could have asked none of them.
+        let others = arrival.homes().into_iter().filter(|home| *home != node).count();
+        if offers.is_empty() && found.len() < others && of_own(trail, sent, (arrival, end)).is_some() {
+            return Vec::new();
+        }
+        found.extend(offers.iter().filter_map(|it| Some((it.peer()?, of_coordinator(trail, it, end)?))));
+        return found;
+    };
+    let is_write = |it: &&Event| it.lane == stored.lane && it.sends("write") && it.field("purpose") == "puts";
+    let writes = || trail.between(stored, end).filter(is_write);
+    let first = writes().find(|it| it.field("dots") == stored.field("dots"));
+    let writes: Vec<&Event> =
+        writes().filter(|it| first.is_some_and(|first| it.field("op") == first.field("op"))).collect();
+    let offer = offers.iter().find(|it| it.peer() == Some(stored.lane));
+    match offer.and_then(|offer| of_coordinator(trail, offer, end)) {
+        Some(obstacle) if obstacle.kind != Kind::Busy => vec![(stored.lane, obstacle)],
+        own => of_peers(trail, (stored, end), &writes)
+            .into_iter()
+            .chain(own.map(|it| (stored.lane, it)))
+            .collect(),
+    }
+}
+
+/// Returns what has hindered a node after it got `offer`, the offer to coordinate a put.
+fn of_coordinator<'a>(trail: &'a Trail, offer: &'a Event, end: &'a Event) -> Option<Obstacle<'a>> {
+    let (node, peer) = (offer.lane, offer.peer()?);
+    let arrival = trail.arrival(offer, end).filter(|it| it.what == StepKind::Receive)?;
+    let of_offer = || {
+        trail
+            .between(arrival, end)
+            .filter(|it| it.what == StepKind::Send && it.field("op") == offer.field("op"))
+    };
+    let lost = of_offer()
+        .rfind(|it| it.is_lost() && [(node, Some(peer)), (peer, Some(node))].contains(&(it.lane, it.peer())));
+    let lost = lost.map(|event| {
+        let (kind, ends) =
+            if event.lane == node { (Kind::Lost, (node, peer)) } else { (Kind::ReplyLost, (peer, node)) };
+        Obstacle { kind, event, fault: obstacles::cut(trail, event, |link| link == ends) }
+    });
+    let declined = of_offer()
+        .find(|it| it.lane == peer && it.sends("forward-declined"))
+        .and_then(|event| Some(obstacles::of_error(trail, event.field("error").as_str()?, offer, event)));
+    let failed =
+        of_offer().find(|it| it.lane == peer && it.sends("forward-reply") && !it.field("error").is_null());
+    let failed = failed.and_then(|event| {
+        Some(Obstacle {
+            kind: Kind::DiskErrors,
+            event,
+            fault: Some(obstacles::disk_error(trail, peer, offer, event)?),
+        })
+    });
+    let busy = || {
+        Some(Obstacle {
+            kind: Kind::Busy,
+            event: arrival,
+            fault: Some(obstacles::stall(trail, peer, offer, end)?),
+        })
+    };
+    declined
+        .or(failed)
+        .or_else(|| obstacles::interruption(trail, peer, (arrival, end)))
+        .or(lost)
+        .or_else(busy)
+}
+
+/// Returns what has hindered the node that the client has asked.
+fn of_own<'a>(
+    trail: &'a Trail,
+    sent: &Event,
+    (arrival, end): (&'a Event, &'a Event),
+) -> Option<Obstacle<'a>> {
+    let (node, error) = (arrival.lane, end.field("error").as_str());
+    let found = |kind, fault| Some(Obstacle { kind, event: end, fault });
+    if error == Some("not_a_member") {
+        let change =
+            || trail.fault(..end.at_ns, |fault| members::changes_members(fault) && strikes(fault, node));
+        return found(
+            Kind::NotServing,
+            obstacles::behind_start(trail, node, end)
+                .or_else(change)
+                .or_else(|| obstacles::behind_recovery(trail, node, end)),
+        );
+    }
+    let is_own = |it: &Event| it.lane == node && it.store().is_some() && it.request == sent.request;
+    let is_stored = trail.before(end).any(is_own);
+    let uses_disk = is_stored || arrival.homes().contains(&node) || error == Some("storage_failed");
+    let of_error = obstacles::disk_error(trail, node, sent, end).filter(|_| uses_disk && !is_stored);
+    let busy = Some(obstacles::busy(trail, sent, (arrival, end)))
+        .filter(|it| uses_disk && (it.fault.is_some() || it.kind != Kind::Busy));
+    match (of_error, busy) {
+        (Some(_), _) => found(Kind::DiskErrors, of_error),
+        (_, Some(_)) => busy,
+        _ if error == Some("overloaded") => match obstacles::behind_start(trail, node, end) {
+            None => found(obstacles::slowness(trail, end).map_or(Kind::Overloaded, Kind::FullSlowDisk), None),
+            start => found(Kind::NotServing, start),
+        },
+        _ if sent.sends("get") && uses_disk => {
+            let last = trail.before(end).find(|it| it.lane == node && it.state().is_some())?;
+            found(
+                Kind::CopyLost,
+                Some(trail.fault_behind(last).filter(|_| last.state().is_some_and(|it| it.is_empty()))?),
+            )
+        }
+        _ => None,
+    }
+}

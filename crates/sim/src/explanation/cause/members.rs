@@ -1,0 +1,97 @@
+//! Finds out how the ring, or what the members know of each other, went wrong.
+
+use cartwheel_check::{Violation, ViolationKind};
+
+use super::Cause;
+use super::trail::{Event, Trail, lane, strikes};
+use crate::explanation::trace::recording::StepKind;
+use crate::explanation::words::and;
+use crate::scenario::Fault;
+
+pub fn changes_members(fault: &Fault) -> bool {
+    ["join", "leave", "replace", "remove", "reshare", "raise_n", "cancel"].contains(&fault.name())
+}
+
+pub fn misplaced(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
+    let (node, problem) = (lane(violation.node?), &violation.detail);
+    let event =
+        trail.at(violation.at_ns?).find(|it| it.lane == node && it.field("event") == "ring_changed")?;
+    let partitions = trail.partitions;
+    let ring = format!(
+        "ring (the table of the N different homes for each of the {partitions} partitions of the keys)"
+    );
+    cause.tell(event, format!("{node} began at {} to use a {ring} in which {problem}", event.at()));
+    let fault = trail.fault(..=event.at_ns, changes_members)?;
+    let name = cause.blame(fault);
+    cause.tell(fault, format!("The claim, which chooses the homes, had computed this ring after {name}"));
+    Some(())
+}
+
+pub fn disagreement(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
+    let (one, other) = (lane(violation.node?), lane(violation.peer?));
+    let peace = trail.events.iter().find(|it| it.what == StepKind::FaultsEnd)?;
+    let is_exchange = |it: &&Event| {
+        it.receives("gossip-state")
+            && [(one, other), (other, one)].contains(&(it.lane, it.peer().unwrap_or(it.lane)))
+    };
+    let exchanges: Vec<&Event> = trail.during(peace.at_ns..).filter(is_exchange).collect();
+    cause.tell( exchanges.last()?,
+        format!(
+            "In the end, {one} and {other} still disagree on the state of the cluster (its members, its ring and the properties \
+             of its buckets), although gossip brought one the whole state of the other {} times after the faults had ended",
+            exchanges.len()
+        ),
+    );
+    let sets_props = |it: &&Event| {
+        it.fault().is_some_and(|fault| fault.name().ends_with("_props") || fault.name() == "set_quorums")
+    };
+    let changes: Vec<&Event> = trail.events.iter().filter(sets_props).rev().take(2).collect();
+    let [second, first] = changes[..] else { return None };
+    let (from, to) = (first.fault()?.nodes(), second.fault()?.nodes());
+    let names = and([first, second].map(|it| cause.blame(it)));
+    let hears = |it: &Event| {
+        it.receives("gossip-state") && second.fault().is_some_and(|fault| strikes(fault, it.lane))
+    };
+    let unheard = from != to && !trail.during(first.at_ns..=second.at_ns).any(hears);
+    let how = if unheard { ", where neither node knew of the other change" } else { "" };
+    cause.tell(second, format!("The last changes of properties were {names}{how}"));
+    Some(())
+}
+
+pub fn taken_for_old_copy(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
+    let effect = if violation.kind == ViolationKind::StorePutAside {
+        "put all its data aside"
+    } else {
+        "still fetched its data again"
+    };
+    let node = lane(violation.node?);
+    let event = trail
+        .during(..=violation.at_ns?)
+        .rev()
+        .find(|it| it.lane == node && it.field("event") == "old_copy")?;
+    let last = trail.at(violation.at_ns?).find(|it| it.lane == node).unwrap_or(event);
+    cause.tell(
+        last,
+        format!("{node} {effect} at {} as an old copy of its disk, although no newer copy exists", last.at()),
+    );
+    let (seen, number) = (event.field("seen"), event.field("number"));
+    cause.tell(
+        event,
+        format!(
+            "Its disk counts this as boot {number} (one run of the node), but it believed that the other members know a later \
+             boot of it, to which they give the number {seen}"
+        ),
+    );
+    let start = trail.before(event).find(|it| it.lane == node && it.what == StepKind::Up)?;
+    let previous = trail.before(start).find(|it| it.lane == node && it.what == StepKind::Up)?;
+    let faults = trail
+        .during(previous.at_ns..start.at_ns)
+        .filter(|it| it.fault().is_some_and(|fault| strikes(fault, node)));
+    let faults: Vec<String> = faults.rev().take(2).map(|it| cause.blame(it)).collect();
+    let since = if faults.is_empty() { "no fault".into() } else { and(faults.iter().rev()) };
+    cause.tell(
+        start,
+        format!("That boot began at {}, and since the one before, {node} had met {since}", start.at()),
+    );
+    Some(())
+}

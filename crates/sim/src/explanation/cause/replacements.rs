@@ -1,0 +1,149 @@
+//! Finds out why a node threw a write away for a version whose writer had not read it.
+
+use cartwheel_check::WriteId;
+
+use super::custody::Subject;
+use super::dots::{DOT, VECTOR_CLOCK, reused_dot};
+use super::trail::{Event, Store, Trail};
+use super::{Cause, clocks, settings, stale_reads};
+use crate::explanation::trace::record_change::{Reason, Replacement};
+use crate::simulator::since_epoch;
+
+/// It adds nothing if no node has done that.
+pub fn replaced(trail: &Trail, write: WriteId, cause: &mut Cause) -> Option<()> {
+    let (store, drop) = wrong_drop(trail, write)?;
+    let victim = if drop.old == write {
+        write.to_string()
+    } else {
+        format!("{}, in which {write} lived on,", drop.old)
+    };
+    let opening = format!("{} threw {victim} away at {}", store.0.lane, store.0.at());
+    match drop.reason {
+        Reason::Time => by_clock(trail, store, (&opening, drop), cause),
+        _ => by_vector_clock(trail, store, (&opening, drop), cause),
+    }
+}
+
+/// Returns the first drop of `write` for a version whose writer had not read it. A write lives on in one whose writer had.
+pub fn wrong_drop(trail: &Trail, mut write: WriteId) -> Option<(Store<'_>, Replacement)> {
+    let drops: Vec<_> =
+        trail.stores().flat_map(|it| it.1.replacements.iter().map(move |drop| (it, *drop))).collect();
+    loop {
+        let mut of_write = drops.iter().filter(|(_, drop)| drop.old == write);
+        if let Some(found) = of_write.clone().find(|(_, drop)| !drop.is_justified) {
+            return Some(*found);
+        }
+        write = of_write.find(|(_, drop)| drop.new > write)?.1.new;
+    }
+}
+
+fn by_vector_clock(
+    trail: &Trail,
+    (event, _): Store<'_>,
+    (opening, drop): (&str, Replacement),
+    cause: &mut Cause,
+) -> Option<()> {
+    let Replacement { old, new, .. } = drop;
+    let why = match drop.reason {
+        Reason::SameDot => format!("as a copy of {new}, which is another write: both have the same {DOT}"),
+        _ => format!(
+            "as replaced by {new}, whose writer had never read it: the {DOT} of {old} is in the {VECTOR_CLOCK} of {new}"
+        ),
+    };
+    cause.note("vector clock");
+    cause.tell(event, format!("{opening} {why}"));
+    let dot = trail.coordination(old)?.1.dot;
+    let mut of_actor = trail.coordinations().map(|(_, issued)| issued.dot).filter(|it| it.actor == dot.actor);
+    let is_reused = reused_dot(trail, dot, "That dot", cause).is_some()
+        || of_actor.any(|dot| reused_dot(trail, dot, "A dot of the same actor", cause).is_some());
+    if is_reused {
+        return Some(());
+    }
+    let ((coordinator, change), issued) = trail.coordination(new)?;
+    let setting = settings::one_value(trail, coordinator);
+    if setting.is_some() || !change.keeps_siblings {
+        let since = cause.blame_with(" since", setting);
+        cause.tell(
+            setting.unwrap_or(coordinator),
+            format!("The bucket keeps only one value{since}, so a write also replaces versions that its client has not seen: a known limit"),
+        );
+        return concurrency(trail, drop, cause);
+    }
+    let (put, node, at) = (trail.put(new)?, coordinator.lane, coordinator.at());
+    match issued.context.contains(dot) {
+        true => cause.tell(
+            put,
+            format!(
+                "Client {} sent {new} at {} with a context that already covered {old}",
+                put.lane,
+                put.at()
+            ),
+        ),
+        false => cause.tell(
+            coordinator,
+            format!("{node} coordinated {new} at {at}, and the context of its client did not cover {old}"),
+        ),
+    }
+    None
+}
+
+fn by_clock(
+    trail: &Trail,
+    (event, change): Store<'_>,
+    (opening, drop): (&str, Replacement),
+    cause: &mut Cause,
+) -> Option<()> {
+    let Replacement { old, new, .. } = drop;
+    let stamp = |write| {
+        let states = [&change.before, &change.incoming, &change.after];
+        let stored = states.iter().find_map(|state| state.version(write)).map(|version| version.written_at);
+        stored.or_else(|| Some(change.issued.as_ref().filter(|it| it.write == write)?.written_at))
+    };
+    let (kept, lost) = ((new, stamp(new)?), (old, stamp(old)?));
+    let stamps = match [kept.1, lost.1].map(since_epoch) {
+        [kept, lost] if kept == lost => format!("both are stamped {kept}, so their dots decided"),
+        [kept, lost] => format!("{new} is stamped {kept}, and {old} {lost}"),
+    };
+    let since = cause.blame_with(" since", settings::one_value(trail, event));
+    cause.note("last-write-wins");
+    cause.tell(
+        event,
+        format!("{opening} and kept {new}, because the bucket keeps only the version with the latest stamp (last-write-wins){since}: {stamps}"),
+    );
+    clocks::wrong_order(trail, kept, lost, cause).or_else(|| concurrency(trail, drop, cause))
+}
+
+/// Tells why the writer of the winner had not read the other write.
+fn concurrency(trail: &Trail, Replacement { old, new, .. }: Replacement, cause: &mut Cause) -> Option<()> {
+    let (first, second, subject) = (trail.put(old)?, trail.put(new)?, Subject::of_write(trail, old)?);
+    let opening = format!(
+        "{} sent {old} at {}, and {} sent {new} at {}",
+        first.lane,
+        first.at(),
+        second.lane,
+        second.at()
+    );
+    let just_before = trail.before(second).take_while(|it| it.at_ns == second.at_ns);
+    let read = { just_before }
+        .find(|it| it.lane == second.lane && it.receives("answer") && it.field("dot").is_null());
+    let began =
+        read.and_then(|read| trail.before(read).find(|it| it.sends("get") && it.request == read.request));
+    let was_heard = |read: &Event| {
+        subject.holders(trail, began.unwrap_or(read)).iter().any(|node| read.lanes("by").contains(node))
+    };
+    match read.zip(began).zip(subject.acknowledgement(trail)) {
+        Some(((read, _), _)) if was_heard(read) => {
+            cause.note("hidden");
+            cause.tell(read, format!("{opening}, after a read that showed only the latest of the concurrent versions, and not {old}"));
+            Some(())
+        }
+        Some(((read, began), acknowledged)) if acknowledged.index < began.index => {
+            cause.tell(second, format!("{opening}, after a stale read that lacked {old}"));
+            stale_reads::missed(trail, &subject, read, cause)
+        }
+        _ => {
+            cause.tell(second, format!("The two writes are concurrent: {opening} without having read {old}"));
+            Some(())
+        }
+    }
+}

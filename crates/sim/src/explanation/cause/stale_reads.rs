@@ -1,0 +1,130 @@
+//! Finds out why a get missed an acknowledged write: why those that answered lacked it, and why those that had it were not heard.
+
+use cartwheel_check::Violation;
+
+use super::custody::{Subject, clauses};
+use super::obstacles::{self, Kind, Obstacle};
+use super::trail::{Event, Trail, lane};
+use super::{Cause, missing_copies, replacements, requests, settings};
+use crate::explanation::trace::Lane;
+use crate::explanation::words::{and, counted};
+use crate::scenario::Counter;
+
+pub fn stale(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
+    let (subject, node) = (Subject::of(trail, violation)?, lane(violation.node?));
+    let is_it = |it: &&Event| match violation.client {
+        Some(client) => it.lane == Lane::Client(client - 1) && it.receives("answer"),
+        None => it.lane == node && it.sends("answer") && it.field("dot").is_null(),
+    };
+    let answer = trail.at(violation.at_ns?).find(is_it)?;
+    let (name, key, at, by) = (&subject.name, trail.key(), answer.at(), and(answer.list("by")));
+    let earlier = match subject.acknowledgement(trail).filter(|it| it.index < answer.index) {
+        Some(it) => {
+            cause.note(format!("W = {}", it.list("by").len()));
+            format!("{} had been told at {} that {} had stored it", it.lane, it.at(), and(it.list("by")))
+        }
+        None => "homes had acknowledged it before".into(),
+    };
+    let count =
+        violation.client.map(|_| counted(trail.report.count(Counter::StaleReads) as usize, "stale read"));
+    let opening =
+        count.map(|count| format!("The run has {count}, and in the first one, ")).unwrap_or_default();
+    let client = if answer.lane == node { answer.peer()? } else { answer.lane };
+    cause.tell(
+        answer,
+        format!("{opening}{client} got {key} from {by} at {at} without {name}, although {earlier}"),
+    );
+    let drop = subject.write.and_then(|write| replacements::wrong_drop(trail, write));
+    if drop.is_some_and(|((event, _), drop)| event.index < answer.index && answer.has_write(drop.new)) {
+        return replacements::replaced(trail, subject.write?, cause);
+    }
+    let (began, _) = requests::reads(trail, answer)?;
+    match subject.holders(trail, began)[..] {
+        [] => missing_copies::fate(trail, &subject, began, cause),
+        _ => missed(trail, &subject, answer, cause),
+    }
+}
+
+/// Tells why the response `answer` to a get lacks the write.
+pub fn missed<'a>(
+    trail: &'a Trail,
+    subject: &Subject<'a>,
+    answer: &'a Event,
+    cause: &mut Cause,
+) -> Option<()> {
+    let sent = trail.events[..=answer.index]
+        .iter()
+        .rfind(|it| it.sends("answer") && it.request == answer.request)?;
+    let (began, reads) = requests::reads(trail, sent)?;
+    let (by, homes) = (sent.lanes("by"), began.homes());
+    cause.note(format!("R = {}", by.len()));
+    let holders = subject.holders(trail, began);
+    if by.iter().any(|node| holders.contains(node)) {
+        return requests::read_quorum(trail, sent, cause);
+    }
+    let (asked_homes, fallbacks): (Vec<Lane>, Vec<Lane>) = by.iter().partition(|node| homes.contains(node));
+    missing_copies::lacking(trail, subject, &asked_homes, began, cause);
+    let unheard = |node: &Lane| {
+        let own = Obstacle { kind: Kind::Busy, event: began, fault: None };
+        let obstacle = match reads.iter().find(|it| it.peer() == Some(*node)) {
+            Some(read) => obstacles::of_message(trail, read, sent)?,
+            None if *node == sent.lane && homes.contains(node) => {
+                match obstacles::disk_error(trail, *node, began, sent) {
+                    Some(fault) => Obstacle { kind: Kind::Error("storage"), fault: Some(fault), ..own },
+                    None => obstacles::busy(trail, began, (began, sent)),
+                }
+            }
+            None if homes.contains(node) || !holders.iter().any(|it| homes.contains(it)) => {
+                Obstacle { kind: Kind::NotAsked, ..own }
+            }
+            None => return None,
+        };
+        Some((*node, obstacle))
+    };
+    let unheard: Vec<_> = holders.iter().filter_map(unheard).collect();
+    if let Some((_, first)) = unheard.first() {
+        let reasons =
+            clauses(unheard.iter().map(|(node, it)| (*node, it.predicate(cause))).collect::<Vec<_>>());
+        let nodes = and(unheard.iter().map(|(node, _)| node));
+        cause.tell(
+            first.event,
+            format!(
+                "{nodes} had {}, but did not count for the get at {}: {reasons}",
+                subject.name, sent.lane
+            ),
+        );
+    }
+    overlap(trail, subject, (sent, &fallbacks), &homes, cause);
+    settings::quorums(trail, Some(answer), cause);
+    settings::quorums(trail, subject.acknowledgement(trail), cause);
+    Some(())
+}
+
+/// Tells why the quorums of the put and the get need not have a node in common, if that is so.
+fn overlap(
+    trail: &Trail,
+    subject: &Subject<'_>,
+    (answer, fallbacks): (&Event, &[Lane]),
+    homes: &[Lane],
+    cause: &mut Cause,
+) {
+    let Some(writers) = subject.acknowledgement(trail).map(|it| it.lanes("by")) else { return };
+    let (r, w, n) = (answer.list("by").len(), writers.len(), homes.len());
+    let of_put: Vec<&Lane> =
+        writers.iter().filter(|node| !subject.coordination.homes().contains(node)).collect();
+    let roles =
+        [(and(of_put), "put"), (and(fallbacks), "get")].into_iter().filter(|(nodes, _)| !nodes.is_empty());
+    let roles: Vec<String> = roles.map(|(nodes, request)| format!("{nodes} for the {request}")).collect();
+    if r + w <= n {
+        cause.tell(
+            answer,
+            format!(
+                "The get counted {r} and the put {w} of N = {n} nodes, so they need not have one in common (R + W ≤ N)"
+            ),
+        );
+    } else if !roles.is_empty() {
+        cause.note("sloppy quorum");
+        let (homes, roles) = (and(homes), roles.join(", and "));
+        cause.tell(answer, format!("The two quorums did not meet, because fallbacks may stand in for the homes {homes} (a sloppy quorum): {roles}"));
+    }
+}

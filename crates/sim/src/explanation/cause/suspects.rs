@@ -1,0 +1,215 @@
+//! Finds the faults that a failure needs, by running again without each of them.
+//!
+//! Without a fault, everything after it happens a little differently, so one run can pass by chance. Other seeds therefore decide.
+//! A fault that the chain does not name has not touched this failure, so it takes more of them to name it.
+//! The number of runs depends only on the events of the failing run, so every machine gives the same answer.
+
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::Cause;
+use crate::explanation::trace::fault_name;
+use crate::explanation::words::{and, seconds};
+use crate::scenario::{Fault, Scenario, Span};
+
+/// All runs together have about this many events, unless the user chooses the number of seeds.
+const EVENTS_MAX: u64 = 8_000_000;
+const SEEDS_MAX: u64 = 60;
+/// Seeds are asked in rounds of this size, until [`FAILURES_ENOUGH`] of them have failed.
+const ROUND: u64 = 20;
+const FAILURES_ENOUGH: u64 = 10;
+/// If five seeds fail with a fault and none without, chance explains that about once in 30 times.
+const FAILURES_MIN: u64 = 5;
+const SUSPECTS_MAX: usize = 3;
+
+#[derive(Clone, Copy)]
+pub struct Effort<'a> {
+    /// The number of seeds for each suspect. With 0, nothing is run again.
+    pub seeds: Option<u64>,
+    pub threads: usize,
+    /// This is called before each run. Once it returns false, the cause gets no sentence about faults.
+    pub may_continue: &'a (dyn Fn() -> bool + Sync),
+}
+
+pub struct Suspects<'a> {
+    /// It lists its seed and all its faults.
+    pub scenario: &'a Scenario,
+    /// The events of the failing run.
+    pub events: u64,
+    pub fails: &'a (dyn Fn(&Scenario, u64) -> bool + Sync),
+    pub loses_write: bool,
+    pub effort: &'a Effort<'a>,
+}
+
+pub(super) fn name(fault: &Fault) -> String {
+    format!("the fault at {} ({})", seconds(fault.at().ns()), fault_name(fault))
+}
+
+impl Suspects<'_> {
+    pub fn ask(&self, cause: &mut Cause) {
+        if let Some(text) =
+            self.sentence(&cause.faults, if cause.has_slow_disks { " besides `disk.slow`" } else { "" })
+        {
+            cause.say(text);
+        }
+    }
+
+    /// `besides` names what remains of the faults in all runs.
+    fn sentence(&self, named: &[Fault], besides: &str) -> Option<String> {
+        let (faults, runs) = (&self.scenario.fault, EVENTS_MAX / self.events.max(1));
+        let seeds_for = |variants: usize, runs: u64| {
+            self.effort.seeds.unwrap_or((runs / variants as u64).clamp(1, SEEDS_MAX))
+        };
+        if faults.is_empty() {
+            let (seeds, failures) =
+                self.ask_seeds(std::slice::from_ref(self.scenario), seeds_for(1, runs))?;
+            return Some(format!("The run has no fault{besides}, and {}", self.share(failures[0], seeds)));
+        }
+        let calm = Scenario { fault: Vec::new(), ..self.scenario.clone() };
+        let needs_fault = self.failures(std::slice::from_ref(&calm), 0..1)? == [0];
+        let (suspects, runs) =
+            if needs_fault { self.suspects(named, runs)? } else { (Vec::new(), runs.min(ROUND / 2)) };
+        if !suspects.is_empty() {
+            let variants: Vec<Scenario> = [self.scenario.clone()]
+                .into_iter()
+                .chain(suspects.iter().map(|it| self.without(*it)))
+                .collect();
+            let (seeds, failures) = self.ask_seeds(&variants, seeds_for(variants.len(), runs))?;
+            if let Some(sentence) = self.verdict(named, &suspects, (seeds, &failures)) {
+                return Some(sentence);
+            }
+        }
+        let (seeds, failures) = self.ask_seeds(&[self.scenario.clone(), calm], seeds_for(2, runs))?;
+        let finding = match (needs_fault, named) {
+            (true, _) if suspects.is_empty() => "No single fault was found that it needs".into(),
+            (true, _) => "Other seeds do not show which fault it needs".into(),
+            (false, []) => format!("It needs no fault{besides}"),
+            (false, _) => format!("This seed also fails without any fault{besides}"),
+        };
+        Some(format!(
+            "{finding}: {}; without any fault{besides}, {}",
+            self.share(failures[0], seeds),
+            count(failures[1])
+        ))
+    }
+
+    /// `failures` has the failures with all faults, and then without each suspect. It returns `None` if chance explains them.
+    fn verdict(
+        &self,
+        named: &[Fault],
+        suspects: &[usize],
+        (seeds, failures): (u64, &[u64]),
+    ) -> Option<String> {
+        let (faults, all) = (&self.scenario.fault, failures[0]);
+        let is_proven = |left: u64| match named {
+            [] => all >= FAILURES_MIN && left * 3 <= all,
+            _ => all >= FAILURES_ENOUGH && left == 0,
+        };
+        let results = suspects.iter().map(|index| &faults[*index]).zip(failures[1..].iter().copied());
+        let results: Vec<(&Fault, u64)> =
+            results.filter(|(fault, left)| is_named(fault, named) || is_proven(*left)).collect();
+        let (share, left) = (self.share(all, seeds), results.iter().map(|(_, left)| *left).min()?);
+        let names: Vec<String> =
+            results.iter().filter(|it| it.1 == left).map(|(fault, _)| name(fault)).collect();
+        let without = match names.len() {
+            1 => "that fault",
+            2 => "either of them",
+            _ => "any one of them",
+        };
+        let finding = match (and(&names), left) {
+            (names, 0) if all >= FAILURES_MIN => format!("It takes {names}"),
+            (names, left) if left < all => format!("It may have been helped by {names}"),
+            (names, _) => format!("Other seeds do not need {names}"),
+        };
+        Some(format!("{finding}: {share}; without {without}, {}", count(left)))
+    }
+
+    /// Returns the faults without which this seed passes, and the number of runs that are left. Those of the chain come first.
+    fn suspects(&self, named: &[Fault], runs: u64) -> Option<(Vec<usize>, u64)> {
+        let faults = &self.scenario.fault;
+        let (mut order, others): (Vec<usize>, Vec<usize>) =
+            (0..faults.len()).rev().partition(|at| is_named(&faults[*at], named));
+        let is_tight = runs < (SUSPECTS_MAX as u64 + 1) * SEEDS_MAX / 2 && self.effort.seeds.is_none();
+        if order.is_empty() || !is_tight {
+            order.extend(others);
+        }
+        order.truncate(if is_tight { (runs as usize / 3).max(1) } else { SEEDS_MAX as usize });
+        let failures =
+            self.failures(&order.iter().map(|index| self.without(*index)).collect::<Vec<_>>(), 0..1)?;
+        let needed =
+            order.iter().zip(failures).filter(|(_, failures)| *failures == 0).map(|(index, _)| *index);
+        let mut needed: Vec<usize> =
+            needed.take(if is_tight { 1 } else { SUSPECTS_MAX.max(named.len()) }).collect();
+        needed.sort_unstable();
+        Some((needed, runs.saturating_sub(order.len() as u64)))
+    }
+
+    fn without(&self, index: usize) -> Scenario {
+        let mut scenario = self.scenario.clone();
+        scenario.fault.remove(index);
+        scenario
+    }
+
+    /// Returns the number of seeds that were asked, and the failures of each variant.
+    fn ask_seeds(&self, variants: &[Scenario], seeds_max: u64) -> Option<(u64, Vec<u64>)> {
+        let (mut seeds, mut sums) = (0, vec![0; variants.len()]);
+        while seeds < seeds_max && (sums[0] < FAILURES_ENOUGH || self.effort.seeds.is_some()) {
+            let end = seeds_max.min(seeds + ROUND);
+            sums.iter_mut().zip(self.failures(variants, seeds..end)?).for_each(|(sum, more)| *sum += more);
+            seeds = end;
+        }
+        Some((seeds, sums))
+    }
+
+    /// The seeds count from that of the failing run. A variant that is no valid scenario counts as failing, so it blames nothing.
+    fn failures(&self, variants: &[Scenario], seeds: std::ops::Range<u64>) -> Option<Vec<u64>> {
+        let jobs = Mutex::new(seeds.flat_map(|seed| (0..variants.len()).map(move |variant| (seed, variant))));
+        let sums: Vec<AtomicU64> = variants.iter().map(|_| AtomicU64::new(0)).collect();
+        let next = || jobs.lock().expect("no thread has panicked with the lock").next();
+        let work = || {
+            for (seed, index) in std::iter::from_fn(next).take_while(|_| (self.effort.may_continue)()) {
+                let (variant, seed) = (&variants[index], self.scenario.seed.unwrap_or(1).wrapping_add(seed));
+                let is_invalid = variant.check().is_err() && self.scenario.check().is_ok();
+                sums[index].fetch_add((is_invalid || (self.fails)(variant, seed)).into(), Ordering::Relaxed);
+            }
+        };
+        std::thread::scope(|scope| {
+            (1..self.effort.threads).for_each(|_| _ = scope.spawn(work));
+            work();
+        });
+        (self.effort.may_continue)().then(|| sums.into_iter().map(AtomicU64::into_inner).collect())
+    }
+
+    fn share(&self, failures: u64, seeds: u64) -> String {
+        let verb = match (self.loses_write, failures) {
+            (true, 1) => "loses a write",
+            (true, _) => "lose a write",
+            (false, 1) => "fails in this way",
+            (false, _) => "fail in this way",
+        };
+        format!("{failures} of {seeds} seeds {verb}")
+    }
+}
+
+/// The chain names the single crashes, cuts and restarts of a fault that consists of several.
+fn is_named(listed: &Fault, named: &[Fault]) -> bool {
+    named.iter().any(|part| {
+        let is_within =
+            |at: &Span, lasts: &Span| (at.ns()..at.ns().saturating_add(lasts.ns())).contains(&part.at().ns());
+        match (listed, part) {
+            (Fault::CrashLoop { at, lasts, .. }, Fault::Crash { .. })
+            | (Fault::Flapping { at, lasts, .. }, Fault::Partition { .. }) => {
+                is_within(at, lasts) && listed.nodes() == part.nodes()
+            }
+            (Fault::RollingRestart { at, .. }, Fault::Restart { .. }) => *at <= part.at(),
+            (Fault::After { at, then, .. }, _) => {
+                *at <= part.at() && then.iter().any(|it| it.clone().struck_at(part.at()) == *part)
+            }
+            _ => listed == part,
+        }
+    })
+}
+
+fn count(failures: u64) -> String {
+    if failures == 0 { "none".into() } else { failures.to_string() }
+}

@@ -1,0 +1,310 @@
+//! Defines the report of a simulated run, and compares it with the expectations of the scenario.
+
+mod measurements;
+pub mod page;
+mod pairs;
+mod requests;
+mod text;
+
+use std::collections::BTreeMap;
+
+use cartwheel_check::{DivergedKey, Verdict};
+pub use cartwheel_check::{
+    Exemption, Guarantee, Judge, Judgement, Ruling, Service, Violation, ViolationKind,
+};
+use serde::{Deserialize, Deserializer, Serialize};
+
+pub use self::measurements::{Measurements, NodeLoad, Traffic};
+pub(crate) use self::pairs::Feature;
+pub use self::pairs::FeaturePairs;
+pub use self::requests::{Failures, Quantiles, Requests};
+pub(crate) use self::text::describe_copies;
+use super::timeline::TimelineEntry;
+#[expect(deprecated, reason = "programs for earlier releases use the old names")]
+#[doc(hidden)]
+pub use crate::former_names::Broken;
+use crate::scenario::Scenario;
+pub use crate::scenario::{Counter, Promise};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Violations {
+    pub count: u64,
+    /// One sentence for each of the first violations. There are at most [`Violations::EXAMPLES_MAX`].
+    pub examples: Vec<String>,
+}
+
+impl Violations {
+    /// Further violations are only counted.
+    pub const EXAMPLES_MAX: usize = 20;
+
+    /// `why` is the reason that the ruling gives if there are no cases.
+    pub(crate) fn ruling(self, cases: u64, why: &str) -> Ruling {
+        match (self.count, cases) {
+            (0, 0) => Ruling::NotChecked { why: why.into() },
+            (0, _) => Ruling::Held { cases },
+            (violations, _) => {
+                Ruling::Broken { cases: cases.max(violations), violations, examples: self.examples }
+            }
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Expectation {
+    /// A description of the expected and the actual value.
+    pub what: String,
+    pub holds: bool,
+}
+
+/// The result of a run. `--json` prints all of it.
+///
+/// ```
+/// # let scenario = cartwheel_sim::ScenarioFile::parse("calm.toml", r#"
+/// #     name = "calm"
+/// #     about = "Nothing fails."
+/// #     duration = "1s"
+/// #     settle = "30s"
+/// #     cluster = { nodes = 3 }
+/// #     workload.cart = { clients = 2, carts = 2, think = { fixed = { value = "50ms" } } }
+/// # "#).unwrap();
+/// let report = scenario.run(1);
+/// assert!(report.expectations_hold, "{report}");
+/// for (guarantee, ruling) in report.judgement.rulings() {
+///     // A ruling without cases has checked nothing.
+///     println!("{guarantee}: {} violations in {} cases", ruling.violations(), ruling.cases());
+/// }
+/// ```
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Report {
+    /// The rulings of the judges, and the exemptions that judges and oracles have used. In JSON, these are the
+    /// fields `guarantees`, `service` and `exemptions`.
+    #[serde(flatten)]
+    pub judgement: Judgement,
+    /// The ruling of each oracle, by its name.
+    #[serde(default)]
+    pub oracles: BTreeMap<String, Ruling>,
+    /// The program that made the report.
+    #[serde(default)]
+    pub build: String,
+    /// One sentence for each fault of the scenario that never struck.
+    #[serde(default)]
+    pub missed_faults: Vec<String>,
+    pub scenario: String,
+    pub seed: u64,
+    pub flaw: Option<String>,
+    /// The verdict is `green` if the run found no problem, or else `red`.
+    pub verdict: String,
+    /// A hash of everything that happened. Two runs are identical if their digests are.
+    pub trace_digest: String,
+    pub simulated_ns: u64,
+    pub events: u64,
+    /// Only messages between nodes count, including lost ones.
+    pub messages_sent: u64,
+    /// The size of the messages that nodes received from each other, in bytes, without frames.
+    pub bytes_received: u64,
+    pub gets: Requests,
+    pub puts: Requests,
+    /// The share of requests that succeeded, between 0 and 1. Without requests, it is NaN, and `null` in JSON.
+    #[serde(deserialize_with = "number_or_null")]
+    pub availability: f64,
+    /// In JSON, its fields stand beside those of the report.
+    #[serde(flatten)]
+    pub measurements: Measurements,
+    /// The largest number of versions that a get found.
+    pub siblings_max: u32,
+    pub counters: BTreeMap<Counter, u64>,
+    pub hints_left: u64,
+    pub unfinished: Vec<String>,
+    pub acked_writes: u64,
+    pub lost_writes: u64,
+    /// One sentence for each lost write, at most [`Report::EXAMPLES_MAX`].
+    pub lost: Vec<String>,
+    /// The keys whose replicas differ at the end, at most [`Report::EXAMPLES_MAX`].
+    pub diverged: Vec<DivergedKey>,
+    /// This count includes the keys that `diverged` leaves out. They are no violation if the scenario repairs nothing.
+    pub diverged_keys: u64,
+    /// A count of 0 does not mean that the promise was checked: `oracles` tells.
+    pub promises: BTreeMap<Promise, Violations>,
+    /// The course of the run, in steps of a quarter of a simulated second.
+    pub timeline: Vec<TimelineEntry>,
+    pub expectations: Vec<Expectation>,
+    pub expectations_hold: bool,
+}
+
+impl Report {
+    /// The limit for `lost` and `diverged`. Further cases are only counted.
+    pub const EXAMPLES_MAX: usize = 20;
+
+    /// Completes the measurements of a run with the result of the checker, and compares them with the expectations.
+    pub(crate) fn judge(mut self, verdict: Verdict, scenario: &Scenario, keys: u64) -> Self {
+        let succeeded = self.gets.succeeded + self.puts.succeeded;
+        self.availability = succeeded as f64 / self.operations() as f64;
+        self.acked_writes += verdict.acked_writes;
+        self.lost_writes += verdict.lost.len() as u64;
+        self.lost.extend(verdict.lost.into_iter().map(|lost| lost.why));
+        self.lost.truncate(Self::EXAMPLES_MAX);
+        self.diverged_keys = verdict.diverged.len() as u64;
+        self.diverged = verdict.diverged.into_iter().take(Self::EXAMPLES_MAX).collect();
+        let lost = Violations { count: self.lost_writes, examples: self.lost.clone() };
+        self.oracles
+            .insert(NO_LOST_ACK.into(), lost.ruling(self.acked_writes, "no plain write was acknowledged"));
+        self.oracles.insert(CONVERGE.into(), self.convergence(scenario, keys));
+        let is_green = self.judgement.is_green() && self.oracles.values().all(|it| it.violations() == 0);
+        self.verdict = if is_green { "green" } else { "red" }.to_string();
+        self.expectations = self.check_expectations(scenario);
+        self.expectations_hold = self.expectations.iter().all(|expectation| expectation.holds);
+        // Stale and failed requests are violations only beyond their limits.
+        let within = Vec::from_iter([STALE_READS, AVAILABILITY].into_iter().filter(|it| !self.misses(it)));
+        self.judgement.violations.retain(|it| !within.contains(&&*it.check));
+        self
+    }
+
+    fn convergence(&self, scenario: &Scenario, keys: u64) -> Ruling {
+        let converges = scenario.cluster.converges();
+        let diverged =
+            self.diverged.iter().filter(|_| converges).map(|it| format!("replicas of {} differ", it.key));
+        let hints = (self.hints_left > 0).then(|| format!("{} hints are left", self.hints_left));
+        let others = self.unfinished.len() as u64 + u64::from(hints.is_some());
+        let examples =
+            diverged.chain(hints).chain(self.unfinished.clone()).take(Self::EXAMPLES_MAX).collect();
+        let (diverged, keys) = if converges { (self.diverged_keys, keys) } else { (0, 0) };
+        Violations { count: diverged + others, examples }
+            .ruling(keys, "neither anti-entropy nor read repair is on")
+    }
+
+    /// Returns whether the run had a case for the oracle with this name.
+    pub fn has_checked(&self, oracle: &str) -> bool {
+        self.oracles.get(oracle).is_some_and(|ruling| ruling.cases() > 0)
+    }
+
+    /// Describes the main problem in one sentence, if there is one. Losses that the scenario expects come last.
+    #[deprecated(note = "`shrink::Symptom::cause` says it in plain words")]
+    pub fn explanation(&self) -> Option<String> {
+        let lost = || self.lost.first().cloned();
+        let unexpected = lost().filter(|_| self.misses(LOSSES));
+        let broken = || {
+            let examples =
+                self.promises.iter().filter_map(|(promise, of)| Some((promise, of.examples.first()?)));
+            examples.map(|(promise, example)| format!("{promise}: {example}")).next()
+        };
+        let diverged =
+            || self.wrongly_diverged().first().map(|diverged| format!("replicas of {} differ", diverged.key));
+        unexpected.or_else(broken).or_else(diverged).or_else(lost)
+    }
+
+    /// Describes all problems in the report, in one sentence each.
+    pub fn explanations(&self) -> Vec<String> {
+        let lost = self.lost.iter().map(|why| format!("{why}."));
+        let diverged =
+            self.wrongly_diverged().iter().map(|diverged| format!("Replicas of {} differ.", diverged.key));
+        let unfinished = self.unfinished.iter().map(|what| format!("Unfinished: {what}."));
+        let broken = self.promises.iter().flat_map(|(promise, broken)| {
+            broken.examples.iter().map(move |example| format!("{promise}: {example}"))
+        });
+        let guarantees = self.judgement.convictions().flat_map(|(guarantee, ruling)| {
+            ruling.examples().iter().map(move |example| format!("{guarantee}: {example}"))
+        });
+        lost.chain(guarantees).chain(diverged).chain(broken).chain(unfinished).collect()
+    }
+
+    /// Returns the share of requests that succeeded without a retry, between 0 and 1. Without requests, it is NaN.
+    pub fn first_attempt_availability(&self) -> f64 {
+        let Measurements { gets_first_attempt, puts_first_attempt, .. } = self.measurements;
+        (gets_first_attempt + puts_first_attempt) as f64 / self.operations() as f64
+    }
+
+    /// Returns the number of requests that were due. A missed visit counts as one, although it was never sent.
+    pub fn operations(&self) -> u64 {
+        self.gets.attempted + self.puts.attempted + self.count(Counter::MissedVisits)
+    }
+
+    /// Returns whether the run misses the expectation with this name.
+    pub(crate) fn misses(&self, name: &str) -> bool {
+        self.expectations.iter().any(|expected| !expected.holds && expected.what.starts_with(name))
+    }
+
+    /// Returns 0 if the event never happened.
+    pub fn count(&self, counter: Counter) -> u64 {
+        self.counters.get(&counter).copied().unwrap_or(0)
+    }
+
+    /// Replicas may differ if the scenario repairs nothing.
+    fn wrongly_diverged(&self) -> &[DivergedKey] {
+        if self.oracles.get(CONVERGE).is_some_and(|ruling| ruling.cases() == 0) {
+            &[]
+        } else {
+            &self.diverged
+        }
+    }
+
+    fn guarantee(&self, guarantee: Guarantee) -> Option<&Ruling> {
+        self.judgement.guarantees.get(&guarantee)
+    }
+
+    /// Returns the oracles that have checked something, and found no violation.
+    fn kept_promises(&self) -> Vec<String> {
+        let kept = self.oracles.iter().filter(|(_, ruling)| matches!(ruling, Ruling::Held { .. }));
+        kept.map(|(name, _)| name.clone()).collect()
+    }
+
+    fn check_expectations(&self, scenario: &Scenario) -> Vec<Expectation> {
+        let expect = &scenario.expect;
+        let lost_max =
+            expect.lost_writes_max.unwrap_or(if expect.lost_writes_min > 0 { u64::MAX } else { 0 });
+        let mut found: Vec<Expectation> = Vec::new();
+        found.extend(at_most(LOSSES, self.lost_writes, lost_max).filter(|_| self.has_checked(NO_LOST_ACK)));
+        if expect.lost_writes_min > 0 {
+            found.push(at_least(LOSSES, self.lost_writes, expect.lost_writes_min));
+        }
+        if scenario.cluster.converges() {
+            found.extend(at_most(DIVERGED_KEYS, self.diverged_keys, expect.diverged_keys_max));
+        }
+        found.extend(
+            expect.stale_reads_max.and_then(|max| at_most(STALE_READS, self.count(Counter::StaleReads), max)),
+        );
+        found.extend(at_most("hints left", self.hints_left, 0));
+        found.extend(at_most("things unfinished", self.unfinished.len() as u64, 0));
+        for (promise, broken) in self.promises.iter().filter(|(it, _)| self.has_checked(&it.to_string())) {
+            found.extend(at_most(&format!("{promise} broken"), broken.count, 0));
+        }
+        for (guarantee, ruling) in self.judgement.rulings().filter(|(_, ruling)| ruling.cases() > 0) {
+            found.extend(at_most(&format!("{guarantee} broken"), ruling.violations(), 0));
+        }
+        let (actual, min) = (self.availability, expect.availability_min.value());
+        if !actual.is_nan() || min > 0.0 {
+            let what = format!("{AVAILABILITY}: {}, at least {}", percent(actual), percent(min));
+            found.push(Expectation { what, holds: actual >= min });
+        }
+        let happened = expect.happened.iter();
+        found.extend(happened.map(|(counter, min)| at_least(&counter.name(), self.count(*counter), *min)));
+        found
+    }
+}
+
+pub(crate) const NO_LOST_ACK: &str = "NoLostAck";
+pub(crate) const CONVERGE: &str = "Converge";
+
+/// The descriptions of expectations begin with these names.
+pub(crate) const LOSSES: &str = "acknowledged writes lost";
+pub(crate) const DIVERGED_KEYS: &str = "keys diverged";
+pub(crate) const STALE_READS: &str = "stale reads";
+pub(crate) const AVAILABILITY: &str = "availability";
+
+fn number_or_null<'de, D: Deserializer<'de>>(from: D) -> Result<f64, D::Error> {
+    Ok(Option::deserialize(from)?.unwrap_or(f64::NAN))
+}
+
+/// Returns `None` if there is no limit.
+fn at_most(what: &str, found: u64, max: u64) -> Option<Expectation> {
+    let expectation = || Expectation { what: format!("{what}: {found}, at most {max}"), holds: found <= max };
+    (max != u64::MAX).then(expectation)
+}
+
+fn at_least(what: &str, found: u64, min: u64) -> Expectation {
+    Expectation { what: format!("{what}: {found}, at least {min}"), holds: found >= min }
+}
+
+/// `part` is between 0 and 1, or NaN if it is a share of no requests. The result has three decimals.
+pub fn percent(part: f64) -> String {
+    if part.is_nan() { "unknown without requests".into() } else { format!("{:.3} %", part * 100.0) }
+}

@@ -1,0 +1,132 @@
+//! Writes the report as a single HTML page with all its data and scripts. It needs neither a network nor a build.
+
+mod data;
+mod head;
+
+use std::io::{self, Write};
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use serde::Serialize;
+
+#[doc(hidden)]
+pub use self::data::json as events_json;
+pub use self::head::PageHead;
+use super::Report;
+use crate::explanation::cause::Cause;
+use crate::explanation::trace::Recording;
+#[expect(deprecated, reason = "programs for earlier releases use the old names")]
+#[doc(hidden)]
+pub use crate::former_names::{Head, write_under};
+use crate::scenario::Scenario;
+
+const PAGE: &str = include_str!("page/index.html");
+const STYLE: &str = include_str!("page/style.css");
+
+/// Each module comes after those that it imports. The page has them as one, so their names must differ.
+const MODULES: [&str; 16] = [
+    include_str!("page/words.js"),
+    include_str!("page/dom.js"),
+    include_str!("page/run.js"),
+    include_str!("page/state.js"),
+    include_str!("page/axis.js"),
+    include_str!("page/pen.js"),
+    include_str!("page/moves.js"),
+    include_str!("page/strip.js"),
+    include_str!("page/arrows.js"),
+    include_str!("page/diagram.js"),
+    include_str!("page/charts.js"),
+    include_str!("page/why.js"),
+    include_str!("page/details.js"),
+    include_str!("page/what_if.js"),
+    include_str!("page/input.js"),
+    include_str!("page/start.js"),
+];
+
+/// Higher levels take several times as long, and save little.
+const COMPRESSION_LEVEL: u8 = 4;
+
+#[doc(hidden)]
+#[derive(Serialize)]
+pub struct Page<'a> {
+    /// The browser window gets this title.
+    #[serde(skip)]
+    pub window: &'a str,
+    #[serde(flatten)]
+    pub head: &'a PageHead,
+    pub cause: Option<&'a Cause>,
+    /// `cartwheel explore` tells its page here what can be changed.
+    pub explorer: Option<serde_json::Value>,
+    #[serde(skip)]
+    pub recording: &'a Recording,
+}
+
+/// The page of a failure opens at the chain of events that led to it.
+pub fn write(
+    scenario: &Scenario,
+    report: &Report,
+    recording: &Recording,
+    out: &mut dyn Write,
+) -> io::Result<()> {
+    write_with_cause(scenario, report, Cause::of_recording(report, recording).as_ref(), recording, out)
+}
+
+#[doc(hidden)]
+pub fn write_with_cause(
+    scenario: &Scenario,
+    report: &Report,
+    cause: Option<&Cause>,
+    recording: &Recording,
+    out: &mut dyn Write,
+) -> io::Result<()> {
+    let (window, head) =
+        (&format!("{}, seed {}", report.scenario, report.seed), &PageHead::of(scenario, report));
+    Page { window, head, cause, explorer: None, recording }.write(out)
+}
+
+/// `title` is for the browser window.
+pub fn write_with_head(
+    title: &str,
+    head: &PageHead,
+    recording: &Recording,
+    out: &mut dyn Write,
+) -> io::Result<()> {
+    Page { window: title, head, cause: None, explorer: None, recording }.write(out)
+}
+
+impl Page<'_> {
+    pub fn write(&self, out: &mut dyn Write) -> io::Result<()> {
+        let mut rest = PAGE;
+        while let Some((before, after)) = rest.split_once("{{") {
+            let (name, after) = after.split_once("}}").unwrap_or((after, ""));
+            out.write_all(before.as_bytes())?;
+            let text = match name {
+                "TITLE" => escape_html(self.window),
+                "STYLE" => STYLE.into(),
+                // No text may end the element, or begin a comment.
+                "DATA" => serde_json::to_string(self)?.replace('<', "\\u003c"),
+                "EVENTS" => {
+                    let json = events_json(self.recording);
+                    BASE64_STANDARD.encode(miniz_oxide::deflate::compress_to_vec_zlib(
+                        json.as_bytes(),
+                        COMPRESSION_LEVEL,
+                    ))
+                }
+                _ => script(),
+            };
+            out.write_all(text.as_bytes())?;
+            rest = after;
+        }
+        out.write_all(rest.as_bytes())
+    }
+}
+
+/// Each import must have a line of its own.
+fn script() -> String {
+    let lines = MODULES.iter().flat_map(|module| module.lines()).filter(|line| !line.starts_with("import "));
+    lines.flat_map(|line| [line.strip_prefix("export ").unwrap_or(line), "\n"]).collect()
+}
+
+fn escape_html(text: &str) -> String {
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
+}

@@ -1,0 +1,237 @@
+//! Prepares the events for the page's scripts. A run can have 200,000 of them, so they come in columns that compress well: texts
+//! are numbers into tables, and times are differences in microseconds. `run.js` reads them.
+
+use std::collections::BTreeMap;
+use std::hash::Hash;
+
+use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::ring::Ring;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::explanation::trace::recording::{Detail, StepKind};
+use crate::explanation::trace::{Lane, MessageOutcome, MessagePurpose, Recording, Step, request_name};
+use crate::explanation::words::join;
+use crate::node_index::NodeIndex;
+
+/// A ring shows only the first fallbacks of a key.
+const FALLBACKS_MAX: usize = 4;
+
+/// The rows of a table as columns with these names. A missing number is -1.
+struct Columns<const N: usize>([&'static str; N], [Vec<i64>; N]);
+
+impl<const N: usize> Columns<N> {
+    fn of(names: [&'static str; N], rows: impl Iterator<Item = [i64; N]>) -> Self {
+        let mut columns = [const { Vec::new() }; N];
+        rows.for_each(|row| columns.iter_mut().zip(row).for_each(|(column, cell)| column.push(cell)));
+        Self(names, columns)
+    }
+}
+
+impl<const N: usize> Serialize for Columns<N> {
+    fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_map(self.0.iter().zip(&self.1))
+    }
+}
+
+/// Numbers its items in the order in which they first come.
+struct Table<T> {
+    items: Vec<T>,
+    numbers: rustc_hash::FxHashMap<T, i64>,
+}
+
+impl<T: Clone + Eq + Hash> Table<T> {
+    fn new() -> Self {
+        Self { items: Vec::new(), numbers: rustc_hash::FxHashMap::default() }
+    }
+
+    fn number(&mut self, item: T) -> i64 {
+        *self.numbers.entry(item).or_insert_with_key(|item| {
+            self.items.push(item.clone());
+            self.items.len() as i64 - 1
+        })
+    }
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Events<'a> {
+    #[serde(flatten)]
+    frame: Value,
+    messages: Columns<9>,
+    steps: Columns<3>,
+    /// Only the steps without a message have a row here.
+    notes: Columns<6>,
+    requests: Columns<4>,
+    kinds: Vec<&'static str>,
+    whats: Vec<&'static str>,
+    texts: Vec<std::borrow::Cow<'a, str>>,
+    keys: Vec<String>,
+    key_sets: Vec<Vec<i64>>,
+    rings: Vec<Value>,
+}
+
+fn us(ns: u64) -> i64 {
+    (ns / 1_000) as i64
+}
+
+/// Returns the difference from the last value.
+fn step_from(last: &mut i64, value: i64) -> i64 {
+    value - std::mem::replace(last, value)
+}
+
+pub fn json(recording: &Recording) -> String {
+    let (mut kinds, mut whats, mut texts, mut key_sets) =
+        (Table::new(), Table::new(), Table::new(), Table::<&[Key]>::new());
+    let lane = |lane| lane_number(recording, lane);
+    let requests: BTreeMap<_, _> = recording.requests.iter().map(|it| it.request).zip(0..).collect();
+    let mut sent = 0;
+    let messages = recording.messages.iter().map(|it| {
+        let (fate, took) = match it.outcome {
+            MessageOutcome::UnderWay(_) => (0, 0),
+            MessageOutcome::Lost => (1, 0),
+            MessageOutcome::Heard(at) => (2, us(at) - us(it.sent_ns)),
+            MessageOutcome::Unheard(at) => (3, us(at) - us(it.sent_ns)),
+        };
+        let text = if it.copy_of.is_some() {
+            format!("{} (a second copy)", it.text).into()
+        } else {
+            (&it.text).into()
+        };
+        let request = it.request.and_then(|request| requests.get(&request)).map_or(-1, |number| *number);
+        let (kind, keys) = (kinds.number(it.kind) * 8 + it.purpose as i64, key_sets.number(&it.keys));
+        [
+            lane(it.from),
+            lane(it.to),
+            kind,
+            keys,
+            texts.number(text),
+            step_from(&mut sent, us(it.sent_ns)),
+            took,
+            fate,
+            request,
+        ]
+    });
+    let messages =
+        Columns::of(["from", "to", "kind", "keys", "text", "sent", "took", "fate", "request"], messages);
+    let shown = || (1..).zip(&recording.steps).filter(|(_, step)| !step.what.is_noise());
+    let mut at = 0;
+    let steps = step_columns(shown(), &mut whats);
+    let notes = shown().filter(|(_, step)| step.message.is_none()).map(|(_, step)| {
+        let siblings = step.held.map_or(-1, |held| held.siblings.into());
+        let holds = holds(step).map_or(-1, |text| texts.number(text.into()));
+        let (text, keys) = (texts.number((&step.text).into()), key_sets.number(&step.keys));
+        [step_from(&mut at, us(step.at_ns)), lane(step.lane), keys, text, siblings, holds]
+    });
+    let notes = Columns::of(["at", "lane", "keys", "text", "siblings", "holds"], notes);
+    let mut began = 0;
+    let requests = recording.requests.iter().map(|it| {
+        let took = us(it.ended_ns().unwrap_or(recording.end_ns)) - us(it.began_ns);
+        let keys = key_sets.number(std::slice::from_ref(&it.key));
+        [keys, step_from(&mut began, us(it.began_ns)), took, it.has_succeeded().map_or(-1, i64::from)]
+    });
+    let requests = Columns::of(["keys", "began", "took", "ok"], requests);
+    let mut keys = Table::new();
+    let key_sets =
+        key_sets.items.iter().map(|set| set.iter().map(|key| keys.number(key)).collect()).collect();
+    let events = Events {
+        frame: frame(recording),
+        messages,
+        steps,
+        notes,
+        requests,
+        kinds: kinds.items,
+        whats: whats.items,
+        texts: texts.items,
+        key_sets,
+        rings: recording.rings.iter().map(|(at_ns, it)| ring(*at_ns, it, recording.n, &keys.items)).collect(),
+        keys: keys.items.iter().map(ToString::to_string).collect(),
+    };
+    serde_json::to_string(&events).expect("events consist of JSON's types")
+}
+
+fn step_columns<'a>(
+    steps: impl Iterator<Item = (i64, &'a Step)>,
+    whats: &mut Table<&'static str>,
+) -> Columns<3> {
+    let (mut seq, mut message) = (0, 0);
+    let rows = steps.map(|(number, step)| {
+        let back = step.message.map_or(0, |index| {
+            let back = message - index as i64;
+            message = message.max(index as i64);
+            back
+        });
+        [
+            step_from(&mut seq, number),
+            whats.number(step.what.name()) * 2 + i64::from(step.message.is_some()),
+            back,
+        ]
+    });
+    Columns::of(["seq", "what", "back"], rows)
+}
+
+/// The nodes come first, then the clients, and then the world.
+fn lane_number(recording: &Recording, lane: Lane) -> i64 {
+    i64::from(match lane {
+        Lane::Node(node) => node,
+        Lane::Client(client) => recording.nodes + client,
+        Lane::World => recording.nodes + recording.clients,
+    })
+}
+
+fn holds(step: &Step) -> Option<String> {
+    let Detail::Record(change) = step.detail.as_deref()? else { return None };
+    let hints = if change.hints.is_empty() { "" } else { ", hint for " };
+    Some(format!("{}{hints}{}", change.after.names(), join(&change.hints, " ")))
+}
+
+fn frame(recording: &Recording) -> Value {
+    let lanes = (0..recording.nodes)
+        .map(Lane::Node)
+        .chain((0..recording.clients).map(Lane::Client))
+        .chain([Lane::World]);
+    let events =
+        (1..).zip(&recording.steps).filter(|(_, step)| step.what == StepKind::Fault).map(|(seq, _)| seq);
+    let faults = recording.faults.iter().zip(events).map(|(it, seq): (_, u64)| {
+        let nodes: Vec<u32> = it.nodes.iter().map(|number| NodeIndex::from_number(*number).index()).collect();
+        json!({ "name": it.name, "text": it.text, "at": us(it.at_ns), "until": us(it.until_ns), "nodes": nodes, "seq": seq })
+    });
+    let downs = recording
+        .downs
+        .iter()
+        .map(|it| json!([it.node, us(it.from_ns), us(it.until_ns.unwrap_or(recording.end_ns))]));
+    let samples = recording
+        .samples
+        .iter()
+        .map(|it| json!([us(it.at_ns), it.hints.iter().sum::<u32>(), it.siblings_max]));
+    json!({
+        "begin": us(recording.begin_ns),
+        "end": us(recording.end_ns),
+        "peace": recording.peace_ns.map_or(-1, us),
+        "nodes": recording.nodes,
+        "lanes": Value::from_iter(lanes.map(|lane| recording.lane_name(lane))),
+        "talks": Value::from_iter(MessagePurpose::ALL.iter().map(|purpose| purpose.name())),
+        "faults": Value::from_iter(faults),
+        "downs": Value::from_iter(downs),
+        "samples": Value::from_iter(samples),
+        "names": Value::from_iter(recording.requests.iter().map(|it| request_name(it.request))),
+    })
+}
+
+fn ring(at_ns: u64, ring: &Ring, n: u8, keys: &[&Key]) -> Value {
+    let lanes =
+        |nodes: &[NodeId]| Value::from_iter(nodes.iter().map(|node| NodeIndex::from_id(*node).index()));
+    let partitions: Vec<_> = keys.iter().map(|key| ring.partition(key.token())).collect();
+    let mut lists = BTreeMap::new();
+    for partition in &partitions {
+        lists.entry(partition.0).or_insert_with(|| {
+            let placement = ring.partition_placement(*partition, n);
+            let homes = placement.homes();
+            let fallbacks = placement.list.fallbacks().iter().copied().filter(|node| !homes.contains(node));
+            json!({ "homes": lanes(&homes), "fallbacks": lanes(&Vec::from_iter(fallbacks.take(FALLBACKS_MAX))) })
+        });
+    }
+    let partitions = Value::from_iter(partitions.iter().map(|partition| partition.0));
+    json!({ "at": us(at_ns), "owners": lanes(ring.owners()), "partitions": partitions, "lists": lists })
+}

@@ -1,0 +1,123 @@
+//! Traces runs. Every run has a digest: one hash of all inputs of all nodes. Recordings are made on request.
+
+mod chrome;
+mod datatype;
+pub(crate) mod describe;
+mod fault_name;
+pub(crate) mod fields;
+mod format;
+mod jsonl;
+mod merge;
+pub(crate) mod record_change;
+pub(crate) mod recording;
+mod shiviz;
+
+use std::hash::{Hash, Hasher};
+
+use cartwheel_core::Input;
+use cartwheel_core::canonical::CanonicalBytes;
+use cartwheel_core::message::Message;
+#[doc(hidden)]
+pub use datatype::operation as operation_in_words;
+pub use datatype::value as data_type_in_words;
+pub use describe::{fault as fault_in_words, text_of};
+pub(crate) use describe::{
+    request_name, siblings as siblings_in_words, value as value_in_words, version as version_in_words,
+};
+#[doc(hidden)]
+pub use fault_name::fault_name;
+pub use format::{Format, TraceWriter, UnknownFormat};
+pub use merge::{MergedTrace, TraceFilter, TraceMerger};
+pub use recording::Recording;
+pub(crate) use recording::{Lane, MessageOutcome, MessagePurpose, MessageTrace, Step};
+pub use shiviz::SHIVIZ_PARSER;
+use xxhash_rust::xxh3::xxh3_128;
+
+#[expect(deprecated, reason = "programs for earlier releases use the old names")]
+#[doc(hidden)]
+pub use crate::former_names::{Shown, Testimony, Witness};
+
+/// The minimum number of input bytes that are hashed at once. A few bytes at a time would take much longer.
+const HASHED_BYTES_MIN: usize = 4_096;
+
+/// The hash of the time, the node and the contents of every input, in order.
+///
+/// The `Hash` implementations of the inputs write their data into a byte string of little-endian words. So the digest
+/// does not depend on the platform or on the key of any hasher.
+#[derive(Debug, Default)]
+pub struct TraceDigest {
+    /// The digest of the earlier inputs, followed by the later inputs.
+    bytes: CanonicalBytes,
+}
+
+impl TraceDigest {
+    /// Returns the size of the input, in bytes.
+    pub fn add(&mut self, now_ns: u64, node: u32, input: &Input) -> u64 {
+        if self.bytes.as_slice().len() >= HASHED_BYTES_MIN {
+            let before = self.value();
+            self.bytes.clear();
+            before.hash(&mut self.bytes);
+        }
+        now_ns.hash(&mut self.bytes);
+        node.hash(&mut self.bytes);
+        let before = self.bytes.as_slice().len();
+        input.hash(&mut self.bytes);
+        (self.bytes.as_slice().len() - before) as u64
+    }
+
+    pub fn value(&self) -> u128 {
+        xxh3_128(self.bytes.as_slice())
+    }
+}
+
+/// Returns the approximate size of `message` on the network: its data without encoding, and a small frame.
+pub fn size(message: &Message) -> u64 {
+    let mut size = Size(24);
+    message.hash(&mut size);
+    size.0
+}
+
+/// A hasher that only counts the bytes that it gets.
+struct Size(u64);
+
+impl Hasher for Size {
+    fn finish(&self) -> u64 {
+        0
+    }
+
+    fn write(&mut self, bytes: &[u8]) {
+        self.0 += bytes.len() as u64;
+    }
+
+    /// Lengths and the numbers of variants count as 64 bits on every machine.
+    fn write_usize(&mut self, value: usize) {
+        self.write_u64(value as u64);
+    }
+
+    fn write_isize(&mut self, value: isize) {
+        self.write_u64(value as u64);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_core::id::NodeId;
+    use cartwheel_core::message::LivenessMessage;
+
+    use super::*;
+
+    #[test]
+    fn the_digest_is_stable_and_depends_on_time_node_and_input() {
+        let ping = Input::Peer { from: NodeId(2), message: Message::Liveness(LivenessMessage::Ping) };
+        let digest = |now, node, input: &Input| {
+            let mut trace = TraceDigest::default();
+            trace.add(now, node, input);
+            trace.value()
+        };
+        let value = digest(5, 1, &ping);
+        assert_ne!(value, digest(6, 1, &ping));
+        assert_ne!(value, digest(5, 2, &ping));
+        assert_ne!(value, digest(5, 1, &Input::Timeout));
+        assert_eq!(format!("{value:032x}"), "e04d60329ee8d2321240e5953746c7af");
+    }
+}

@@ -1,0 +1,433 @@
+//! Describes messages, updates, events and faults in words.
+
+use std::collections::BTreeMap;
+
+use cartwheel_core::id::{OpId, RequestId};
+use cartwheel_core::listing::{ListingMessage, ListingOp, ListingReply, Part, Query};
+use cartwheel_core::message::{
+    AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, Message, ReapMessage,
+    ReplicaMessage,
+};
+use cartwheel_core::replica::{Change, Update, UpdateError, WriteContent};
+use cartwheel_core::version::{Digest, Siblings, Value, Version};
+use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Event, Input, Key, Output};
+use serde_json::Value as Json;
+
+use super::fields::Fields;
+use super::recording::{Lane, MessageOutcome, MessagePurpose, MessageTrace, StepKind};
+use super::{datatype, fields};
+use crate::explanation::words::join;
+use crate::scenario::Fault;
+use crate::simulator::message_role::{Role, classify};
+use crate::simulator::workload::Truth;
+
+const DEBUG_CHARS_MAX: usize = 240;
+
+/// The kind of a message, the keys that it contains, and a description of its other contents.
+type Summary = (&'static str, Vec<Key>, String);
+
+/// The keys of the operations of each node. Replies do not contain the key.
+#[derive(Debug, Default)]
+pub(crate) struct Operations(BTreeMap<(u32, OpId), (Key, u64)>);
+
+impl Operations {
+    /// Replies to requests that are older than half a minute get no key from now on.
+    pub fn forget_old(&mut self, now_ns: u64) {
+        if self.0.len() > 10_000 {
+            self.0.retain(|_, (_, sent_ns)| now_ns - *sent_ns < 30_000_000_000);
+        }
+    }
+
+    /// Describes a message between nodes that was sent at `at`. A reply gets the key of its request.
+    pub fn trace(&mut self, message: &Message, truth: &Truth, from: u32, to: u32, at: u64) -> MessageTrace {
+        let (purpose, (kind, mut keys, text)) = summary(message, truth);
+        if matches!(purpose, MessagePurpose::Replica | MessagePurpose::Forward) {
+            match (classify(message).1, keys.first()) {
+                (Role::Request(op, _), Some(key)) => _ = self.0.insert((from, op), (key.clone(), at)),
+                (Role::Request(op, _), None) => {
+                    keys.extend(self.0.get(&(from, op)).map(|(key, _)| key.clone()));
+                }
+                (Role::PartialReply(op) | Role::FinalReply(op), _) => {
+                    keys.extend(self.0.get(&(to, op)).map(|(key, _)| key.clone()));
+                }
+                (Role::OneWay, _) => {}
+            }
+        }
+        let request = match message {
+            Message::Forward(
+                ForwardMessage::Request { request, .. } | ForwardMessage::Offer { request, .. },
+            ) => Some(*request),
+            _ => None,
+        };
+        let (from, to, outcome) = (Lane::Node(from), Lane::Node(to), MessageOutcome::UnderWay(None));
+        let fields = fields::message(message, truth);
+        MessageTrace {
+            from,
+            to,
+            kind,
+            purpose,
+            keys,
+            request,
+            text,
+            fields,
+            sent_ns: at,
+            outcome,
+            copy_of: None,
+        }
+    }
+}
+
+/// Returns the name of a request: `c3.7` is the seventh of client 3. Real clients have random ids, in hexadecimal.
+pub(crate) fn request_name(request: RequestId) -> String {
+    if request.0 >> 96 != 0 {
+        return format!("{:032x}", request.0);
+    }
+    format!("c{}.{}", (request.0 >> 64) + 1, request.0 as u64)
+}
+
+/// Describes siblings by the writes that made them, such as `[w3 w7]`.
+pub(crate) fn siblings(siblings: &Siblings, truth: &Truth) -> String {
+    format!("[{}]", join(siblings.versions().iter().map(|made| version(made, truth)), " "))
+}
+
+/// Describes a version by its write, such as `w3` or `delete w3`. If the write is not known, the function uses the dot.
+pub(crate) fn version(version: &Version, truth: &Truth) -> String {
+    let write = truth.of_version(version).map_or_else(|| version.dot.to_string(), |write| write.to_string());
+    if version.value == Value::Tombstone { format!("delete {write}") } else { write }
+}
+
+/// Describes a value. The values of a workload contain the id of the write, followed by numbers, and this returns the
+/// numbers. For a value of a real client, the function returns the text if the value is a short text.
+pub(crate) fn value(value: &Value, truth: &Truth) -> String {
+    let bytes = match value {
+        Value::Data(bytes) => bytes,
+        Value::Tombstone => return "tombstone".into(),
+        Value::DataType(value) => return datatype::value(value),
+    };
+    let rest = bytes.get(8..).unwrap_or_default();
+    if truth.of_value(bytes).is_none() || rest.chunks_exact(8).remainder().iter().any(|byte| *byte != 0) {
+        return datatype::text(bytes);
+    }
+    let numbers = rest.chunks_exact(8).map(|word| u64::from_le_bytes(word.try_into().unwrap_or_default()));
+    format!("{{{}}}", join(numbers.take_while(|number| *number > 0), " "))
+}
+
+/// Returns the text in a short value, in quotes, without the control characters of client APIs.
+pub fn text_of(bytes: &[u8]) -> Option<String> {
+    const TEXT_BYTES_MAX: usize = 80;
+    let text = std::str::from_utf8(bytes).ok().filter(|text| text.len() <= TEXT_BYTES_MAX)?;
+    let words: Vec<&str> = text.split(char::is_control).filter(|word| !word.is_empty()).collect();
+    Some(format!("{:?}", words.join(" ")))
+}
+
+/// Describes a client's request: its kind, and its contents without the key.
+pub(crate) fn request(request: &ClientRequest, truth: &Truth) -> (&'static str, String, Fields) {
+    let (kind, text) = match &request.op {
+        ClientOp::Get(_) => ("get", String::new()),
+        ClientOp::Merge { siblings, .. } => ("import", join(siblings.context().0.entries(), " ")),
+        ClientOp::Put { value: written, context, .. } => {
+            let write =
+                truth.of_request(request.request).map(|write| format!("{write} ")).unwrap_or_default();
+            let (written, seen) = (value(written, truth), join(context.0.entries(), " "));
+            ("put", format!("{write}{written}, having seen {{{seen}}}"))
+        }
+        ClientOp::Update { op, context, .. } => ("update", datatype::operation(op, context.as_ref())),
+    };
+    let is_sloppy = match &request.op {
+        ClientOp::Get(options) => options.sloppy,
+        ClientOp::Put { options, .. } | ClientOp::Update { options, .. } => options.sloppy,
+        ClientOp::Merge { .. } => true,
+    };
+    let mut fields = fields::request(request, truth);
+    fields.extend((!is_sloppy).then(|| ("strict", true.into())));
+    (kind, text, fields)
+}
+
+pub(crate) fn response(
+    result: &Result<Answer, ClientError>,
+    truth: &Truth,
+) -> (&'static str, String, Fields) {
+    let (kind, text) = match result {
+        Ok(answer) => {
+            let (shown, by) = (siblings(&answer.siblings, truth), join(&answer.by, "+"));
+            let dot = answer.dot.map(|dot| format!(", written as {dot}")).unwrap_or_default();
+            ("answer", format!("{shown} by {by}{dot}"))
+        }
+        Err(error) => ("refusal", error.to_string()),
+    };
+    (kind, text, fields::response(result, truth))
+}
+
+fn action(update: &Update, truth: &Truth) -> String {
+    match update {
+        Update::Coordinate { write, .. } => match &write.value {
+            WriteContent::Value(Value::Data(bytes)) => truth
+                .of_value(bytes)
+                .map_or_else(|| "coordinates".into(), |write| format!("coordinates {write}")),
+            WriteContent::Value(Value::Tombstone) => "coordinates a delete".into(),
+            WriteContent::Value(Value::DataType(value)) => format!("coordinates {}", datatype::value(value)),
+            WriteContent::Changed(mutation) => format!("coordinates {}", datatype::change(&mutation.op)),
+        },
+        Update::CoordinateWithin { coordinate, .. } => action(coordinate, truth),
+        Update::Merge { .. } if update.is_stamp() => "stamps the tombstone".into(),
+        Update::Merge { siblings: merged, .. } => format!("merges {}", siblings(merged, truth)),
+        Update::Owe { home } => format!("stores a hint for {home}"),
+        Update::Redirect { home, to } => {
+            format!("replaces the hint for {home} by hints for [{}]", join(to, " "))
+        }
+        Update::Expire { .. } => "deletes what has expired".into(),
+        Update::Confirm => "confirms".into(),
+        Update::Drop { .. } => "drops it".into(),
+        Update::Settle { home, .. } => format!("deletes the hint for {home}"),
+        Update::Salvage { siblings: found, .. } => format!("is rebuilt from {}", siblings(found, truth)),
+    }
+}
+
+pub(crate) fn update(update: &Update, result: &Result<Change, UpdateError>, truth: &Truth) -> String {
+    let action = action(update, truth);
+    match result {
+        Ok(change) => {
+            let dot =
+                change.dot.filter(|_| !update.is_stamp()).map(|dot| format!(" as {dot}")).unwrap_or_default();
+            let hint: String =
+                change.newly_owed.iter().map(|home| format!(", with a hint for {home}")).collect();
+            format!("{action}{dot}: {}{hint}", siblings(&change.siblings, truth))
+        }
+        Err(refused) => format!("{action}: refused, {refused:?}"),
+    }
+}
+
+fn key_of(event: &Event) -> Option<&Key> {
+    match event {
+        Event::SloppyWrite { key }
+        | Event::HintStored { key, .. }
+        | Event::HintRefused { key, .. }
+        | Event::SiblingsLarge { key, .. }
+        | Event::SiblingRefused { key, .. }
+        | Event::HintDelivered { key, .. }
+        | Event::HintRedirected { key, .. }
+        | Event::SiblingsRead { key, .. }
+        | Event::ReadRepair { key, .. }
+        | Event::AntiEntropyRepair { key, .. }
+        | Event::Forwarded { key, .. }
+        | Event::HandedOver { key }
+        | Event::Reaped { key } => Some(key),
+        _ => None,
+    }
+}
+
+fn event_in_words(event: &Event) -> String {
+    match event {
+        Event::SloppyWrite { .. } => "meets W with a fallback".into(),
+        Event::HintStored { home, .. } => format!("has synced a hint for {home}"),
+        Event::HintDelivered { home, .. } => format!("has delivered a hint to {home}"),
+        Event::SiblingsRead { count, .. } => format!("reads {count} siblings"),
+        Event::ReadRepair { node, .. } => format!("repairs {node} after a read"),
+        Event::AntiEntropyRepair { peer, .. } => format!("finds that {peer} has another state"),
+        Event::Forwarded { to, .. } => format!("forwards a put to {to}"),
+        Event::Suspected { node } => format!("suspects {node}"),
+        Event::Alive { node } => format!("hears from {node} again"),
+        Event::HandedOver { .. } => "has handed the key over".into(),
+        Event::Reaped { .. } => "has reaped the tombstone".into(),
+        _ => debug(event),
+    }
+}
+
+/// Describes an input that is neither a message of a peer nor a request of a client.
+pub(crate) fn input(input: &Input) -> (StepKind, String) {
+    match input {
+        Input::Admin(request) => (StepKind::Operator, debug(&request.op)),
+        Input::Coverage(request) => (StepKind::Note, listing_request(&request.op)),
+        Input::Storage(completion) => {
+            let text = debug(completion);
+            (StepKind::Disk, text.split([' ', '{']).next().unwrap_or_default().to_owned())
+        }
+        _ => (StepKind::Timer, "a time has come".into()),
+    }
+}
+
+/// Describes an output that is neither a message nor for the disk, and returns its key.
+pub(crate) fn output(output: &Output) -> Option<(StepKind, Vec<Key>, String)> {
+    Some(match output {
+        Output::Event(event) => {
+            (StepKind::Note, key_of(event).into_iter().cloned().collect(), event_in_words(event))
+        }
+        Output::AdminReply(reply) => (StepKind::Operator, Vec::new(), debug(&reply.result)),
+        Output::StartOver { seen, number } => {
+            let text =
+                format!("its disk is an old copy: peers have seen boot {seen}, and this is boot {number}");
+            (StepKind::Note, Vec::new(), text)
+        }
+        Output::Coverage(reply) => (StepKind::Note, Vec::new(), listing_response(reply)),
+        Output::Reply(_) | Output::Send { .. } | Output::Storage(_) | Output::Contact { .. } => return None,
+    })
+}
+
+pub fn fault(fault: &Fault) -> String {
+    let Ok(Json::Object(whole)) = serde_json::to_value(fault) else { return debug(fault) };
+    let Some((kind, fields)) = whole.iter().next() else { return debug(fault) };
+    let settings =
+        fields.as_object().into_iter().flatten().filter(|(name, value)| *name != "at" && !value.is_null());
+    let settings = settings.map(|(name, value)| match value {
+        Json::String(text) => format!("{name} {text}"),
+        other => format!("{name} {other}"),
+    });
+    let settings: Vec<String> = settings.collect();
+    if settings.is_empty() { kind.clone() } else { format!("{kind}: {}", settings.join(", ")) }
+}
+
+/// Cuts long texts.
+fn debug<W: std::fmt::Debug>(what: &W) -> String {
+    let text = format!("{what:?}");
+    match text.char_indices().nth(DEBUG_CHARS_MAX) {
+        Some((at, _)) => format!("{}...", &text[..at]),
+        None => text,
+    }
+}
+
+fn summary(message: &Message, truth: &Truth) -> (MessagePurpose, Summary) {
+    let membership = |kind, text| (MessagePurpose::Membership, (kind, Vec::new(), text));
+    match message {
+        Message::Replica(message) => (MessagePurpose::Replica, replica(message, truth)),
+        Message::Forward(message) => (MessagePurpose::Forward, forward(message, truth)),
+        Message::AntiEntropy(
+            message @ (AntiEntropyMessage::Compare { .. } | AntiEntropyMessage::Differ { .. }),
+        ) => (MessagePurpose::Trees, anti_entropy(message)),
+        Message::AntiEntropy(message) => (MessagePurpose::AntiEntropy, anti_entropy(message)),
+        Message::Reap(message) => (MessagePurpose::Reap, reap(message)),
+        Message::Liveness(LivenessMessage::Ping) => membership("ping", String::new()),
+        Message::Liveness(LivenessMessage::Pong) => membership("pong", String::new()),
+        Message::Membership(
+            MembershipMessage::Digest { digest, ready } | MembershipMessage::Greeting { digest, ready, .. },
+        ) => membership("gossip-digest", format!("{:08x}{}", digest.0 >> 96, readiness(*ready))),
+        Message::Membership(MembershipMessage::Occupied(_)) => {
+            membership("occupied", "peers accept another process of this node".into())
+        }
+        Message::Membership(MembershipMessage::State { cluster, ready }) => {
+            let ring = cluster.ring.version();
+            let members = cluster.members.len();
+            membership("gossip-state", format!("{members} members, ring {ring}{}", readiness(*ready)))
+        }
+        Message::Swim(bytes) => membership("swim", format!("{} bytes", bytes.len())),
+        Message::Coverage(message) => (MessagePurpose::Replica, listing_message(message)),
+    }
+}
+
+/// Describes the query of a listing, such as `keys of carts`.
+fn query(query: &Query) -> String {
+    match query {
+        Query::Buckets { bucket_type } => format!("buckets of {}", bucket_type.escape_ascii()),
+        Query::Keys { bucket, .. } => format!("keys of {bucket}"),
+        Query::Index { bucket, field, .. } => format!("{} of {bucket}", field.escape_ascii()),
+    }
+}
+
+fn listing_request(op: &ListingOp) -> String {
+    match op {
+        ListingOp::Begin(listing) => format!("list {}", query(&listing.query)),
+        ListingOp::Next => "list on".into(),
+        ListingOp::Cancel => "list no more".into(),
+    }
+}
+
+fn listing_response(reply: &ListingReply) -> String {
+    match &reply.result {
+        Ok(Part { entries, is_last }) => {
+            let end = if *is_last { ", the last" } else { "" };
+            format!("a part of {} entries{end}", entries.len())
+        }
+        Err(error) => error.to_string(),
+    }
+}
+
+fn listing_message(message: &ListingMessage) -> Summary {
+    match message {
+        ListingMessage::Ask { scan, .. } => {
+            ("list", Vec::new(), format!("{} in {} partitions", query(&scan.query), scan.partitions.len()))
+        }
+        ListingMessage::Answer { result: Ok(found), .. } => {
+            ("listed", Vec::new(), format!("{} entries", found.entries.len()))
+        }
+        ListingMessage::Answer { result: Err(error), .. } => ("listed", Vec::new(), debug(error)),
+    }
+}
+
+fn readiness(ready: bool) -> &'static str {
+    if ready { "" } else { ", takes no part yet" }
+}
+
+fn replica(message: &ReplicaMessage, truth: &Truth) -> Summary {
+    match message {
+        ReplicaMessage::Read { key, .. } | ReplicaMessage::ReadDigest { key, .. } => {
+            ("read", vec![key.clone()], String::new())
+        }
+        ReplicaMessage::ReadReply { result: Ok(held), .. } => {
+            ("read-reply", Vec::new(), siblings(held, truth))
+        }
+        ReplicaMessage::ReadReply { result: Err(error), .. } => ("read-reply", Vec::new(), debug(error)),
+        ReplicaMessage::DigestReply { digest, .. } => {
+            ("read-reply", Vec::new(), format!("the digest {:08x}", digest.0 >> 96))
+        }
+        ReplicaMessage::Write { key, siblings: state, owed, fence, .. } => {
+            let hint = owed.map(|home| format!(", with a hint for {home}")).unwrap_or_default();
+            ("write", vec![key.clone()], format!("{}{hint}, behind fence {fence}", siblings(state, truth)))
+        }
+        ReplicaMessage::Confirm { key, digest, .. } => {
+            ("confirm", vec![key.clone()], format!("is it {:08x}?", digest.0 >> 96))
+        }
+        ReplicaMessage::WriteReply { result: Ok(()), .. } | ReplicaMessage::Held { .. } => {
+            ("write-reply", Vec::new(), "held durably".into())
+        }
+        ReplicaMessage::WriteReply { result: Err(error), .. } => ("write-reply", Vec::new(), debug(error)),
+    }
+}
+
+fn forward(message: &ForwardMessage, truth: &Truth) -> Summary {
+    match message {
+        ForwardMessage::Request { request, key, value: written, .. }
+        | ForwardMessage::Offer { request, key, value: written, .. } => {
+            let write = truth.of_request(*request).map(|write| format!("{write}: ")).unwrap_or_default();
+            let written = match written {
+                WriteContent::Value(written) => value(written, truth),
+                WriteContent::Changed(mutation) => {
+                    datatype::operation(&mutation.op, mutation.context.as_ref())
+                }
+            };
+            ("forward", vec![key.clone()], format!("{write}{written}"))
+        }
+        ForwardMessage::Ready { .. } => ("forward-ready", Vec::new(), String::new()),
+        ForwardMessage::Declined { error, .. } => ("forward-declined", Vec::new(), error.to_string()),
+        ForwardMessage::Proceed { key, .. } => ("forward-proceed", vec![key.clone()], String::new()),
+        ForwardMessage::Withdraw { .. } => ("forward-withdraw", Vec::new(), String::new()),
+        ForwardMessage::Ended { .. } => ("forward-ended", Vec::new(), String::new()),
+        ForwardMessage::Accepted { .. } => ("forward-accepted", Vec::new(), String::new()),
+        ForwardMessage::Reply { result, .. } => ("forward-reply", Vec::new(), response(result, truth).1),
+    }
+}
+
+fn anti_entropy(message: &AntiEntropyMessage) -> Summary {
+    match message {
+        AntiEntropyMessage::Compare { partition, nodes, .. } => {
+            ("compare", Vec::new(), format!("{} hashes of partition {}", nodes.len(), partition.0))
+        }
+        AntiEntropyMessage::Differ { nodes, .. } => {
+            ("differ", Vec::new(), format!("{} of them", nodes.len()))
+        }
+        AntiEntropyMessage::Keys { partition, keys, leaves, .. } => {
+            let text = format!("{} leaves of partition {}", leaves.len(), partition.0);
+            ("keys", keys.iter().map(|(key, _)| key.clone()).collect(), text)
+        }
+        AntiEntropyMessage::KeysDiffer { keys, .. } => ("keys-differ", keys.clone(), String::new()),
+    }
+}
+
+fn reap(message: &ReapMessage) -> Summary {
+    let names = |keys: &[(Key, Digest)]| keys.iter().map(|(key, _)| key.clone()).collect();
+    match message {
+        ReapMessage::Ask { keys, fence, .. } => ("reap-ask", names(keys), format!("behind fence {fence}")),
+        ReapMessage::Agree { keys, fence, .. } => {
+            ("reap-agree", keys.clone(), format!("behind fence {fence}"))
+        }
+        ReapMessage::Drop { keys } => ("reap-drop", names(keys), String::new()),
+    }
+}

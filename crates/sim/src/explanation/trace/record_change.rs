@@ -1,0 +1,217 @@
+//! Says exactly what an update did to a record, so that a failure can be traced back to its cause.
+
+use cartwheel_check::WriteId;
+use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::replica::{Change, Update};
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Dot, Policy, Siblings, Value, Version, VersionVector};
+
+use crate::explanation::words::join;
+use crate::simulator::workload::changes::has_seen;
+use crate::simulator::workload::{Truth, WriteSet};
+
+#[derive(Clone, Debug)]
+pub(crate) struct RecordChange {
+    pub before: State,
+    /// The state that another node has sent.
+    pub incoming: State,
+    pub after: State,
+    /// A coordinator has issued this dot, for a plain write or for a change of a data type.
+    pub dot: Option<Dot>,
+    pub issued: Option<Issued>,
+    pub replacements: Vec<Replacement>,
+    /// The homes for which the record has hints after the update.
+    pub hints: Vec<NodeId>,
+    pub keeps_siblings: bool,
+    /// The homes of the key, by the ring of this node.
+    pub homes: Vec<NodeId>,
+}
+
+/// The versions of a key, each with the write of a client that made it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct State {
+    siblings: Siblings,
+    writes: Vec<Option<WriteId>>,
+    /// These writes, and all that their clients had seen.
+    pub known: WriteSet,
+}
+
+/// A copy has changed without an update. No trace shows this as a step.
+#[derive(Clone, Debug)]
+pub(crate) struct DiskChange {
+    /// The number of earlier steps in the same part of the recording.
+    pub steps_before: usize,
+    pub at_ns: u64,
+    /// Nodes are counted from 0.
+    pub node: u32,
+    pub key: Key,
+    pub after: State,
+    pub occasion: Occasion,
+    /// The last fault of the recording has done this.
+    pub is_in_fault: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Occasion {
+    /// The node has stopped, and its disk has lost updates.
+    Stop {
+        was_synced: bool,
+    },
+    Start,
+    /// The node has put its store aside as an old copy.
+    StartOver,
+    Destruction,
+    /// A fault has changed or replaced the disk.
+    Fault,
+}
+
+/// A coordinator has given this dot to a write.
+#[derive(Clone, Debug)]
+pub(crate) struct Issued {
+    pub write: WriteId,
+    /// The index of the write among those of its key.
+    pub place: Option<usize>,
+    pub dot: Dot,
+    pub context: VersionVector,
+    pub written_at: WallTime,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Replacement {
+    pub old: WriteId,
+    pub new: WriteId,
+    /// The writer of the new version had read the old one, or a version whose writer had.
+    pub is_justified: bool,
+    pub reason: Reason,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reason {
+    /// The vector clock of the new version covers the old one.
+    Covered,
+    SameDot,
+    /// The bucket keeps one value, and times have decided.
+    Time,
+}
+
+impl State {
+    pub fn of(siblings: &Siblings, truth: &Truth) -> Self {
+        let writes = siblings.versions().iter().map(|version| truth.of_version(version)).collect();
+        Self { siblings: siblings.clone(), writes, known: truth.known_in(siblings) }
+    }
+
+    pub fn has_seen(&self, dot: Dot) -> bool {
+        has_seen(&self.siblings, dot)
+    }
+
+    pub fn versions(&self) -> impl Iterator<Item = (WriteId, &Version)> {
+        self.writes.iter().zip(self.siblings.versions()).filter_map(|(write, it)| Some(((*write)?, it)))
+    }
+
+    pub fn version(&self, write: WriteId) -> Option<&Version> {
+        self.versions().find(|(of, _)| *of == write).map(|(_, version)| version)
+    }
+
+    pub fn has(&self, write: WriteId) -> bool {
+        self.writes.contains(&Some(write))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.siblings.is_empty()
+    }
+
+    pub fn is_deleted(&self) -> bool {
+        !self.is_empty() && !self.siblings.is_found()
+    }
+
+    pub fn is_same(&self, other: &Self) -> bool {
+        self.siblings.is_same_set(&other.siblings)
+    }
+
+    pub fn dots(&self) -> Vec<String> {
+        self.siblings.versions().iter().map(|version| version.dot.to_string()).collect()
+    }
+
+    /// Returns a text such as `w3+w7`.
+    pub fn names(&self) -> String {
+        let name = |(write, version): (&Option<WriteId>, &Version)| {
+            let name = write.map_or_else(|| version.dot.to_string(), |write| write.to_string());
+            if version.value == Value::Tombstone { format!("the delete {name}") } else { name }
+        };
+        let names = join(self.writes.iter().zip(self.siblings.versions()).map(name), "+");
+        if names.is_empty() { "nothing".into() } else { names }
+    }
+}
+
+impl RecordChange {
+    /// The result has neither hints nor homes.
+    pub fn new(update: &Update, [before, after]: [&Siblings; 2], change: &Change, truth: &Truth) -> Self {
+        let incoming = match update {
+            Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } if !update.is_stamp() => {
+                State::of(siblings, truth)
+            }
+            _ => State::default(),
+        };
+        let issued = update.write().zip(change.dot).and_then(|(write, dot)| {
+            let request = truth.own_request_of(write.request, &write.value);
+            let id = truth.of_request(request)?;
+            Some(Issued {
+                write: id,
+                place: truth.place(id),
+                dot,
+                context: write.context.0.clone(),
+                written_at: write.written_at,
+            })
+        });
+        let (before, after) = (State::of(before, truth), State::of(after, truth));
+        let known = before.versions().chain(incoming.versions()).map(|(write, version)| (write, version.dot));
+        let replacement = |(old, dot): (WriteId, Dot)| {
+            // A version that wins by its time takes the loser into its past, so only the past that it came with tells.
+            let had_covered = |(write, version): &(WriteId, &Version)| match issued
+                .as_ref()
+                .filter(|it| it.write == *write)
+            {
+                _ if keeps_siblings(update) => version.past.contains(dot),
+                Some(issued) if policy(update) != Policy::OneValue => issued.context.contains(dot),
+                Some(_) => version.past.contains(dot),
+                None => [&before, &incoming]
+                    .iter()
+                    .any(|it| it.version(*write).is_some_and(|it| it.past.contains(dot))),
+            };
+            let covering = after.versions().find(had_covered).map(|it| (it, Reason::Covered));
+            let same = after.versions().find(|(_, it)| it.dot == dot).map(|it| (it, Reason::SameDot));
+            let later =
+                after.versions().next().filter(|_| !keeps_siblings(update)).map(|it| (it, Reason::Time));
+            let ((new, _), reason) = same.or(covering).or(later).filter(|_| !after.has(old))?;
+            Some(Replacement { old, new, is_justified: truth.has_seen(new, old), reason })
+        };
+        let replacements =
+            known.chain(issued.iter().map(|it| (it.write, it.dot))).filter_map(replacement).collect();
+        Self {
+            before,
+            incoming,
+            after,
+            dot: change.dot.filter(|_| update.write().is_some()),
+            issued,
+            replacements,
+            hints: Vec::new(),
+            keeps_siblings: keeps_siblings(update),
+            homes: Vec::new(),
+        }
+    }
+}
+
+fn keeps_siblings(update: &Update) -> bool {
+    policy(update) == Policy::KeepSiblings
+}
+
+fn policy(update: &Update) -> Policy {
+    match update {
+        Update::Coordinate { policy, .. } | Update::Merge { policy, .. } | Update::Salvage { policy, .. } => {
+            *policy
+        }
+        Update::CoordinateWithin { coordinate, .. } => policy(coordinate),
+        _ => Policy::KeepSiblings,
+    }
+}

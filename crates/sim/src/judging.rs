@@ -1,0 +1,244 @@
+//! Compares the disks with what clients wrote, and gives the judges of the guarantees what they may see of a run: the
+//! requests, the faults and the final reads.
+
+pub mod checkpoints;
+pub(crate) mod disk_queues;
+pub mod facts;
+pub mod limits;
+pub mod oracle;
+pub mod request_samples;
+mod service;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cartwheel_check::{
+    Copies, Copy, Delays, DivergedKey, History, Judgement, KeyHistory, KeyKind, LostWrite, Observations,
+    Outage, Outcome, Part, ServiceLog, Verdict, Violation, ViolationKind, judge_guarantees, judge_service,
+};
+use cartwheel_core::Key;
+use cartwheel_core::version::{Policy, Siblings, Version};
+use strum::VariantArray;
+
+use self::checkpoints::Checkpoints;
+use self::oracle::Oracle;
+use crate::explanation::report::{CONVERGE, Violations};
+use crate::node_index::NodeIndex;
+use crate::scenario::{Counter, KindSpec, Promise, Scenario};
+use crate::simulator::agenda::Agenda;
+use crate::simulator::faults::Faults;
+use crate::simulator::network::{LinkFault, Network};
+use crate::simulator::nodes::Nodes;
+use crate::simulator::observers::meter::Meter;
+use crate::simulator::workload::Clients;
+
+/// Judging completes and trims the records of a run. It cannot schedule an event or change a node.
+pub(crate) struct Evidence<'a> {
+    pub scenario: &'a Scenario,
+    pub agenda: &'a Agenda,
+    pub nodes: &'a Nodes,
+    pub faults: &'a Faults,
+    pub network: &'a mut Network,
+    pub clients: &'a mut Clients,
+    pub oracle: &'a mut Oracle,
+    pub meter: &'a mut Meter,
+}
+
+impl Evidence<'_> {
+    /// Compares the disks with the writes of the clients, and completes the findings and the counters.
+    pub fn check_disks(&mut self, checkpoints: &Checkpoints) -> Verdict {
+        let undone = self.clients.undo(&self.faults.undone_periods());
+        let mut history = self.oracle.with_known_outcomes(self.clients.history(), &undone);
+        // If the time to settle is up, a write whose client still waits may have replaced acknowledged ones.
+        self.clients.pending_writes().for_each(|write| history.record(write));
+        let copies = self.copies(self.scenario.cluster.converges());
+        let mut verdict = self.check_history(&history, &copies);
+        self.note_lost(&verdict.lost);
+        verdict.diverged = self.diverged_keys();
+        let deletes = history.writes().filter(|write| write.deletes && write.outcome == Outcome::Acked);
+        for (counter, count) in [
+            (Counter::MessagesLost, self.network.lost),
+            (Counter::MessagesDuplicated, self.network.duplicated),
+            (Counter::MessagesDelayed, self.network.delayed),
+            (Counter::RequestsDoneTwice, self.oracle.once_per_request.done_twice_count()),
+            (Counter::FalseSiblingsExplained, verdict.explained),
+            (Counter::ValuesExpired, self.oracle.expiry.expired_count),
+            (Counter::Deletes, deletes.count() as u64 + checkpoints.deletes),
+        ] {
+            if count > 0 {
+                self.meter.set_counts([(counter, count)]);
+            }
+        }
+        self.meter.set_counts(self.clients.counters().clone());
+        let ring = self.nodes.latest_ring();
+        let snapshot = self.nodes.snapshot(self.agenda.now(), self.clients.truth(), self.network);
+        self.oracle.finish(&snapshot, &ring, (&history, &copies), &verdict);
+        verdict
+    }
+
+    fn note_lost(&mut self, lost: &[LostWrite]) {
+        let key_of = |write| Some(self.clients.keys()[self.clients.truth().key_of(write)?].clone());
+        self.oracle.note_lost(self.agenda.now(), lost, key_of);
+    }
+
+    /// Returns the facts of all that the oracles have found, and of the requests that can miss an expectation.
+    pub fn violations(&self, verdict: &Verdict) -> Vec<Violation> {
+        let Oracle { findings, lost, request_samples, .. } = &*self.oracle;
+        let diverged = verdict.diverged.iter().take(Violations::EXAMPLES_MAX).map(|it| {
+            Violation::of(ViolationKind::Diverged)
+                .key(&it.key)
+                .found_by(CONVERGE, format!("replicas of {} differ", it.key))
+        });
+        let existing = self.nodes.indexed().filter(|(process, _)| process.exists);
+        let hints = existing.flat_map(|(process, node)| {
+            process.disk.hint_index.iter().filter_map(move |(home, keys)| {
+                let key = keys.first()?;
+                let facts = Violation::of(ViolationKind::HintLeft).key(key).node(node.number());
+                let sentence = format!("{node} still has a hint with {key} for {home} at the end");
+                Some(facts.peer(NodeIndex::from_id(*home).number()).found_by(CONVERGE, sentence))
+            })
+        });
+        let found = lost.iter().chain(&findings.facts).cloned();
+        found.chain(diverged).chain(hints.take(1)).chain(request_samples.violations(self.clients)).collect()
+    }
+
+    fn check_history(&self, history: &History, copies: &Copies) -> Verdict {
+        let mut verdict = self.oracle.check_history(history, copies);
+        let replacement = |lost| self.oracle.version_drops.replacement(lost);
+        let one_value_since =
+            |key: &Key| self.oracle.findings.one_value.period(key).map(|period| *period.start());
+        self.clients.remove_overwritten(&mut verdict.lost, replacement, one_value_since);
+        verdict
+    }
+
+    /// Two homes also differ if they hold different versions of the same write.
+    fn diverged_keys(&self) -> Vec<DivergedKey> {
+        let ring = self.nodes.latest_ring();
+        let keys = self.clients.keys().iter().filter(|key| !self.nodes.homes_agree_on(&ring, key));
+        let names: BTreeSet<String> = keys.map(Key::to_string).collect();
+        let copies = if names.is_empty() { Copies::new() } else { self.copies(true) };
+        copies
+            .into_iter()
+            .filter(|(key, _)| names.contains(key))
+            .map(|(key, copies)| DivergedKey { key, copies })
+            .collect()
+    }
+
+    /// Returns the final state of each key: on each of its homes, or else merged from all of them.
+    fn copies(&self, is_by_home: bool) -> Copies {
+        let (cluster, truth, ring) = (&self.scenario.cluster, self.clients.truth(), self.nodes.latest_ring());
+        let write = |version: &Version| {
+            truth.of_version(version).or_else(|| self.clients.log.change_of(version.request))
+        };
+        let copy = |node, state: &Siblings| Copy {
+            node,
+            versions: state.versions().iter().filter_map(write).collect(),
+        };
+        let policy = if cluster.last_write_wins { Policy::LastWriteWins } else { Policy::KeepSiblings };
+        let copies = |key: &Key| {
+            let states = self.nodes.home_states(&ring, key);
+            if is_by_home {
+                return states.map(|(home, state)| copy(home.to_string(), state)).collect();
+            }
+            let merged = states.fold(Siblings::default(), |all, (_, state)| all.merge(state, policy));
+            vec![copy("all homes".into(), &merged)]
+        };
+        self.clients.keys().iter().map(|key| (key.to_string(), copies(key))).collect()
+    }
+
+    pub fn judge_guarantees(&mut self, final_listings: Vec<cartwheel_check::Listing>) -> Judgement {
+        let mut observations = self.observations();
+        observations.final_listings = final_listings;
+        let histories = self.clients.take_key_histories().into_iter().enumerate();
+        observations.keys = histories.map(|(key, history)| self.with_kind(key, history)).collect();
+        judge_guarantees(&observations)
+    }
+
+    pub fn judge_service(&self, log: &ServiceLog) -> Judgement {
+        judge_service(&self.observations(), log)
+    }
+
+    /// `key` is the index of the key if `history` has plain values.
+    fn with_kind(&self, key: usize, mut history: KeyHistory) -> KeyHistory {
+        if history.kind == KeyKind::Siblings
+            && let Some(period) = self.oracle.findings.one_value.period(&self.clients.keys()[key])
+        {
+            history.kind = KeyKind::OneValue(period);
+        }
+        history
+    }
+
+    /// Returns the faults and their effects so far, without any requests.
+    fn observations(&self) -> Observations {
+        let mut observations = Observations::default();
+        observations.destroyed = self.oracle.destroyed_writes(self.clients);
+        observations.forgotten = self.oracle.siblings.forgotten().clone();
+        observations.revived = self.oracle.siblings.revived.clone();
+        observations.expired = self.oracle.expiry.expired.clone();
+        let changes = self.oracle.data_types.expired.iter();
+        observations.expired.extend(changes.filter_map(|request| self.clients.log.change_of(*request)));
+        observations.has_exact_clocks = self.oracle.undo.has_exact_clocks;
+        observations.rollbacks = self.faults.undone_periods();
+        observations.delays = self.delays();
+        let internals = observations.internals.insert(self.oracle.facts.internals(self.agenda.now()));
+        internals.message_times = self.network.outages.times.clone();
+        observations.outages = self.oracle.node_outages.until(self.agenda.now());
+        observations.outages.extend(self.network.outages.iter().map(|outage| Outage {
+            part: Part::Link(outage.link.0.number(), outage.link.1.number()),
+            period: outage.from_ns..=outage.until_ns,
+            is_total: outage.fault == Some(LinkFault::Cut),
+        }));
+        observations
+    }
+
+    fn delays(&self) -> Delays {
+        let cluster = &self.scenario.cluster;
+        Delays {
+            // The judges measure this time.
+            write_ns: 0,
+            // A node may be tried as the coordinator, and then as a replica.
+            try_ns: 2 * cluster.replica_timeout.ns(),
+            // Each node probes one other in each period, and a suspicion takes several periods to become certain.
+            detection_ns: (self.nodes.count() as u64 + 10) * cluster.swim_interval.ns(),
+            recovery_ns: cluster.hint_interval.ns() + cluster.swim_interval.ns(),
+        }
+    }
+
+    /// Returns all versions of a key that disks hold, except those that an old copy has kept beyond the reaping of their delete.
+    fn state_on_disks(&self, key: usize) -> Siblings {
+        let (key, truth) = (&self.clients.keys()[key], self.clients.truth());
+        let states = self.nodes.iter().filter(|it| it.exists).map(|it| it.disk.read(key));
+        let all = states.fold(Siblings::default(), |all, state| all.merge(state, Policy::KeepSiblings));
+        let is_reaped = |write| self.oracle.reaped_tombstones().is_optional(truth, key, write);
+        let versions =
+            all.versions().iter().filter(|version| !truth.of_version(version).is_some_and(is_reaped));
+        Siblings::from_versions(versions.cloned().collect())
+    }
+
+    fn judge_keys(&mut self, states: &BTreeMap<usize, Siblings>) -> Judgement {
+        let mut observations = self.observations();
+        for (key, state) in states {
+            let histories =
+                self.clients.log.histories_ending_with(self.clients.truth(), *key, self.agenda.now(), state);
+            observations.keys.extend(histories.into_iter().map(|history| self.with_kind(*key, history)));
+        }
+        judge_guarantees(&observations)
+    }
+}
+
+/// Returns the violations of the promises that the kind of the run allows to check.
+pub fn promises(scenario: &Scenario, oracle: &Oracle) -> BTreeMap<Promise, Violations> {
+    let findings = &oracle.findings;
+    let has_data_types = matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
+    let applies = |promise: &&Promise| match promise {
+        Promise::Merged => has_data_types || oracle.data_types.is_of_application,
+        Promise::ContextTruth | Promise::HintsSuffice => !has_data_types,
+        Promise::NoUndo => !findings.one_value.is_empty(),
+        Promise::Expires => scenario.expiry.is_some() || oracle.data_types.is_of_application,
+        _ => true,
+    };
+    Promise::VARIANTS
+        .iter()
+        .filter(applies)
+        .map(|promise| (*promise, findings.violations(*promise)))
+        .collect()
+}

@@ -1,0 +1,282 @@
+//! Lets a long run judge its old writes early and forget them, so that its memory does not grow with its duration.
+//!
+//! A checkpoint notes for each key the oldest write that any disk, journal or backup holds. Older ones can then only be in messages,
+//! or in requests that nodes still work on. Once all of those are over, and none has reached a disk, their fate is decided. The
+//! judges rule on the history with and without them, and take the versions on the disks for the final reads. The difference between
+//! the two rulings belongs to the old writes, and is added to the final one.
+//!
+//! A forgotten write that turns up on a disk breaks `NoResurrect`. Checkpoints draw no random numbers and schedule no events.
+
+mod payload;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
+
+use cartwheel_check::{Copies, Copy, Judgement, Outcome, Ruling, Violation, ViolationKind, WriteId};
+use cartwheel_core::Key;
+use cartwheel_core::id::RequestId;
+use cartwheel_core::version::Siblings;
+
+use self::payload::Payload;
+use super::Evidence;
+use super::oracle::Oracle;
+use crate::explanation::report::Violations;
+use crate::explanation::words::seconds;
+use crate::node_index::NodeIndex;
+use crate::scenario::{Counter, Promise};
+use crate::simulator::agenda::Event;
+use crate::simulator::ending::final_reads::FinalReads;
+use crate::simulator::workload::{Clients, Obsolete, Truth};
+
+/// Nodes finish what a late message has caused within this time.
+const MARGIN_NS: u64 = 3_000_000_000;
+
+/// After this many visits, and at least one for each key, a checkpoint does not wait for `judge_every`.
+const VISITS_MAX: u64 = 20_000;
+
+#[derive(Debug, Default)]
+pub(crate) struct Checkpoints {
+    /// This many visits had ended when the last checkpoint was opened.
+    visits: u64,
+    open: Option<Checkpoint>,
+    /// The longest time that a node may work on a request whose client has given up.
+    abandoned_ns_max: u64,
+    /// The rulings on the forgotten writes.
+    judgement: Judgement,
+    pub acked_writes: u64,
+    pub lost: Violations,
+    pub deletes: u64,
+}
+
+#[derive(Debug)]
+struct Checkpoint {
+    at_ns: u64,
+    /// The messages and pauses of that time end by this time, unless a later fault or a queue delays them.
+    quiet_ns: u64,
+    requests_begun: Vec<u64>,
+    /// For each key, the place of the oldest write whose fate is open.
+    floors: BTreeMap<usize, usize>,
+    /// The changes of data types that all copies contained.
+    settled_changes: BTreeSet<RequestId>,
+}
+
+impl Checkpoint {
+    fn new(run: &Evidence<'_>) -> Self {
+        let truth = run.clients.truth();
+        let is_under_way = |event: &Event| {
+            matches!(event, Event::Deliver { .. } | Event::Request { .. } | Event::Storage { .. })
+        };
+        let arrivals = run.agenda.iter().filter(|(_, event)| is_under_way(event)).map(|(due_ns, _)| due_ns);
+        let waits = run.nodes.iter().map(|it| it.paused_until_ns.max(it.disk_errors.stalled_until(None)));
+        let mut states: BTreeMap<&Key, Vec<&Siblings>> = BTreeMap::new();
+        for (key, state) in run.nodes.iter().flat_map(|it| it.disks()).flat_map(|disk| disk.states()) {
+            states.entry(key).or_default().push(state);
+        }
+        let mut checkpoint = Self {
+            at_ns: run.agenda.now(),
+            quiet_ns: arrivals.chain(waits).fold(run.agenda.now(), u64::max),
+            requests_begun: run.clients.requests_begun(),
+            floors: truth.last_places().collect(),
+            settled_changes: BTreeSet::new(),
+        };
+        run.clients.pending_writes().for_each(|write| checkpoint.keep(truth, write.id));
+        for (key, states) in &states {
+            let held: BTreeSet<WriteId> = states.iter().flat_map(|state| truth.of_siblings(state)).collect();
+            // An unacknowledged version may be all that carries an acknowledged one.
+            let carried = held.iter().filter_map(|write| truth.latest_acknowledged_in(*write));
+            held.iter().copied().chain(carried).for_each(|write| checkpoint.keep(truth, write));
+            // If one version wins, the writes that only its rivals have seen are lost.
+            if run.oracle.findings.one_value.period(key).is_some() {
+                truth.first_disputed(&held).into_iter().for_each(|write| checkpoint.keep(truth, write));
+            }
+        }
+        // The last write of a reaped key may have lost by its time against an earlier delete, which no disk shows any more.
+        checkpoint.floors.retain(|key, _| {
+            let key = &run.clients.keys()[*key];
+            states.contains_key(key) || run.oracle.findings.one_value.period(key).is_none()
+        });
+        for (key, state) in run.clients.earlier_reads().filter(|(_, state)| !state.is_empty()) {
+            states.entry(&run.clients.keys()[key]).or_default().push(state);
+        }
+        checkpoint.settled_changes = run.oracle.data_types.settled(truth, &states);
+        checkpoint
+    }
+
+    /// Returns whether the nodes are done with all requests that had begun. A write that is still on its way to a disk stays open.
+    fn try_close(&mut self, run: &Evidence<'_>, timeout_ns: u64, every_ns: u64) -> bool {
+        let now_ns = run.agenda.now();
+        // A node that is paused before the timeout of a request goes on with it afterwards.
+        if now_ns <= self.quiet_ns.saturating_add(timeout_ns) {
+            self.quiet_ns = run.nodes.iter().map(|it| it.paused_until_ns).fold(self.quiet_ns, u64::max);
+        }
+        let due_ns = self.quiet_ns.saturating_add(timeout_ns + MARGIN_NS);
+        if now_ns < due_ns.max(self.at_ns + every_ns) || run.clients.waits_for_any(&self.requests_begun) {
+            return false;
+        }
+        let truth = run.clients.truth();
+        for payload in Payload::under_way(run.agenda, run.nodes) {
+            match payload {
+                Payload::Request(request) if has_begun(&self.requests_begun, request) => {
+                    self.quiet_ns = now_ns;
+                    return false;
+                }
+                Payload::Request(_) => {}
+                Payload::State(state) => truth.of_siblings(state).for_each(|write| self.keep(truth, write)),
+            }
+        }
+        true
+    }
+
+    fn keep(&mut self, truth: &Truth, write: WriteId) {
+        if let Some((key, place)) = truth.key_of(write).zip(truth.place(write)) {
+            self.keep_from(key, place);
+        }
+    }
+
+    fn keep_from(&mut self, key: usize, place: usize) {
+        self.floors.entry(key).and_modify(|floor| *floor = place.min(*floor));
+    }
+}
+
+impl Checkpoints {
+    pub fn note_abandoned_attempt(&mut self, timeout_ns: u64) {
+        self.abandoned_ns_max = self.abandoned_ns_max.max(timeout_ns);
+    }
+
+    /// The disk of `node` holds `state` after an update.
+    pub fn note_stored_state(
+        &mut self,
+        now_ns: u64,
+        clients: &Clients,
+        oracle: &mut Oracle,
+        node: NodeIndex,
+        key: &Key,
+        state: &Siblings,
+    ) {
+        let truth = clients.truth();
+        if self.open.is_none() && self.judgement.guarantees.is_empty() {
+            return;
+        }
+        for write in truth.of_siblings(state) {
+            self.open.iter_mut().for_each(|open| open.keep(truth, write));
+            if truth.is_forgotten(write) {
+                let facts = Violation::of(ViolationKind::Returned)
+                    .key(key)
+                    .write(write)
+                    .node(node.number())
+                    .at_ns(now_ns);
+                oracle.findings.add(Promise::NoResurrect, facts, || {
+                    let at = seconds(now_ns);
+                    format!("{write} of {key} came to {node} at {at}, long after it had left all disks")
+                });
+            }
+        }
+    }
+
+    /// The rulings on forgotten writes count on a final check of the writes that have replaced them.
+    pub fn take_judgement(&mut self, reads: &FinalReads) -> Judgement {
+        let (mut judgement, is_read) = (mem::take(&mut self.judgement), reads.are_complete());
+        judgement.guarantees.retain(|_, ruling| ruling.violations() > 0 || (is_read && ruling.cases() > 0));
+        judgement.service.retain(|_, ruling| ruling.cases() > 0);
+        judgement
+    }
+
+    /// A run with listed visits has checkpoints too, so that an explicit scenario is judged like the run that it repeats.
+    pub fn forget_old_writes(&mut self, run: &mut Evidence<'_>) {
+        let every_ns = run.scenario.judge_every.ns();
+        if every_ns == 0 || !run.agenda.is_fault_phase() {
+            return;
+        }
+        let visits = run.clients.visits_ended();
+        let is_crowded = visits - self.visits >= VISITS_MAX.max(run.clients.keys().len() as u64);
+        let every_ns = if is_crowded { every_ns.min(MARGIN_NS) } else { every_ns };
+        let timeout_ns = self.abandoned_ns_max.max(run.scenario.cluster.request_timeout.ns());
+        if let Some(checkpoint) = self.open.take_if(|open| open.try_close(run, timeout_ns, every_ns)) {
+            self.judge_and_forget(run, checkpoint);
+        }
+        let has_use = (is_crowded || run.agenda.now() >= every_ns)
+            && run.agenda.now() + every_ns < run.scenario.duration.ns();
+        if self.open.is_none() && has_use && run.faults.copy_processes.is_empty() {
+            (self.open, self.visits) = (Some(Checkpoint::new(run)), visits);
+        }
+    }
+
+    fn judge_and_forget(&mut self, run: &mut Evidence<'_>, checkpoint: Checkpoint) {
+        let Checkpoint { at_ns, requests_begun, mut floors, settled_changes, .. } = checkpoint;
+        let undone = run.clients.undo(&run.faults.undone_periods());
+        let truth = run.clients.truth();
+        floors.retain(|key, floor| *floor > truth.first_place(*key));
+        let obsolete = Obsolete { floors, ..run.oracle.data_types.obsolete(truth, &settled_changes) };
+        let changed = truth.changes().iter().filter(|(change, _)| obsolete.changes.contains(&change.request));
+        let keys = obsolete.floors.keys().copied().chain(changed.map(|(change, _)| change.key));
+        let states: BTreeMap<usize, Siblings> = keys.map(|key| (key, Siblings::default())).collect();
+        let states = states.into_keys().map(|key| (key, run.state_on_disks(key))).collect();
+
+        self.check_obsolete_writes(run, &obsolete, &states, &undone);
+        let with_old_writes = run.judge_keys(&states);
+        let is_old = |request| has_begun(&requests_begun, request);
+        run.clients.forget(&obsolete, is_old);
+        let without_them = run.judge_keys(&states);
+        self.judgement.add(&difference(&with_old_writes, &without_them));
+
+        run.oracle.forget(run.clients.truth(), run.clients.keys(), &obsolete, is_old);
+        let old_gets = run.oracle.facts.service.take_gets_before(at_ns);
+        self.judgement.add(&run.judge_service(&old_gets));
+        let delays = run.delays();
+        let gets = run.oracle.facts.service.log.failed_gets.iter().map(|get| get.attempt.began_ns);
+        let oldest_ns = gets.chain(run.clients.log.first_failure_ns()).fold(at_ns, u64::min);
+        let needed_ns = oldest_ns.saturating_sub(delays.detection_ns + delays.recovery_ns);
+        run.network.outages.forget_before(needed_ns);
+        run.oracle.node_outages.forget_before(needed_ns);
+        run.oracle.facts.forget_before(needed_ns);
+        run.meter.count(Counter::Checkpoints);
+    }
+
+    fn check_obsolete_writes(
+        &mut self,
+        run: &mut Evidence<'_>,
+        obsolete: &Obsolete,
+        states: &BTreeMap<usize, Siblings>,
+        undone: &BTreeSet<WriteId>,
+    ) {
+        let truth = run.clients.truth();
+        let mut history = run.oracle.with_known_outcomes(run.clients.history(), undone);
+        run.clients.pending_writes().for_each(|write| history.record(write));
+        history.retain(|write| truth.key_of(write.id).is_some_and(|key| states.contains_key(&key)));
+        let copy =
+            |state| vec![Copy { node: "all nodes".into(), versions: truth.of_siblings(state).collect() }];
+        let copies: Copies =
+            states.iter().map(|(key, state)| (run.clients.keys()[*key].to_string(), copy(state))).collect();
+        let mut lost = run.check_history(&history, &copies).lost;
+        lost.retain(|lost| truth.is_obsolete(lost.write.id, obsolete));
+        history.retain(|write| truth.is_obsolete(write.id, obsolete));
+        run.oracle.count_cases(&history);
+        self.acked_writes += history.acked().count() as u64;
+        self.deletes +=
+            history.writes().filter(|it| it.deletes && it.outcome == Outcome::Acked).count() as u64;
+        run.note_lost(&lost);
+        self.lost.count += lost.len() as u64;
+        self.lost.examples.extend(lost.into_iter().map(|lost| lost.why));
+        self.lost.examples.truncate(Violations::EXAMPLES_MAX);
+    }
+}
+
+fn has_begun(requests_begun: &[u64], RequestId(id): RequestId) -> bool {
+    requests_begun.get((id >> 64) as usize).is_some_and(|begun| id as u64 <= *begun)
+}
+
+/// Returns the cases, violations and exemptions that `whole` has beyond `part`.
+fn difference(whole: &Judgement, part: &Judgement) -> Judgement {
+    let mut rest = Judgement::default();
+    rest.violations.extend(whole.violations.iter().filter(|it| !part.violations.contains(it)).cloned());
+    for ((guarantee, whole), part) in whole.guarantees.iter().zip(part.guarantees.values()) {
+        let examples = whole.examples().iter().filter(|it| !part.examples().contains(it)).cloned().collect();
+        let violations = Violations { count: whole.violations().saturating_sub(part.violations()), examples };
+        let ruling: Ruling = violations.ruling(whole.cases().saturating_sub(part.cases()), "");
+        rest.guarantees.insert(*guarantee, ruling);
+    }
+    for (exemption, uses) in &whole.exemptions {
+        rest.exempt(*exemption, uses.saturating_sub(part.exemptions.get(exemption).copied().unwrap_or(0)));
+    }
+    rest
+}

@@ -1,0 +1,254 @@
+//! Collects the facts that can excuse a failed request: what really happened on the disks, and which messages really arrived.
+
+use cartwheel_check::{Internals, Outage, Part};
+use cartwheel_core::id::RequestId;
+use cartwheel_core::message::{ForwardMessage, MembershipMessage, Message, ReplicaMessage};
+use cartwheel_core::storage::StorageOp;
+use cartwheel_core::{Event, Input, Key, Output};
+
+use super::disk_queues::{Access, DiskQueues};
+use super::limits::HintRoom;
+use super::oracle::ClusterSnapshot;
+use super::service::ServiceRecord;
+use crate::node_index::NodeIndex;
+use crate::scenario::{Fault, FurtherKeys, Scenario};
+use crate::simulator::lookup::Lookup;
+
+#[derive(Debug, Default)]
+pub(crate) struct Facts {
+    pub queues: DiskQueues,
+    pub hint_room: HintRoom,
+    pub service: ServiceRecord,
+    /// The last time at which each thing happened to each key.
+    keys: Lookup<Key, Vec<(KeyFact, u64)>>,
+    /// The last time at which each write was too large for a disk.
+    pub too_large: Lookup<RequestId, u64>,
+    nodes: Vec<NodeFacts>,
+    /// A single access that the scenario makes longer than this is a stall of its disk.
+    hang_ns: u64,
+    disk_faults: Vec<Outage>,
+    suspicions: Vec<Outage>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyFact {
+    /// The first node told the second one to coordinate a write.
+    PassedOn(NodeIndex, NodeIndex),
+    /// The node refused a hint for which it had no room.
+    NoRoom(NodeIndex),
+    /// The disk of the node got a copy where it had none.
+    NewCopy(NodeIndex),
+    /// The digest of a copy arrived at the node.
+    Digest(NodeIndex),
+}
+
+#[derive(Clone, Debug)]
+struct NodeFacts {
+    peers: Vec<PeerFacts>,
+    /// The last time at which the node had yet to fetch data that it had lost.
+    recovering_ns: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct PeerFacts {
+    suspected_since_ns: Option<u64>,
+    /// The peer's state of the cluster has arrived since the start. Before that, the node may be an old copy for all it knows.
+    is_compared: bool,
+    /// The last time at which the node's data could not count at the peer: one of them had yet to compare, or the node took no part.
+    withheld_ns: Option<u64>,
+}
+
+impl Facts {
+    pub fn new(scenario: &Scenario, further: &FurtherKeys) -> Self {
+        let cluster = &scenario.cluster;
+        let nodes = (cluster.nodes + cluster.spares) as usize;
+        Self {
+            queues: DiskQueues::new(scenario, further),
+            hang_ns: cluster.request_timeout.ns() / 6,
+            service: ServiceRecord::new(scenario),
+            nodes: vec![NodeFacts { peers: vec![PeerFacts::default(); nodes], recovering_ns: None }; nodes],
+            ..Self::default()
+        }
+    }
+
+    pub fn note(&mut self, now_ns: u64, key: &Key, fact: KeyFact) {
+        let facts = self.keys.get_or_insert_with(key.clone(), Vec::new);
+        facts.retain(|(other, _)| *other != fact);
+        facts.push((fact, now_ns));
+    }
+
+    pub fn has_happened(&self, since_ns: u64, key: &Key, fact: KeyFact) -> bool {
+        self.keys
+            .get(key)
+            .is_some_and(|facts| facts.iter().any(|(it, at_ns)| *it == fact && *at_ns >= since_ns))
+    }
+
+    pub fn had_disk_fault(&self, since_ns: u64, node: NodeIndex) -> bool {
+        self.disk_faults.iter().any(|it| it.part == Part::Node(node.number()) && *it.period.end() >= since_ns)
+    }
+
+    pub fn was_recovering(&self, since_ns: u64, node: NodeIndex) -> bool {
+        self.nodes[node.position()].recovering_ns >= Some(since_ns)
+    }
+
+    pub fn has_withheld(&self, since_ns: u64, node: NodeIndex, from: NodeIndex) -> bool {
+        self.nodes[node.position()].peers[from.position()].withheld_ns >= Some(since_ns)
+    }
+
+    /// All faults end at `end_ns`.
+    pub fn on_fault(&mut self, now_ns: u64, fault: &Fault, end_ns: u64) {
+        let lasts_ns = fault.clone().lasts_mut().map_or(0, |lasts| lasts.ns());
+        let until_ns = now_ns.saturating_add(lasts_ns).min(end_ns).max(now_ns);
+        if let Fault::DiskStall { node, .. } | Fault::DiskFull { node, .. } = fault {
+            self.on_disk_fault(NodeIndex::from_number(*node), now_ns, until_ns);
+        }
+        self.on_disturbance(now_ns, until_ns);
+    }
+
+    /// The disk needs `takes_ns` for `op` itself, without any queue. `None` stands for a sync.
+    pub fn on_disk_work(&mut self, now_ns: u64, node: NodeIndex, op: Option<&StorageOp>, takes_ns: u64) {
+        let access = match op {
+            Some(StorageOp::Read { .. }) => Some(Access::Read),
+            Some(StorageOp::Apply { .. }) => Some(Access::Update),
+            None | Some(StorageOp::SaveCluster { .. }) => None,
+            // The cluster itself chooses how much it scans.
+            Some(_) => return,
+        };
+        if takes_ns > self.hang_ns {
+            self.on_disk_fault(node, now_ns, now_ns + takes_ns);
+        } else {
+            self.queues.on_work(now_ns, node, access, takes_ns);
+        }
+    }
+
+    pub fn on_disk_fault(&mut self, node: NodeIndex, from_ns: u64, until_ns: u64) {
+        self.disk_faults.push(Outage {
+            part: Part::Node(node.number()),
+            period: from_ns..=until_ns,
+            is_total: false,
+        });
+        self.on_disturbance(from_ns, until_ns);
+    }
+
+    fn on_disturbance(&mut self, now_ns: u64, until_ns: u64) {
+        self.queues.on_fault(now_ns, until_ns);
+        self.service.on_fault(now_ns, until_ns);
+    }
+
+    /// A fault lasts until its node takes part again, and until the data has moved that it makes move.
+    pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) {
+        let now_ns = snapshot.at_ns;
+        let is_disturbed = snapshot.processes.iter().filter(|it| !it.is_gone()).any(|process| {
+            let moves_data =
+                process.status().is_some_and(|it| it.recovering() > 0 || it.cluster().ring.phase().is_some());
+            moves_data || process.up_since(now_ns).is_none() || !process.takes_part(now_ns)
+        });
+        if is_disturbed && self.service.has_had_fault() {
+            self.on_disturbance(now_ns, now_ns);
+        }
+        self.hint_room.inspect(snapshot);
+    }
+
+    pub fn on_stop(&mut self, now_ns: u64, node: NodeIndex) {
+        self.queues.on_stop(now_ns, node);
+        for peer in NodeIndex::all(self.nodes.len()) {
+            self.end_suspicion(now_ns, node, peer);
+            self.peer(node, peer).is_compared = false;
+        }
+    }
+
+    pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, input: &Input) {
+        let (now_ns, Some(status)) = (snapshot.at_ns, snapshot.status(node.id())) else { return };
+        if status.recovering() > 0 {
+            self.nodes[node.position()].recovering_ns = Some(now_ns);
+        }
+        let Input::Peer { from, message } = input else { return };
+        let from = NodeIndex::from_id(*from);
+        self.end_suspicion(now_ns, node, from);
+        if let Message::Replica(ReplicaMessage::ReadReply { .. } | ReplicaMessage::DigestReply { .. }) =
+            message
+            && snapshot.processes[node.position()].starts > 1
+            && !self.peer(node, from).is_compared
+        {
+            self.peer(from, node).withheld_ns = Some(now_ns);
+        }
+        let Message::Membership(message) = message else { return };
+        self.peer(node, from).is_compared |= match message {
+            MembershipMessage::State { cluster, .. } => cluster.is_same_cluster(status.cluster()),
+            MembershipMessage::Digest { digest, .. } | MembershipMessage::Greeting { digest, .. } => {
+                *digest == status.cluster_digest()
+            }
+            MembershipMessage::Occupied(_) => false,
+        };
+    }
+
+    pub fn on_output(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, output: &Output) {
+        let (now_ns, process) = (snapshot.at_ns, &snapshot.processes[node.position()]);
+        match output {
+            Output::Storage(request) => self.queues.on_submitted(now_ns, node, request.ticket),
+            Output::Send {
+                to,
+                message:
+                    Message::Forward(ForwardMessage::Proceed { key, .. } | ForwardMessage::Request { key, .. }),
+            } => {
+                self.note(now_ns, key, KeyFact::PassedOn(node, NodeIndex::from_id(*to)));
+            }
+            Output::Send {
+                to,
+                message: Message::Replica(ReplicaMessage::ReadReply { result: Err(_), .. }),
+            } => {
+                let peer = self.peer(node, NodeIndex::from_id(*to));
+                if (process.starts > 1 && !peer.is_compared) || !process.takes_part(now_ns) {
+                    peer.withheld_ns = Some(now_ns);
+                }
+            }
+            Output::Event(Event::Suspected { node: peer }) => {
+                self.peer(node, NodeIndex::from_id(*peer)).suspected_since_ns.get_or_insert(now_ns);
+            }
+            Output::Event(Event::Alive { node: peer }) => {
+                self.end_suspicion(now_ns, node, NodeIndex::from_id(*peer));
+            }
+            // The node begins as after a start.
+            Output::Event(Event::OldDataKept | Event::OldCopy { .. }) => {
+                self.nodes[node.position()].peers.iter_mut().for_each(|peer| peer.is_compared = false);
+            }
+            _ => {}
+        }
+    }
+
+    fn peer(&mut self, node: NodeIndex, peer: NodeIndex) -> &mut PeerFacts {
+        &mut self.nodes[node.position()].peers[peer.position()]
+    }
+
+    fn end_suspicion(&mut self, now_ns: u64, node: NodeIndex, peer: NodeIndex) {
+        if let Some(since_ns) = self.peer(node, peer).suspected_since_ns.take() {
+            self.suspicions.push(suspicion(node, peer, since_ns, now_ns));
+        }
+    }
+
+    pub fn internals(&self, now_ns: u64) -> Internals {
+        let mut internals = Internals::default();
+        (internals.disk_faults, internals.suspicions) = (self.disk_faults.clone(), self.suspicions.clone());
+        let all = || NodeIndex::all(self.nodes.len());
+        for (node, facts) in all().zip(&self.nodes) {
+            let lasting =
+                |(peer, it): (_, &PeerFacts)| Some(suspicion(node, peer, it.suspected_since_ns?, now_ns));
+            internals.suspicions.extend(all().zip(&facts.peers).filter_map(lasting));
+        }
+        self.queues.tell(now_ns, &mut internals);
+        internals
+    }
+
+    pub fn forget_before(&mut self, at_ns: u64) {
+        for outages in [&mut self.disk_faults, &mut self.suspicions] {
+            outages.retain(|outage| *outage.period.end() >= at_ns);
+        }
+        self.keys.retain(|_, facts| facts.last().is_some_and(|(_, ns)| *ns >= at_ns));
+        self.too_large.retain(|_, ns| *ns >= at_ns);
+        self.queues.forget_before(at_ns);
+    }
+}
+
+fn suspicion(node: NodeIndex, peer: NodeIndex, from_ns: u64, until_ns: u64) -> Outage {
+    Outage { part: Part::Link(node.number(), peer.number()), period: from_ns..=until_ns, is_total: false }
+}

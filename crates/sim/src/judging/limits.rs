@@ -1,0 +1,64 @@
+//! Measures on the disks whether a limit that a node cites was really reached.
+
+use std::collections::BTreeMap;
+
+use cartwheel_core::id::NodeId;
+use cartwheel_core::replica::{Change, Update, WriteContent};
+use cartwheel_core::version::{SIBLINGS_MAX, Siblings, Value};
+use cartwheel_core::{Config, Key};
+
+use super::oracle::ClusterSnapshot;
+use crate::node_index::NodeIndex;
+use crate::scenario::ClusterSpec;
+use crate::simulator::nodes::disk::Disk;
+
+/// Applies `update` without its limit, and compares the result with the limits of the scenario.
+pub fn is_too_large(cluster: &ClusterSpec, disk: &Disk, key: &Key, update: &Update) -> bool {
+    let Update::CoordinateWithin { coordinate, .. } = update else { return false };
+    let Ok((_, Change { siblings: after, .. })) = coordinate.apply(disk.record(key)) else { return false };
+    let before = disk.read(key);
+    if coordinate.write().is_some_and(|write| matches!(write.value, WriteContent::Changed(_))) {
+        let sizes = after.versions().iter().filter_map(|version| match &version.value {
+            Value::DataType(value) => Some(value.size_bytes()),
+            _ => None,
+        });
+        return cluster.data_type_bytes_max.is_some_and(|max| sizes.max() > Some(max));
+    }
+    let count = |state: &Siblings| state.versions().iter().filter(|it| !it.has_expired()).count();
+    let bytes_max = cluster.siblings_bytes_max.unwrap_or(u64::MAX).max(before.value_bytes());
+    count(&after) > SIBLINGS_MAX.max(count(before))
+        || (after.versions().len() > 1 && after.value_bytes() > bytes_max)
+}
+
+/// The bytes of the hints that each disk has taken for each home since it last had none. A node measures a hint when it stores it,
+/// so the present sizes would not do.
+#[derive(Debug, Default)]
+pub struct HintRoom(BTreeMap<(NodeIndex, NodeId), u64>);
+
+impl HintRoom {
+    pub fn on_start(&mut self, node: NodeIndex, disk: &Disk) {
+        self.0.retain(|(of, _), _| *of != node);
+        self.0.extend(disk.hint_totals().into_iter().map(|(home, it)| ((node, home), it.bytes.max(it.keys))));
+    }
+
+    pub fn on_update(&mut self, node: NodeIndex, change: &Change) {
+        for home in &change.newly_owed {
+            *self.0.entry((node, *home)).or_default() += change.siblings.value_bytes().max(1);
+        }
+    }
+
+    /// A node learns that its last hint is gone while it delivers hints.
+    pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) {
+        self.0.retain(|(node, home), _| {
+            snapshot.disk(node.id()).hint_index.get(home).is_some_and(|keys| !keys.is_empty())
+                || snapshot.status(node.id()).is_some_and(|status| {
+                    !status.hints_idle() && status.hints().iter().any(|(of, _)| of == home)
+                })
+        });
+    }
+
+    pub fn is_full(&self, config: &Config, home: NodeId) -> bool {
+        let bytes = self.0.get(&(NodeIndex::from_id(config.node), home));
+        !config.healing.hints || bytes.is_some_and(|bytes| *bytes >= config.hint_bytes_max)
+    }
+}

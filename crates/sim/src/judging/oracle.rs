@@ -1,0 +1,584 @@
+//! Oracles check the cluster's promises while a simulation runs. They can look inside the nodes and their disks.
+//!
+//! The simulator tells the [`Oracle`] about every input and output of a node, every update of a disk, and every fault.
+//! Each promise is checked in its own file. The oracles also help `cartwheel-check` to explain what it finds.
+
+mod application;
+mod at_rest;
+mod change_log;
+mod client_view;
+mod cluster_snapshot;
+mod contexts;
+mod data_types;
+mod dots;
+mod durable;
+mod ending;
+#[cfg(test)]
+mod exemption_tests;
+mod expiry;
+mod findings;
+mod forgetting;
+mod handoff;
+mod hints;
+mod hints_suffice;
+pub(crate) mod ledger;
+mod listing;
+mod losses;
+mod no_undo;
+mod node_outages;
+mod once_per_request;
+mod one_value;
+mod operator_acts;
+mod overlap;
+mod placement;
+mod quorum;
+mod reaped_tombstones;
+mod recovery;
+mod regular_reads;
+mod replica_requests;
+mod ring_converge;
+mod ring_steps;
+mod saved_state;
+mod siblings;
+#[cfg(test)]
+mod test_history;
+mod trees;
+mod updates;
+mod version_drops;
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+use cartwheel_check::{Violation, ViolationKind, WriteId};
+use cartwheel_core::flaw::Flaw;
+use cartwheel_core::id::{NodeId, RequestId};
+use cartwheel_core::listing::ListingMessage;
+use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
+use cartwheel_core::ring::Partition;
+use cartwheel_core::storage::{StorageCompletion, StorageOp, Ticket};
+use cartwheel_core::version::Policy;
+use cartwheel_core::{Answer, ClientError, ClientOp, ClientReply, Event, Input, InvalidRequest, Key, Output};
+pub(crate) use cluster_snapshot::{ClusterSnapshot, Rings};
+pub use dots::NodeStart;
+pub(crate) use findings::Findings;
+
+use self::at_rest::RestOracle;
+use self::change_log::ChangeLog;
+use self::contexts::ContextOracle;
+use self::data_types::DataTypeOracle;
+use self::dots::DotOracle;
+use self::durable::Claim;
+use self::expiry::ExpiryOracle;
+use self::findings::found;
+use self::handoff::HandoffOracle;
+use self::hints::{DeliveryLimit, HintOracle};
+use self::hints_suffice::HintsSufficeOracle;
+use self::ledger::LedgerOracle;
+use self::listing::ListingOracle;
+use self::no_undo::UndoOracle;
+use self::node_outages::NodeOutages;
+use self::once_per_request::OncePerRequestOracle;
+use self::operator_acts::OperatorActOracle;
+use self::overlap::OverlapOracle;
+use self::placement::PlacementOracle;
+use self::quorum::{NodeKnowledge, PendingPut, QuorumNeeds, QuorumOracle};
+use self::reaped_tombstones::ReapedTombstones;
+use self::recovery::RecoveryOracle;
+use self::regular_reads::RegularOracle;
+use self::ring_converge::RingConvergeOracle;
+use self::ring_steps::RingStepOracle;
+use self::saved_state::SavedStateOracle;
+use self::siblings::SiblingOracle;
+use self::version_drops::VersionDrops;
+use super::facts::{Facts, KeyFact};
+use super::request_samples::RequestSamples;
+use crate::explanation::words::{join, seconds};
+use crate::node_index::NodeIndex;
+use crate::scenario::{FurtherKeys, Promise, Scenario};
+use crate::simulator::lookup::Lookup;
+use crate::simulator::nodes::disk::Loss;
+
+const INSPECTION_INTERVAL_NS: u64 = 250_000_000;
+
+/// Passes the events of a run on to the oracles, and collects the violations that they find.
+#[derive(Debug, Default)]
+pub(crate) struct Oracle {
+    pub findings: Findings,
+    /// The facts of the first lost writes.
+    pub lost: Vec<Violation>,
+    pub request_samples: RequestSamples,
+    pub node_outages: NodeOutages,
+    pub facts: Facts,
+    dots: DotOracle,
+    pub once_per_request: OncePerRequestOracle,
+    pub version_drops: VersionDrops,
+    known: NodeKnowledge,
+    quorums: QuorumOracle,
+    regular_reads: RegularOracle,
+    overlap: OverlapOracle,
+    operator_acts: OperatorActOracle,
+    placement: PlacementOracle,
+    ring_converge: RingConvergeOracle,
+    ring_steps: RingStepOracle,
+    saved_state: SavedStateOracle,
+    handoff: HandoffOracle,
+    hints: HintOracle,
+    pub data_types: DataTypeOracle,
+    /// Only the data types of an application have logs.
+    change_logs: BTreeMap<Key, ChangeLog>,
+    pub siblings: SiblingOracle,
+    pub undo: UndoOracle,
+    pub expiry: ExpiryOracle,
+    pub ledger: LedgerOracle,
+    listing: ListingOracle,
+    contexts: ContextOracle,
+    hints_suffice: HintsSufficeOracle,
+    recovery: RecoveryOracle,
+    /// A fault has restored an older copy of these disks, or has destroyed synced updates on them.
+    outdated_disks: BTreeSet<NodeId>,
+    /// The writes that each old copy held when it was restored.
+    restored_writes: BTreeMap<NodeIndex, BTreeSet<WriteId>>,
+    /// These nodes were restored, or started again without a saved state of the cluster, so they cannot know what they lack.
+    pub in_doubt: BTreeSet<NodeId>,
+    pub rest: RestOracle,
+    /// The keys of which a fault has just destroyed copies. `None` stands for all keys.
+    new_losses: Vec<Option<Key>>,
+    /// The writes of plain values whose last copy a fault has destroyed.
+    destroyed: BTreeSet<WriteId>,
+    /// The node that is about to put its store aside. This is its own choice, and no fault.
+    starting_over: BTreeSet<NodeId>,
+    /// The request that carried out each write.
+    requests: Lookup<WriteId, RequestId>,
+    /// Reads of a node's own disk for its clients, each with its time and key.
+    local_reads: Lookup<(NodeId, Ticket), (u64, Key)>,
+    /// The node is handling a request of a peer. Its reads are then not for its own clients.
+    is_serving_peer: bool,
+    last_inspection_ns: u64,
+    inspections: usize,
+}
+
+impl Oracle {
+    pub fn new(scenario: &Scenario, further: &FurtherKeys) -> Self {
+        let cluster = &scenario.cluster;
+        let policy = if cluster.last_write_wins { Policy::LastWriteWins } else { Policy::KeepSiblings };
+        let ignores_owners = matches!(scenario.flaw, Some(Flaw::AmnesiaReusesActor | Flaw::ActorFromClock));
+        Self {
+            findings: Findings::new(policy),
+            node_outages: NodeOutages::new(cluster.nodes + cluster.spares),
+            facts: Facts::new(scenario, further),
+            dots: DotOracle::new(ignores_owners),
+            hints: HintOracle::new(DeliveryLimit::of(scenario)),
+            data_types: DataTypeOracle::new(scenario),
+            undo: UndoOracle::new(scenario),
+            expiry: ExpiryOracle::new(scenario),
+            ledger: LedgerOracle::new(scenario, further),
+            listing: ListingOracle::new(scenario),
+            hints_suffice: HintsSufficeOracle::new(scenario),
+            ..Self::default()
+        }
+    }
+
+    pub fn reaped_tombstones(&self) -> &ReapedTombstones {
+        &self.known.reaped_tombstones
+    }
+
+    pub fn on_start(&mut self, node: NodeIndex, start: NodeStart) {
+        self.dots.on_start(node, start);
+        self.once_per_request.on_start(node);
+        self.ring_converge.on_start(start.store);
+    }
+
+    /// The disk of `node` is already in its state after the power cut.
+    pub fn on_crash(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
+        let id = node.id();
+        self.node_outages.on_stop(snapshot.at_ns, node);
+        self.facts.on_stop(snapshot.at_ns, node);
+        self.quorums.on_crash(id);
+        self.regular_reads.on_crash(id);
+        self.overlap.on_crash(id);
+        self.known.replica_requests.on_crash(id);
+        self.contexts.on_crash(id);
+        self.listing.on_crash(id);
+        self.listing.on_disk_changed(snapshot, id);
+        self.local_reads.retain(|(at, _), _| *at != id);
+        self.check_trees(snapshot, node, "after a crash");
+    }
+
+    pub fn on_disk_lost(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
+        self.known.losses.on_disk_lost(snapshot.at_ns, node.id());
+        self.regular_reads.on_copy_lost(node.id(), None);
+        self.overlap.on_data_lost(|key| snapshot.homes(key).contains(&node.id()));
+        if !self.starting_over.remove(&node.id()) {
+            self.new_losses.push(None);
+        }
+        self.recovery.on_disk_lost(snapshot, node.id());
+        self.outdated_disks.remove(&node.id());
+        self.restored_writes.remove(&node);
+        self.listing.on_disk_lost(snapshot, node.id());
+        self.listing.on_disk_changed(snapshot, node.id());
+        self.check_trees(snapshot, node, "after the disk was wiped");
+    }
+
+    pub fn on_disk_restored(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
+        self.on_disk_lost(snapshot, node);
+        self.overlap.on_disk_restored(snapshot.disk(node.id()).cluster.as_ref().map(|saved| &saved.ring));
+        self.recovery.on_disk_restored(node.id());
+        let held = snapshot.disk(node.id()).states().flat_map(|(_, state)| snapshot.truth.of_siblings(state));
+        self.restored_writes.insert(node, held.collect());
+        self.outdated_disks.insert(node.id());
+    }
+
+    /// The store of `node` has detected that it lacks data, and continues with a new store id.
+    pub fn on_store_renewed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
+        self.known.losses.on_disk_damaged(node.id());
+        self.recovery.on_store_renewed(snapshot, node.id());
+    }
+
+    /// The disk of `node` has lost synced data, or reports a loss, although no fault has taken anything from it.
+    pub fn on_unexplained_loss(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, loss: &Loss) {
+        let (at, node) = (seconds(snapshot.at_ns), node.id());
+        let facts = found(ViolationKind::Other, node, snapshot.at_ns);
+        self.findings.add(Promise::DurableAck, facts, || {
+            let keys = join(&loss.synced, " ");
+            format!("the sound disk of {node} lacked what it had synced at {at}: [{keys}]")
+        });
+    }
+
+    /// A fault has taken a synced record, or its latest state, from the disk of `node`.
+    pub fn on_key_lost(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, key: &Key) {
+        self.outdated_disks.insert(node.id());
+        self.known.losses.on_key_lost(snapshot.at_ns, node.id(), key);
+        self.regular_reads.on_copy_lost(node.id(), Some(key));
+        self.overlap.on_data_lost(|of| of == key && snapshot.homes(key).contains(&node.id()));
+        self.new_losses.push(Some(key.clone()));
+        self.listing.on_disk_changed(snapshot, node.id());
+        self.check_trees(snapshot, node, "after a key was wiped");
+    }
+
+    /// A node was removed from the cluster permanently, together with its disk.
+    pub fn on_node_destroyed(&mut self) {
+        self.new_losses.push(None);
+    }
+
+    pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
+        self.overlap.on_ring_changed(snapshot, node.id(), &mut self.findings);
+        self.placement.on_ring_changed(snapshot, node.id(), &mut self.findings);
+        self.ring_steps.on_ring_changed(
+            snapshot,
+            (&self.known.losses, &self.ledger),
+            node.id(),
+            &mut self.findings,
+        );
+        self.recovery.on_ring_changed(snapshot, node.id());
+        self.listing.on_refusal(node.id());
+        self.ring_converge.check_node(snapshot, node.id(), &mut self.findings);
+    }
+
+    pub fn on_members_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
+        self.ring_converge.check_node(snapshot, node.id(), &mut self.findings);
+    }
+
+    pub fn on_stop_allowed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
+        self.recovery.on_stop_allowed(snapshot, node.id(), &mut self.findings);
+    }
+
+    fn check_trees(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, what: &str) {
+        let disk = snapshot.disk(node.id());
+        trees::check(snapshot.at_ns, node, what, disk, &mut self.findings);
+    }
+
+    pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, input: &Input) {
+        self.node_outages.on_input(snapshot, node);
+        self.facts.on_input(snapshot, node, input);
+        let node = node.id();
+        self.is_serving_peer = false;
+        match input {
+            Input::Client(request) if self.ledger.judges(&request.key) => {
+                self.findings.one_value.on_use(snapshot, node, &request.key);
+            }
+            Input::Client(request) => {
+                let id = match &request.op {
+                    ClientOp::Put { value, .. } => snapshot.truth.own_request(request.request, value),
+                    _ => request.request,
+                };
+                self.quorums.on_request(snapshot, node, id, request);
+                self.findings.one_value.on_use(snapshot, node, &request.key);
+                self.expiry.on_request(snapshot, node, request);
+                // This check takes longer with each write, and the run of an application forgets none.
+                if !self.data_types.is_of_application {
+                    self.contexts.on_request(node, request.call, &request.key);
+                }
+                if let ClientOp::Get(_) = &request.op {
+                    self.regular_reads.on_get(snapshot.at_ns, node, request.call, &request.key);
+                    self.overlap.on_get(snapshot, node, request.call, &request.key);
+                } else {
+                    self.once_per_request.on_client_request(node, id);
+                    self.overlap.on_put(snapshot, node, id);
+                }
+            }
+            Input::Peer { from, message: Message::Replica(message) } => {
+                self.is_serving_peer =
+                    matches!(message, ReplicaMessage::Read { .. } | ReplicaMessage::ReadDigest { .. });
+                self.on_replica_message(snapshot.at_ns, node, *from, message);
+            }
+            // After a change of the cluster's state, a node may continue requests of its own clients.
+            Input::Peer { message: Message::Membership(_), .. } => {}
+            Input::Peer { message, .. } => {
+                self.is_serving_peer = true;
+                if let Message::Forward(
+                    ForwardMessage::Request { request, value, .. }
+                    | ForwardMessage::Offer { request, value, .. },
+                ) = message
+                {
+                    self.overlap.on_put(snapshot, node, snapshot.truth.own_request_of(*request, value));
+                }
+            }
+            Input::Storage(StorageCompletion::Read { ticket, result }) => {
+                if let Some((at_ns, key)) = self.local_reads.remove(&(node, *ticket))
+                    && let Ok(held) = result
+                {
+                    self.quorums.on_replica_state(node, node, at_ns, &key, Ok(held));
+                }
+            }
+            Input::Storage(StorageCompletion::Found { result: Err(_), .. }) => self.listing.on_refusal(node),
+            Input::Coverage(request) => self.listing.on_request(snapshot, node, request, &self.recovery),
+            Input::Admin(request) => {
+                self.operator_acts.on_request(node, request);
+                self.facts.service.log.loads = None;
+                self.expiry.on_admin_request(&request.op);
+                self.findings.one_value.on_request(snapshot.at_ns, &request.op);
+            }
+            Input::Storage(_) | Input::Timeout => {}
+        }
+    }
+
+    fn on_replica_message(&mut self, at_ns: u64, node: NodeId, from: NodeId, message: &ReplicaMessage) {
+        if let Some(op) = message.acknowledges() {
+            self.known.replica_requests.on_acknowledgement(node, op, from);
+        }
+        let (op, held) = match message {
+            ReplicaMessage::ReadReply { op, result: Ok(held) } => (op, Ok(held)),
+            ReplicaMessage::DigestReply { op, digest } => (op, Err(*digest)),
+            _ => return,
+        };
+        if let Some(read) = self.known.replica_requests.get(node, *op) {
+            if held.is_err() {
+                self.facts.note(at_ns, &read.key, KeyFact::Digest(NodeIndex::from_id(node)));
+            }
+            self.quorums.on_replica_state(node, from, read.at_ns, &read.key, held);
+        }
+    }
+
+    pub fn on_output(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, output: &Output) {
+        self.facts.on_output(snapshot, node, output);
+        let node = node.id();
+        self.rest.on_output(snapshot.at_ns, node, output);
+        self.quorums.end_waits(snapshot, node);
+        self.saved_state.on_output(snapshot, node, output, &mut self.findings);
+        match output {
+            Output::Reply(reply) => self.on_client_reply(snapshot, node, reply),
+            Output::Send { to, message: Message::Replica(message) } => {
+                self.on_replica_message_sent(snapshot, node, *to, message);
+            }
+            Output::Send {
+                to,
+                message:
+                    Message::Forward(
+                        ForwardMessage::Request { op, request, key, value, needs, .. }
+                        | ForwardMessage::Offer { op, request, key, value, needs, .. },
+                    ),
+            } if !self.ledger.judges(key) => {
+                let (total, homes) = (usize::from(needs.total), usize::from(needs.homes));
+                let needs = QuorumNeeds { n: needs.n, total, homes, sloppy: needs.sloppy };
+                let request = snapshot.truth.own_request_of(*request, value);
+                self.once_per_request.on_forward(node, *to, request);
+                let put = PendingPut { at_ns: snapshot.at_ns, request, key: key.clone(), needs };
+                self.quorums.on_forward(node, *op, put);
+            }
+            Output::Send {
+                to,
+                message: Message::Forward(ForwardMessage::Reply { op, result: Ok(answer) }),
+            } => {
+                if let Some(put) = self.quorums.forwarded_put(*to, *op) {
+                    self.on_put_acknowledged(snapshot, node, put, answer);
+                }
+            }
+            Output::Storage(request) => {
+                if let StorageOp::Apply { key, .. } = &request.op {
+                    self.findings.one_value.on_use(snapshot, node, key);
+                }
+                if let StorageOp::Read { key } = &request.op
+                    && !self.is_serving_peer
+                {
+                    self.local_reads.insert((node, request.ticket), (snapshot.at_ns, key.clone()));
+                }
+            }
+            Output::Event(Event::OldDataKept) => self.on_old_data_kept(snapshot, node),
+            Output::Event(Event::OldCopy { .. }) => self.on_old_copy(snapshot, node),
+            Output::Event(Event::HintRefused { home, key }) => {
+                self.on_hint_refused(snapshot, node, *home, key);
+            }
+            Output::Event(Event::PartitionRecovered { partition }) => {
+                self.on_partition_recovered(snapshot, node, *partition);
+            }
+            Output::Send {
+                to,
+                message: Message::Coverage(ListingMessage::Answer { result: Err(_), .. }),
+            } => {
+                self.listing.on_refusal(*to);
+            }
+            Output::Coverage(reply) => {
+                self.listing.on_reply(snapshot, node, reply, &self.expiry, &mut self.findings);
+            }
+            Output::StartOver { .. } => {
+                self.starting_over.insert(node);
+                let has_lost = self.known.losses.has_lost(node);
+                self.ring_converge.on_store_set_aside(snapshot, node, has_lost, &mut self.findings);
+            }
+            Output::AdminReply(reply) => self.operator_acts.on_reply(snapshot, node, reply),
+            Output::Send { .. } | Output::Event(_) | Output::Contact { .. } => {}
+        }
+    }
+
+    fn on_partition_recovered(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, partition: Partition) {
+        self.recovery.on_partition_recovered(node, partition);
+        let own = snapshot.status(node).and_then(|status| status.cluster().members.get(&node));
+        if own.is_some_and(|own| own.lost.value)
+            && !self.known.losses.has_lost(node)
+            && !self.in_doubt.contains(&node)
+        {
+            let facts = found(ViolationKind::NeedlessRecovery, node, snapshot.at_ns);
+            self.findings.add(Promise::RingConverge, facts, || {
+                let (at, number) = (seconds(snapshot.at_ns), partition.0);
+                format!(
+                    "{node} had no vote on partition {number} until {at}, although it has never lost data"
+                )
+            });
+        }
+    }
+
+    fn on_hint_refused(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, home: NodeId, key: &Key) {
+        let node = NodeIndex::from_id(node);
+        if self.facts.hint_room.is_full(&snapshot.processes[node.position()].config, home) {
+            self.facts.note(snapshot.at_ns, key, KeyFact::NoRoom(node));
+            self.hints_suffice.on_hint_refused(snapshot.at_ns, home, key);
+        }
+    }
+
+    fn on_replica_message_sent(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        to: NodeId,
+        message: &ReplicaMessage,
+    ) {
+        self.known.replica_requests.on_message(snapshot.at_ns, node, message);
+        if let Some(op) = message.acknowledges()
+            && let Some(request) = self.known.replica_requests.get(to, op)
+            && let Some(state) = &request.state
+            && !self.ledger.judges(&request.key)
+        {
+            let (key, since_ns, known) = (&request.key, request.at_ns, &self.known);
+            let claim = Claim { node, key, state, since_ns };
+            let holds = claim.holds(snapshot, &known.losses)
+                || (known.losses.is_dropped_since(since_ns, node, key)
+                    && known.reaped_tombstones.are_optional(snapshot.truth, key, state));
+            durable::check_acknowledgement(snapshot.at_ns, to, claim, holds, &mut self.findings);
+        }
+        if let ReplicaMessage::ReadReply { op, result: Ok(held) } = message
+            && held.is_empty()
+            && let Some(request) = self.known.replica_requests.get(to, *op)
+        {
+            self.recovery.on_empty_reply(snapshot, node, to, &request.key, &mut self.findings);
+        }
+    }
+
+    fn on_client_reply(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, reply: &ClientReply) {
+        let (call, answer) = ((node, reply.call), reply.result.as_ref().ok());
+        if let (Some(put), Some(answer)) = (self.quorums.take_put(snapshot, node, reply.call), answer) {
+            if !self.data_types.is_of_application && answer.by.len() >= put.needs.total {
+                quorum::check_n_in_force(snapshot, node, &put.key, answer, &mut self.findings);
+            }
+            if let Some((log, dot)) = self.change_logs.get_mut(&put.key).zip(answer.dot) {
+                log.on_acknowledged(dot);
+            }
+            self.on_put_acknowledged(snapshot, node, put, answer);
+        }
+        // Only an application can ask for a number of homes.
+        if let Err(error @ ClientError::Invalid(InvalidRequest::Replicas { .. })) = &reply.result
+            && !self.data_types.is_of_application
+        {
+            let facts = found(ViolationKind::Other, node, snapshot.at_ns);
+            self.findings.add(Promise::QuorumTruth, facts, || {
+                format!("{node} refused a valid request at {}: {error}", seconds(snapshot.at_ns))
+            });
+        }
+        let (reaped, findings) = (&self.known.reaped_tombstones, &mut self.findings);
+        self.quorums.on_get_response(snapshot, call, answer, &self.known.losses, findings);
+        self.regular_reads.on_get_response(snapshot, call, answer, reaped, findings);
+        self.overlap.on_get_response(snapshot, call, answer, reaped, findings);
+        self.contexts.on_response(snapshot, call, answer, findings);
+        answer
+            .into_iter()
+            .for_each(|answer| self.expiry.on_response(snapshot, node, &answer.siblings, findings));
+    }
+
+    fn on_put_acknowledged(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        put: PendingPut,
+        answer: &Answer,
+    ) {
+        let put = self.quorums.check_put(snapshot, &self.known, node, put, answer, &mut self.findings);
+        let Some(PendingPut { at_ns: since_ns, request, key, .. }) = &put else { return };
+        let by = &answer.by[..];
+        let Some(write) = snapshot.truth.of_request(*request) else { return };
+        // A copy does not count if a fault has destroyed it since its node acknowledged the write.
+        let still_holds = |node: &&NodeId| !self.known.losses.is_lost_since(*since_ns, **node, key);
+        let by: Cow<'_, [NodeId]> = match by.iter().all(|node| still_holds(&node)) {
+            true => by.into(),
+            false => by.iter().filter(still_holds).copied().collect(),
+        };
+        self.regular_reads.on_put_acknowledged(snapshot, key, write, &by);
+        self.overlap.on_put_acknowledged(snapshot, (node, *request), key, write, &by);
+        self.hints_suffice.on_put_acknowledged(snapshot, node, *since_ns, key, write);
+        self.handoff.on_write_acknowledged(snapshot, key, write);
+    }
+
+    /// Inspects the disks if an inspection is due: all disks for hints, and the next disk for its hash trees. It
+    /// returns whether an inspection was due.
+    pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) -> bool {
+        if !self.new_losses.is_empty() {
+            self.assess_losses(snapshot);
+        }
+        if snapshot.at_ns < self.last_inspection_ns + INSPECTION_INTERVAL_NS {
+            return false;
+        }
+        self.last_inspection_ns = snapshot.at_ns;
+        self.inspections += 1;
+        self.findings.one_value.inspect(snapshot);
+        self.facts.inspect(snapshot);
+        self.overlap.inspect(snapshot);
+        self.hints.inspect(snapshot, &mut self.findings);
+        self.hints_suffice.finish_old_puts(snapshot);
+        self.ring_converge.record_departures(snapshot);
+        let node = NodeIndex::from_position(self.inspections % snapshot.processes.len());
+        self.check_trees(snapshot, node, "in passing");
+        self.ring_converge.check_node(snapshot, node.id(), &mut self.findings);
+        true
+    }
+}
+
+/// A superseded write may return if its client has repeated it and it was done twice, if its dot was pruned,
+/// or if a node had to keep an old copy of it.
+fn may_return<'a>(
+    requests: &'a Lookup<WriteId, RequestId>,
+    once_per_request: &'a OncePerRequestOracle,
+    siblings: &'a SiblingOracle,
+) -> impl Fn(WriteId) -> bool + 'a {
+    move |write| {
+        requests.get(&write).is_some_and(|request| once_per_request.is_excused(*request))
+            || siblings.may_return(write)
+    }
+}

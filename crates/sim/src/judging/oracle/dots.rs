@@ -1,0 +1,174 @@
+//! Checks two promises about dots:
+//!
+//! - `DotUnique`: no dot is issued twice.
+//! - `ClockMonotone`: the counter of an actor rises by one for each write of a key, starting at 1. The actor belongs to
+//!   the node, to its store, and to a boot since which the store has had no unclean stop.
+
+use std::collections::BTreeMap;
+
+use cartwheel_check::ViolationKind;
+use cartwheel_core::Key;
+use cartwheel_core::id::{RequestId, StoreId};
+use cartwheel_core::version::{Actor, Dot};
+
+use super::findings::found;
+use super::{Findings, Promise, seconds};
+use crate::node_index::NodeIndex;
+use crate::simulator::lookup::Lookup;
+
+#[derive(Clone, Copy, Debug)]
+pub struct IssuedDot<'a> {
+    pub at_ns: u64,
+    /// The number of the node, counted from 1.
+    pub node: NodeIndex,
+    pub key: &'a Key,
+    pub dot: Dot,
+    pub request: RequestId,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NodeStart {
+    pub store: StoreId,
+    pub boot: u64,
+    /// The oldest boot whose actors the node may still use. There was no unclean stop since then.
+    pub continuous_since: u64,
+}
+
+#[derive(Debug, Default)]
+pub struct DotOracle {
+    starts: BTreeMap<NodeIndex, NodeStart>,
+    issued: Lookup<(Key, Dot), (RequestId, u64)>,
+    last: Lookup<(Key, Actor), u64>,
+    /// The oracle does not check that an actor belongs to its node. Some planted bugs break that rule, and other checks
+    /// must detect them.
+    ignores_owners: bool,
+}
+
+impl DotOracle {
+    pub fn new(ignores_owners: bool) -> Self {
+        Self { ignores_owners, ..Self::default() }
+    }
+
+    pub fn on_start(&mut self, node: NodeIndex, start: NodeStart) {
+        self.starts.insert(node, start);
+    }
+
+    /// If a forgotten dot is issued again, its counter is still wrong.
+    pub fn forget(&mut self, is_old: impl Fn(RequestId) -> bool) {
+        self.issued.retain(|_, (request, _)| !is_old(*request));
+    }
+
+    pub fn on_dot_issued(&mut self, issued: IssuedDot<'_>, findings: &mut Findings) {
+        findings.count(Promise::DotUnique, 1);
+        findings.count(Promise::ClockMonotone, 1);
+        let IssuedDot { at_ns, node, key, dot, request } = issued;
+        let (first, first_ns) = *self.issued.get_or_insert_with((key.clone(), dot), || (request, at_ns));
+        if first != request {
+            let facts = found(ViolationKind::DotReused, node.id(), at_ns).key(key);
+            findings.add(Promise::DotUnique, facts, || {
+                let (first, second) = (seconds(first_ns), seconds(at_ns));
+                format!("{node} issued {dot} for {key} at {second}, which named another write since {first}")
+            });
+        }
+        let last = self.last.get_or_insert_with((key.clone(), dot.actor), || 0);
+        let before = std::mem::replace(last, dot.counter);
+        if dot.counter != before + 1 {
+            let facts = found(ViolationKind::Miscounted, node.id(), at_ns)
+                .key(key)
+                .detail(format!("the count of that actor stood at {before}"));
+            findings.add(Promise::ClockMonotone, facts, || {
+                let at = seconds(at_ns);
+                format!(
+                    "{node} issued {dot} for {key} at {at}, but the count of that actor stood at {before}"
+                )
+            });
+        }
+        let Actor { node: owner, store, boot, .. } = dot.actor;
+        let is_own = self.starts.get(&node).is_some_and(|start| {
+            owner == node.id()
+                && store == start.store
+                && (start.continuous_since..=start.boot).contains(&boot)
+        });
+        if !is_own && !self.ignores_owners {
+            let facts = found(ViolationKind::Other, node.id(), at_ns).key(key);
+            findings.add(Promise::ClockMonotone, facts, || {
+                let (at, start) = (seconds(at_ns), self.starts.get(&node));
+                let may = start.map_or_else(String::new, |start| {
+                    let NodeStart { store, boot, continuous_since } = start;
+                    format!(
+                        ": its store is {:x}, its boots without a break {continuous_since} to {boot}",
+                        store.0
+                    )
+                });
+                format!("{node} issued {dot:?} for {key} at {at}, and may not count under that actor{may}")
+            });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_core::version::Policy;
+
+    use super::*;
+    use crate::judging::oracle::test_history::{dot, key};
+
+    const START: NodeStart = NodeStart { store: StoreId(1), boot: 1, continuous_since: 1 };
+
+    fn check_dots(start: NodeStart, dots: &[(Dot, u128)]) -> Findings {
+        let (mut oracle, mut findings) = (DotOracle::default(), Findings::new(Policy::KeepSiblings));
+        oracle.on_start(NodeIndex::FIRST, start);
+        for &(dot, request) in dots {
+            let request = RequestId(request);
+            oracle.on_dot_issued(
+                IssuedDot { at_ns: 5_000_000, node: NodeIndex::FIRST, key: &key(), dot, request },
+                &mut findings,
+            );
+        }
+        findings
+    }
+
+    #[test]
+    fn counting_by_one_is_allowed() {
+        let findings = check_dots(START, &[(dot(1, 1), 1), (dot(1, 2), 2), (dot(1, 3), 3)]);
+        assert!(
+            [Promise::DotUnique, Promise::ClockMonotone].iter().all(|it| findings.examples(*it).is_empty())
+        );
+    }
+
+    #[test]
+    fn a_repeated_dot_breaks_both_promises() {
+        let findings = check_dots(START, &[(dot(1, 1), 1), (dot(1, 1), 2)]);
+        assert_eq!(
+            findings.examples(Promise::DotUnique),
+            ["n1 issued n1.1.1:1 for b/k at 0.005 s, which named another write since 0.005 s"]
+        );
+        assert_eq!(
+            findings.examples(Promise::ClockMonotone),
+            ["n1 issued n1.1.1:1 for b/k at 0.005 s, but the count of that actor stood at 1"]
+        );
+    }
+
+    #[test]
+    fn gaps_in_the_count_are_reported() {
+        let findings = check_dots(START, &[(dot(1, 1), 1), (dot(1, 3), 2)]);
+        assert_eq!(findings.examples(Promise::ClockMonotone).len(), 1);
+    }
+
+    #[test]
+    fn actors_of_other_nodes_other_disks_and_boots_before_an_unclean_stop_are_reported() {
+        assert_eq!(check_dots(START, &[(dot(2, 1), 1)]).examples(Promise::ClockMonotone).len(), 1);
+        let wiped = NodeStart { store: StoreId(2), ..START };
+        assert_eq!(check_dots(wiped, &[(dot(1, 1), 1)]).examples(Promise::ClockMonotone).len(), 1);
+        let crashed = NodeStart { boot: 2, continuous_since: 2, ..START };
+        assert_eq!(
+            check_dots(crashed, &[(dot(1, 1), 1)]).examples(Promise::ClockMonotone),
+            [
+                "n1 issued n1.1.1.1:1 for b/k at 0.005 s, and may not count under that actor: its store is 1, its boots \
+              without a break 2 to 2"
+            ]
+        );
+        let stopped = NodeStart { boot: 2, continuous_since: 1, ..START };
+        assert_eq!(check_dots(stopped, &[(dot(1, 1), 1)]).examples(Promise::ClockMonotone).len(), 0);
+    }
+}

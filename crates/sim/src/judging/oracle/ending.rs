@@ -1,0 +1,243 @@
+//! Checks the end of a run, and finds the writes that faults have destroyed for good.
+
+use std::collections::BTreeSet;
+
+use cartwheel_check::{
+    Copies, Exemption, Explanations, History, LostWrite, Operation, Outcome, SupersededVersion, Verdict,
+    Violation, ViolationKind, WriteId, check_history, false_siblings, refused_but_done, resurrected,
+};
+use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::ring::Ring;
+use cartwheel_core::version::Actor;
+
+use super::{ClusterSnapshot, Oracle, PlacementOracle, Promise, may_return};
+use crate::explanation::report::{NO_LOST_ACK, Violations};
+use crate::node_index::NodeIndex;
+use crate::simulator::workload::{Clients, WriteSet};
+
+impl Oracle {
+    /// Notes the acknowledged writes of which the faults of this moment have left no readable copy.
+    pub(super) fn assess_losses(&mut self, snapshot: &ClusterSnapshot<'_>) {
+        for (node, _) in NodeIndex::all(snapshot.processes.len())
+            .zip(snapshot.processes)
+            .filter(|(_, it)| !it.exists && it.starts > 0)
+        {
+            if self.known.losses.on_node_destroyed(snapshot.at_ns, node.id()) {
+                self.overlap.on_data_lost(|key| snapshot.homes(key).contains(&node.id()));
+            }
+        }
+        let existing = NodeIndex::all(snapshot.processes.len())
+            .zip(snapshot.processes)
+            .filter(|(_, process)| process.exists);
+        let lost_ns = existing
+            .map(|(node, it)| self.known.losses.disk_lost_ns(node.id()).filter(|_| it.node.is_none()));
+        // All nodes are down, and have got old or empty disks at the same moment.
+        if let [Some(_)] = Vec::from_iter(BTreeSet::from_iter(lost_ns))[..] {
+            self.known.reaped_tombstones.on_rollback();
+            self.restored_writes.clear();
+        }
+        let losses: BTreeSet<Option<Key>> = self.new_losses.drain(..).collect();
+        let is_hit = |key: &Key| losses.contains(&None) || losses.contains(&Some(key.clone()));
+        self.data_types.on_copies_lost(snapshot, is_hit);
+        for (key, log) in self.change_logs.iter_mut().filter(|(key, _)| is_hit(key)) {
+            let copies = Vec::from_iter(snapshot.readable_copies(key));
+            log.on_copies_lost(|dot| copies.iter().any(|held| super::durable::has_seen(held, dot)));
+        }
+        self.ledger.on_copies_lost(snapshot, is_hit, &mut self.findings);
+        for (key, example, acked) in self.handoff.acked().filter(|(key, ..)| is_hit(key)) {
+            let mut kept = WriteSet::default();
+            for held in snapshot.readable_copies(key) {
+                kept.join(&self.known.reaped_tombstones.shown_by(snapshot.truth, key, held));
+            }
+            let missing = acked.without(&kept).filter_map(|place| snapshot.truth.write_at(example, place));
+            // The fault is not to blame for a write that a node had dropped before, unless it has destroyed the winner of a bucket
+            // with one value.
+            let has_one_value = self.findings.one_value.period(key).is_some();
+            let is_gone = |(winner, _)| has_one_value && !snapshot.truth.is_among(winner, &kept);
+            self.destroyed
+                .extend(missing.filter(|write| self.version_drops.replacement(*write).is_none_or(is_gone)));
+        }
+    }
+
+    /// `node` goes on with an old copy of its disk. What was reaped since may return from there, but nothing else.
+    pub(super) fn on_old_data_kept(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        let has_one_home = snapshot.statuses().any(|status| status.cluster().homes_per_get() == 1);
+        if has_one_home || self.known.losses.may_have_last_copy(node) {
+            self.excuse_reaped_writes(snapshot, node, |_, _| true);
+        }
+    }
+
+    /// All nodes are restored from backups. If that of `node` was made of an old copy, the backups are from different moments, and
+    /// no node can know what was reaped between them.
+    pub fn on_backup_restored(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
+        self.in_doubt.insert(node.id());
+        self.excuse_reaped_writes(snapshot, node.id(), |_, _| true);
+    }
+
+    /// `node` passes on its own writes of the boots that its disk names, although some may be older than the copy, and all
+    /// of buckets with one home.
+    pub(super) fn on_old_copy(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        if self.outdated_disks.contains(&node) {
+            self.node_outages.on_old_copy(snapshot.at_ns, NodeIndex::from_id(node));
+        }
+        let is_single =
+            |key: &Key, _| snapshot.statuses().any(|status| status.effective_props_of_key(key).n == 1);
+        self.excuse_reaped_writes(snapshot, node, is_single);
+        let saved = snapshot.disk(node).cluster.as_ref();
+        if let Some(first) = saved.and_then(|cluster| cluster.metadata.get(&b"cluster-lone-boots"[..])) {
+            self.excuse_reaped_writes(snapshot, node, |_, actor| {
+                actor.node == node && actor.boot >= first.count
+            });
+        }
+    }
+
+    fn excuse_reaped_writes(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        is_kept: impl Fn(&Key, Actor) -> bool,
+    ) {
+        let (disk, reaped) = (snapshot.disk(node), &self.known.reaped_tombstones);
+        for key in disk.keys().filter(|_| self.outdated_disks.contains(&node)) {
+            let kept = disk.read(key).versions().iter().filter(|version| is_kept(key, version.dot.actor));
+            let writes = kept.filter_map(|version| snapshot.truth.of_version(version));
+            // In a bucket with one value, a tombstone also stands for the writes that its client has not seen.
+            let keeps_one = self.findings.one_value.period(key).is_some();
+            self.siblings.revived.extend(writes.filter(|write| {
+                reaped.is_optional(snapshot.truth, key, *write)
+                    || (keeps_one && reaped.has_reaped_after(key, *write))
+            }));
+        }
+    }
+
+    pub fn destroyed_writes(&self, clients: &Clients) -> BTreeSet<WriteId> {
+        let changes = self.data_types.destroyed.iter().filter_map(|request| clients.log.change_of(*request));
+        self.destroyed.iter().copied().chain(changes).collect()
+    }
+
+    /// All nodes are up, no request is under way, and no hint is left.
+    pub fn on_drained(&mut self, snapshot: &ClusterSnapshot<'_>, ring: &Ring) {
+        self.hints_suffice.on_drained(snapshot, ring, &self.known, &mut self.findings);
+    }
+
+    /// The nodes should have found nothing to do for `rest_ns`.
+    pub fn on_rest_over(&mut self, at_ns: u64, rest_ns: u64) {
+        self.findings.count(Promise::AtRest, 1);
+        if at_ns < self.rest.last_work_ns + rest_ns {
+            self.rest.on_timeout(at_ns, &mut self.findings);
+        }
+    }
+
+    /// Returns `history` with the outcome `Refused` for each delete of unknown outcome that no node has executed. The
+    /// checker would otherwise assume that the delete was done, and that its tombstone was reaped. The writes that an
+    /// operator has `undone` get the outcome `Unknown`.
+    pub fn with_known_outcomes(&self, history: &History, undone: &BTreeSet<WriteId>) -> History {
+        let mut known = History::default();
+        for write in history.writes() {
+            let outcome = match write.outcome {
+                Outcome::Unknown if write.deletes && self.requests.get(&write.id).is_none() => {
+                    Outcome::Refused
+                }
+                Outcome::Acked if undone.contains(&write.id) => Outcome::Unknown,
+                outcome => outcome,
+            };
+            known.record(Operation { outcome, ..write.clone() });
+        }
+        known
+    }
+
+    /// Checks the history of the clients, with the explanations that the oracles have for its findings.
+    pub fn check_history(&self, history: &History, copies: &Copies) -> Verdict {
+        let destroyed =
+            |lost| self.destroyed.contains(&lost).then(|| "is gone: faults destroyed all its copies".into());
+        let cause = |lost| self.version_drops.explain(lost).or_else(|| destroyed(lost));
+        let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
+        // The tombstone of an expired value may be reaped, like that of a delete.
+        let with_expired = (!self.expiry.expired.is_empty()).then(|| {
+            let mut all = History::default();
+            for write in history.writes() {
+                all.record(Operation {
+                    deletes: write.deletes || self.expiry.expired.contains(&write.id),
+                    ..write.clone()
+                });
+            }
+            all
+        });
+        check_history(
+            with_expired.as_ref().unwrap_or(history),
+            copies,
+            &Explanations { cause: &cause, may_return: &may_return },
+        )
+    }
+
+    /// Checks the final state of the run, and adds the violations in `verdict` to the findings.
+    pub fn finish(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        ring: &Ring,
+        (history, copies): (&History, &Copies),
+        verdict: &Verdict,
+    ) {
+        self.ring_converge.finish(snapshot, &mut self.findings);
+        self.operator_acts.finish(snapshot, &self.known.losses, &mut self.findings);
+        PlacementOracle::finish(snapshot, ring, &mut self.findings);
+        self.findings.count(Promise::RingConverge, 1);
+        self.findings.count(Promise::Placement, 1);
+        self.data_types.finish(snapshot, ring, &mut self.findings);
+        self.ledger.finish(snapshot, &mut self.findings);
+        for node in NodeIndex::all(snapshot.processes.len()) {
+            self.check_trees(snapshot, node, "at the end");
+        }
+        self.count_cases(history);
+        self.add_verdict(history, copies, verdict);
+    }
+
+    /// A [`Verdict`] has only sentences for these promises, so their cases are looked up again, in the same order.
+    fn add_verdict(&mut self, history: &History, copies: &Copies, verdict: &Verdict) {
+        let of_write = |kind, write| {
+            let mut facts = Violation::of(kind).write(write);
+            facts.key = history.write(write).map(|write| write.key.clone());
+            facts
+        };
+        let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
+        let superseded: [(_, _, fn(_, _) -> _, _); 2] = [
+            (Promise::NoResurrect, ViolationKind::Returned, resurrected, &verdict.resurrected),
+            (Promise::SiblingBound, ViolationKind::KeptBeside, false_siblings, &verdict.false_siblings),
+        ];
+        for (promise, kind, find, sentences) in superseded.into_iter().filter(|it| !it.3.is_empty()) {
+            let cases = find(history, copies).into_iter().filter(|case| !may_return(case.old));
+            for (SupersededVersion { old, successor }, sentence) in cases.zip(sentences) {
+                self.findings.add(promise, of_write(kind, old).successor(successor), || sentence.clone());
+            }
+        }
+        for (write, sentence) in refused_but_done(history, copies).into_iter().zip(&verdict.refused_but_done)
+        {
+            self.findings
+                .add(Promise::RefusedNotDone, of_write(ViolationKind::Other, write.id), || sentence.clone());
+        }
+    }
+
+    /// Keeps the facts of writes that a check at `at_ns` has found lost.
+    pub fn note_lost(&mut self, at_ns: u64, lost: &[LostWrite], key_of: impl Fn(WriteId) -> Option<Key>) {
+        for LostWrite { write, why, .. } in lost.iter().take(Violations::EXAMPLES_MAX - self.lost.len()) {
+            let has_one_value =
+                key_of(write.id).is_some_and(|key| self.findings.one_value.period(&key).is_some());
+            let exemption = match self.destroyed.contains(&write.id) {
+                true => Some(Exemption::LastCopyDestroyed),
+                false => has_one_value.then_some(Exemption::OneValueBucket),
+            };
+            let facts = Violation::of(ViolationKind::Lost).key(&write.key).write(write.id).at_ns(at_ns);
+            self.lost.push(facts.exemption(exemption).found_by(NO_LOST_ACK, why.clone()));
+        }
+    }
+
+    /// Counts the writes of `history` as cases of the promises that the checker has checked for them.
+    pub fn count_cases(&mut self, history: &History) {
+        let replacing = history.acked().filter(|write| !write.seen.is_empty()).count();
+        let refused = history.writes().filter(|write| write.outcome == Outcome::Refused).count();
+        self.findings.count(Promise::NoResurrect, replacing);
+        self.findings.count(Promise::SiblingBound, replacing);
+        self.findings.count(Promise::RefusedNotDone, refused);
+    }
+}

@@ -1,0 +1,208 @@
+//! Tests that an exemption of the oracles needs its proof, and ends with its cause.
+
+use std::sync::Arc;
+
+use cartwheel_check::Exemption;
+use cartwheel_core::replica::{Update, Write};
+use cartwheel_core::ring::Ring;
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Context, Expiry, Value};
+
+use super::one_value::Missing;
+use super::test_history::{TestHistory, dot, key, siblings, version};
+use super::*;
+use crate::judging::limits::is_too_large;
+use crate::simulator::nodes::process::Process;
+use crate::simulator::{Observers, Simulator};
+
+const SECOND: u64 = 1_000_000_000;
+
+/// Four idle nodes with empty disks, and one write that the first home of its key has coordinated.
+struct Story {
+    scenario: Scenario,
+    oracle: Oracle,
+    processes: Vec<Process>,
+    history: TestHistory,
+    ring: Ring,
+    /// The three homes come first.
+    nodes: Vec<NodeId>,
+    write: WriteId,
+}
+
+impl Story {
+    fn new() -> Self {
+        let text = "name = 'idle'\nabout = ''\nduration = '1s'\nsettle = '9s'\n[cluster]\nnodes = 4\npartitions = 8\nold_ring = true
+            anti_entropy = false\nhint_bytes_max = 1\nsiblings_bytes_max = 100\n[workload.registers]\nkeys = 1\nclients = 1\nrate = 0.001";
+        let (scenario, further): (Scenario, _) = (text.parse().unwrap(), FurtherKeys::default());
+        let mut simulator = Simulator::new(&scenario, &further, 1, Observers::default());
+        simulator.run();
+        let (ring, mut history) = (simulator.nodes.latest_ring(), TestHistory::new(4));
+        let (nodes, write) = (ring.preference_list(key().token(), 3).nodes().to_vec(), history.write(&[]));
+        let processes = simulator.nodes.into_processes();
+        Self {
+            oracle: Oracle::new(&scenario, &further),
+            scenario: scenario.clone(),
+            processes,
+            history,
+            ring,
+            nodes,
+            write,
+        }
+    }
+
+    fn at(&mut self, seconds: u64, act: impl FnOnce(&mut Oracle, &ClusterSnapshot<'_>)) {
+        act(
+            &mut self.oracle,
+            &ClusterSnapshot { processes: &self.processes, ..self.history.snapshot(seconds * SECOND) },
+        );
+    }
+
+    fn store(&mut self, place: usize, owed: Option<NodeId>) {
+        let node = NodeIndex::from_id(self.nodes[place]);
+        let merge = Update::Merge {
+            siblings: siblings(&[version(dot(1, 1), &[], 1)]),
+            owed,
+            policy: Policy::KeepSiblings,
+        };
+        let disk = &mut self.processes[node.position()].disk;
+        self.oracle.facts.hint_room.on_update(node, &disk.apply(Ticket(1 << 40), &key(), &merge).unwrap());
+        disk.write_batch().unwrap();
+        disk.log.sync(false).unwrap();
+    }
+
+    /// Returns the excuse for a third home that lacks the write, which was acknowledged at second 20.
+    fn excuse_of_missing_hint(mut self) -> Option<Exemption> {
+        (0..2).for_each(|place| self.store(place, None));
+        let (coordinator, write, ring) = (self.nodes[0], self.write, self.ring.clone());
+        self.at(20, |oracle, now| {
+            oracle.hints_suffice.on_put_acknowledged(now, coordinator, now.at_ns, &key(), write);
+            oracle.on_drained(now, &ring);
+        });
+        self.excuse(Promise::HintsSuffice)
+    }
+
+    /// Returns the excuse for a get that misses the write, although all homes had acknowledged it before `events`.
+    fn excuse_of_stale_get(mut self, events: impl FnOnce(&mut Self)) -> Option<Exemption> {
+        let (homes, write, call) = (self.nodes[..3].to_vec(), self.write, cartwheel_core::id::CallId(1));
+        self.at(20, |oracle, now| {
+            oracle.overlap.on_put(now, homes[0], RequestId(1));
+            oracle.overlap.on_put_acknowledged(now, (homes[0], RequestId(1)), &key(), write, &homes);
+        });
+        events(&mut self);
+        let answer = Answer { siblings: siblings(&[]), seen: None, dot: None, by: homes.clone() };
+        self.at(30, |Oracle { overlap, known, findings, .. }, now| {
+            overlap.on_get(now, homes[0], call, &key());
+            overlap.on_get_response(now, (homes[0], call), Some(&answer), &known.reaped_tombstones, findings);
+        });
+        self.excuse(Promise::Overlap)
+    }
+
+    fn excuse(&self, promise: Promise) -> Option<Exemption> {
+        let excuse = self.oracle.findings.exemptions.keys().next().copied();
+        assert_eq!(self.oracle.findings.violations(promise).count, u64::from(excuse.is_none()));
+        excuse
+    }
+
+    fn lose_key(&mut self, place: usize) {
+        let node = NodeIndex::from_id(self.nodes[place]);
+        self.at(20, |oracle, now| oracle.on_key_lost(now, node, &key()));
+    }
+}
+
+#[test]
+fn a_refused_hint_needs_a_full_disk_during_the_put() {
+    let excuse = |hints, second| {
+        let mut story = Story::new();
+        let (home, fallback) = (story.nodes[2], story.nodes[3]);
+        (0..hints).for_each(|_| story.store(3, Some(home)));
+        story.at(second, |oracle, now| oracle.on_hint_refused(now, fallback, home, &key()));
+        story.excuse_of_missing_hint()
+    };
+    assert_eq!([excuse(1, 20), excuse(0, 20), excuse(1, 19)], [Some(Exemption::HintRefused), None, None]);
+}
+
+#[test]
+fn a_lost_copy_must_have_mattered_and_excuses_nothing_after_its_repair() {
+    for (place, excuse) in [(2, Some(Exemption::CopyLost)), (3, None)] {
+        let mut story = Story::new();
+        story.lose_key(place);
+        assert_eq!(story.excuse_of_missing_hint(), excuse);
+        assert_eq!(Story::new().excuse_of_stale_get(|story| story.lose_key(place)), excuse);
+    }
+    let lose_and_repair = |story: &mut Story| {
+        story.lose_key(2);
+        (0..3).for_each(|place| story.store(place, None));
+    };
+    assert_eq!(Story::new().excuse_of_stale_get(lose_and_repair), None);
+}
+
+#[test]
+fn a_restored_disk_with_the_latest_ring_is_no_rival() {
+    let excuse = |saved: fn(&Ring) -> Option<&Ring>| {
+        Story::new().excuse_of_stale_get(|story| {
+            story.at(20, |oracle, now| oracle.overlap.on_ring_changed(now, NodeId(1), &mut oracle.findings));
+            story.oracle.overlap.on_disk_restored(saved(&story.ring));
+        })
+    };
+    assert_eq!([excuse(|_| None), excuse(|ring| Some(ring))], [Some(Exemption::RivalRings), None]);
+}
+
+#[test]
+fn old_data_may_be_kept_only_beside_another_loss() {
+    let mut losses = losses::Losses::default();
+    losses.on_disk_lost(1, NodeId(1));
+    assert!(!losses.may_have_last_copy(NodeId(1)));
+    losses.on_disk_lost(2, NodeId(2));
+    assert!(losses.may_have_last_copy(NodeId(1)));
+}
+
+#[test]
+fn a_bucket_with_one_value_may_not_drop_a_write_without_a_rival() {
+    let mut findings = Findings::new(Policy::LastWriteWins);
+    let mut violations_after = |write, time| {
+        findings.one_value.on_version(&key(), (Some(WriteId(write)), dot(1, write)), WallTime(time));
+        findings.add_missing(
+            Promise::Regular,
+            &key(),
+            Missing::Write(WriteId(1)),
+            Default::default(),
+            String::new,
+        );
+        findings.violations(Promise::Regular).count
+    };
+    assert_eq!([violations_after(1, 10), violations_after(2, 20)], [1, 1]);
+}
+
+#[test]
+fn a_write_is_too_large_by_the_limit_of_the_scenario_and_not_by_that_of_its_node() {
+    let mut story = Story::new();
+    story.store(0, None);
+    let disk = &story.processes[NodeIndex::from_id(story.nodes[0]).position()].disk;
+    let is_excused = |bytes| {
+        let value = Value::Data(vec![0_u8; bytes].into()).into();
+        let write = Write {
+            request: RequestId(2),
+            context: Context::EMPTY,
+            value,
+            written_at: WallTime(1),
+            expiry: Expiry::NEVER,
+        };
+        let coordinate = Box::new(Update::Coordinate {
+            write: Arc::new(write),
+            made: None,
+            mint: dot(2, 1).actor,
+            continuous_since: 1,
+            past_entries_max: 10,
+            owed: None,
+            policy: Policy::KeepSiblings,
+            flaw: None,
+        });
+        is_too_large(
+            &story.scenario.cluster,
+            disk,
+            &key(),
+            &Update::CoordinateWithin { siblings_bytes_max: 1, coordinate },
+        )
+    };
+    assert_eq!([is_excused(100), is_excused(101)], [false, true]);
+}

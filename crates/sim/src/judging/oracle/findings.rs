@@ -1,0 +1,87 @@
+//! Collects the cases that the oracles have checked, their violations, and the exemptions that they have used.
+
+use std::collections::BTreeMap;
+
+use cartwheel_check::{Exemption, Ruling, Violation, ViolationKind};
+use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::version::Policy;
+use strum::VariantArray;
+
+use super::Promise;
+use super::one_value::{Missing, OneValueBuckets};
+use crate::explanation::report::Violations;
+use crate::node_index::NodeIndex;
+
+/// Begins the facts of a violation that `node` shows at `at_ns`.
+pub fn found(kind: ViolationKind, node: NodeId, at_ns: u64) -> Violation {
+    Violation::of(kind).node(number(node)).at_ns(at_ns)
+}
+
+pub fn number(node: NodeId) -> u32 {
+    NodeIndex::from_id(node).number()
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Findings {
+    cases: [u64; Promise::VARIANTS.len()],
+    violations: BTreeMap<Promise, Violations>,
+    /// The facts of each example in `violations`.
+    pub facts: Vec<Violation>,
+    pub exemptions: BTreeMap<Exemption, u64>,
+    pub one_value: OneValueBuckets,
+}
+
+impl Findings {
+    /// `policy` is the default of the cluster.
+    pub fn new(policy: Policy) -> Self {
+        Self { one_value: OneValueBuckets::new(policy), ..Self::default() }
+    }
+
+    /// Counts cases that an oracle checks, whatever the result is.
+    pub fn count(&mut self, promise: Promise, cases: usize) {
+        self.cases[promise as usize] += cases as u64;
+    }
+
+    pub fn add(&mut self, promise: Promise, facts: Violation, what: impl FnOnce() -> String) {
+        let broken = self.violations.entry(promise).or_default();
+        broken.count += 1;
+        if broken.examples.len() < Violations::EXAMPLES_MAX {
+            let violation = self.facts.push_mut(facts.found_by(promise, what()));
+            broken.examples.push(violation.sentence.clone());
+        }
+    }
+
+    /// Adds a violation that consists in a missing write, unless the bucket of `key` may have dropped the write.
+    pub fn add_missing(
+        &mut self,
+        promise: Promise,
+        key: &Key,
+        missing: Missing<'_>,
+        facts: Violation,
+        what: impl FnOnce() -> String,
+    ) {
+        if self.one_value.may_have_dropped(key, missing) {
+            self.exempt(Exemption::OneValueBucket);
+        } else {
+            self.add(promise, facts.key(key), what);
+        }
+    }
+
+    pub fn exempt(&mut self, exemption: Exemption) {
+        *self.exemptions.entry(exemption).or_default() += 1;
+    }
+
+    pub fn violations(&self, promise: Promise) -> Violations {
+        self.violations.get(&promise).cloned().unwrap_or_default()
+    }
+
+    pub fn ruling(&self, promise: Promise) -> Ruling {
+        self.violations(promise).ruling(self.cases[promise as usize], promise.lack_of_cases())
+    }
+
+    #[cfg(test)]
+    pub fn examples(&self, promise: Promise) -> &[String] {
+        self.violations.get(&promise).map_or(&[], |broken| &broken.examples)
+    }
+}

@@ -1,0 +1,248 @@
+//! Checks the promise `HandoffSafe`: a node drops data only if the right other nodes hold it durably.
+//!
+//! There are three ways in which a record can leave a disk:
+//!
+//! - *Handoff* drops a record from a node that is not one of its homes. At that moment every home must durably hold a
+//!   state that covers the record. The homes may be those of any ring version that is in use.
+//! - *Hint delivery* deletes a hint. At that moment the home must durably hold the state that the hint was for.
+//! - *Reaping* drops a tombstone from a home. At that moment no disk may hold anything that it had superseded.
+//!
+//! The last durable copy of an acknowledged write must never be dropped, except by reaping a tombstone.
+//!
+//! A home may have lost a copy through a fault after it acknowledged it. The node that drops its own is not to blame.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cartwheel_check::{Violation, ViolationKind, WriteId};
+use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::version::Siblings;
+
+use super::durable::Claim;
+use super::findings::found;
+use super::losses::Losses;
+use super::one_value::Missing;
+use super::{ClusterSnapshot, Findings, Promise, join, seconds};
+use crate::simulator::workload::{Truth, WriteSet};
+
+/// A home may have acknowledged the dropped record up to this long ago.
+const ACKNOWLEDGED_WITHIN_NS: u64 = 5_000_000_000;
+
+#[derive(Debug, Default)]
+pub struct HandoffOracle {
+    /// The acknowledged writes of each key. One of them is named, to look up the others in the ground truth.
+    acked: BTreeMap<Key, (WriteId, WriteSet)>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Removal<'a> {
+    pub node: NodeId,
+    pub key: &'a Key,
+    /// The state of the record before the removal.
+    pub state: &'a Siblings,
+}
+
+impl HandoffOracle {
+    pub fn on_write_acknowledged(&mut self, snapshot: &ClusterSnapshot<'_>, key: &Key, write: WriteId) {
+        if let Some(place) = snapshot.truth.place(write) {
+            let (latest, writes) =
+                self.acked.entry(key.clone()).or_insert_with(|| (write, WriteSet::default()));
+            *latest = write.max(*latest);
+            writes.insert(place);
+        }
+    }
+
+    pub fn forget_before(&mut self, key: &Key, floor: usize) {
+        self.acked.get_mut(key).into_iter().for_each(|(_, writes)| writes.forget_before(floor));
+    }
+
+    pub fn acked(&self) -> impl Iterator<Item = (&Key, WriteId, &WriteSet)> {
+        self.acked.iter().map(|(key, (example, writes))| (key, *example, writes))
+    }
+
+    /// A node drops a record because it is not one of the record's homes.
+    pub fn on_handoff(
+        &self,
+        snapshot: &ClusterSnapshot<'_>,
+        losses: &Losses,
+        removal: Removal<'_>,
+        findings: &mut Findings,
+    ) {
+        findings.count(Promise::HandoffSafe, 1);
+        let holds = |home| home != removal.node && holds_record(snapshot, losses, removal, home);
+        if let Some(home) = find_missing_home(&snapshot.homes_by_ring(removal.key), holds) {
+            removal.report(
+                snapshot,
+                Missing::State(removal.state),
+                &format!("the home {home} does not hold it durably"),
+                findings,
+            );
+        }
+        self.check_last_copy(snapshot, losses, removal, findings);
+    }
+
+    /// If `is_gone` is set, the node drops the record too.
+    pub fn on_hint_deleted(
+        &self,
+        snapshot: &ClusterSnapshot<'_>,
+        losses: &Losses,
+        (removal, is_gone): (Removal<'_>, bool),
+        home: NodeId,
+        findings: &mut Findings,
+    ) {
+        findings.count(Promise::HandoffSafe, 1);
+        if !holds_record(snapshot, losses, removal, home) {
+            let problem = format!("{home}, for which it had a hint, does not hold it durably");
+            removal.report(snapshot, Missing::State(removal.state), &problem, findings);
+        }
+        if is_gone {
+            self.check_last_copy(snapshot, losses, removal, findings);
+        }
+    }
+
+    /// Checks that a home may drop a tombstone. An outdated disk counts only once its node serves as a member and has the home's
+    /// fence, because until then the node can still detect that the disk is outdated.
+    pub fn on_reaped(
+        snapshot: &ClusterSnapshot<'_>,
+        removal: Removal<'_>,
+        may_return: impl Fn(WriteId) -> bool,
+        outdated_disks: &BTreeSet<NodeId>,
+        findings: &mut Findings,
+    ) {
+        findings.count(Promise::HandoffSafe, 1);
+        let superseded = snapshot.superseded_by(removal.state);
+        let has_left = |at| snapshot.status(removal.node).is_some_and(|status| status.cluster().is_gone(at));
+        let fence = |at| snapshot.status(at).map(|status| status.cluster().fence);
+        let serves = |at| {
+            snapshot.status(at).is_some_and(|status| status.serves())
+                && !has_left(at)
+                && fence(at) >= fence(removal.node)
+        };
+        let counts = |at: NodeId| at != removal.node && (!outdated_disks.contains(&at) || serves(at));
+        for (at, held) in snapshot.copies(removal.key).filter(|(at, _)| counts(*at)) {
+            let is_older =
+                |write: &WriteId| snapshot.truth.is_among(*write, &superseded) && !may_return(*write);
+            if let Some(older) = snapshot.truth.of_siblings(held).find(is_older) {
+                let problem = format!("{at} still holds {older}, which it superseded");
+                let facts = removal.facts(snapshot, &problem).write(older);
+                findings.add(Promise::HandoffSafe, facts, || removal.describe(snapshot, &problem));
+                return;
+            }
+        }
+    }
+
+    fn check_last_copy(
+        &self,
+        snapshot: &ClusterSnapshot<'_>,
+        losses: &Losses,
+        removal: Removal<'_>,
+        findings: &mut Findings,
+    ) {
+        let Some((_, acked)) = self.acked.get(removal.key) else { return };
+        let mut kept = WriteSet::default();
+        for process in snapshot.processes.iter().filter(|process| process.exists) {
+            // A dropped record stays durable until the drop is synced, so only disks that still show the record count.
+            if !process.disk.read(removal.key).is_empty() {
+                kept.join(&snapshot.truth.known_in(process.disk.durable(removal.key)));
+            }
+        }
+        losses.spent.get(removal.key).into_iter().for_each(|spent| kept.join(spent));
+        if let Some(write) = find_last_copy(snapshot.truth, removal.state, acked, &kept) {
+            removal.report(
+                snapshot,
+                Missing::Write(write),
+                &format!("it was the last durable copy of {write}"),
+                findings,
+            );
+        }
+    }
+}
+
+/// Returns a home without the record, unless all homes of one ring version hold it. `homes` lists them by version.
+fn find_missing_home(homes: &[Vec<NodeId>], holds: impl Fn(NodeId) -> bool) -> Option<NodeId> {
+    let missing = |homes: &Vec<NodeId>| homes.iter().copied().find(|home| !holds(*home));
+    if homes.iter().any(|homes| missing(homes).is_none()) { None } else { homes.last().and_then(missing) }
+}
+
+/// Finds a write in `state` that no other disk keeps, and that is acknowledged or has seen an acknowledged write.
+fn find_last_copy(truth: &Truth, state: &Siblings, acked: &WriteSet, kept: &WriteSet) -> Option<WriteId> {
+    truth.of_siblings(state).find(|write| {
+        let known = truth.known_to([*write].into_iter());
+        let is_acked = known.without(acked).count() < known.without(&WriteSet::default()).count();
+        is_acked && !truth.is_among(*write, kept)
+    })
+}
+
+fn holds_record(snapshot: &ClusterSnapshot<'_>, losses: &Losses, removal: Removal<'_>, home: NodeId) -> bool {
+    let Removal { key, state, .. } = removal;
+    let since_ns = snapshot.at_ns.saturating_sub(ACKNOWLEDGED_WITHIN_NS);
+    Claim { node: home, key, state, since_ns }.holds(snapshot, losses)
+}
+
+impl Removal<'_> {
+    fn report(
+        &self,
+        snapshot: &ClusterSnapshot<'_>,
+        missing: Missing<'_>,
+        problem: &str,
+        findings: &mut Findings,
+    ) {
+        let facts = self.facts(snapshot, problem);
+        findings
+            .add_missing(Promise::HandoffSafe, self.key, missing, facts, || self.describe(snapshot, problem));
+    }
+
+    fn facts(&self, snapshot: &ClusterSnapshot<'_>, problem: &str) -> Violation {
+        found(ViolationKind::DroppedEarly, self.node, snapshot.at_ns).key(self.key).detail(problem)
+    }
+
+    fn describe(&self, snapshot: &ClusterSnapshot<'_>, but: &str) -> String {
+        let Self { node, key, state } = self;
+        let (writes, at) = (join(snapshot.truth.of_siblings(state), "+"), seconds(snapshot.at_ns));
+        format!("{node} dropped {writes} of {key} at {at}, but {but}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::judging::oracle::test_history::{TestHistory, dot, siblings, version};
+
+    const HOMES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+
+    #[test]
+    fn a_record_may_not_be_dropped_while_one_home_lacks_it() {
+        let other = vec![NodeId(4), NodeId(5), NodeId(6)];
+        assert_eq!(find_missing_home(&[HOMES.to_vec()], |home| home != NodeId(2)), Some(NodeId(2)));
+        assert_eq!(find_missing_home(&[HOMES.to_vec()], |_| true), None);
+        assert_eq!(
+            find_missing_home(&[HOMES.to_vec(), other.clone()], |home| home.0 > 3),
+            None,
+            "the ring moved on"
+        );
+        assert_eq!(
+            find_missing_home(&[HOMES.to_vec(), other], |home| home.0 > 1 && home.0 < 6),
+            Some(NodeId(6))
+        );
+    }
+
+    #[test]
+    fn only_the_last_copy_of_an_acknowledged_write_is_reported() {
+        let mut history = TestHistory::new(3);
+        let first = history.write(&[]);
+        let second = history.write(&[first]);
+        let snapshot = history.snapshot(0);
+        let state = siblings(&[version(dot(1, 2), &[], 2)]);
+        let places = |writes: &[WriteId]| {
+            let mut places = WriteSet::default();
+            writes.iter().for_each(|write| places.insert(snapshot.truth.place(*write).unwrap()));
+            places
+        };
+        let find_last_copy = |acked: &[WriteId], kept: &[WriteId]| {
+            find_last_copy(snapshot.truth, &state, &places(acked), &places(kept))
+        };
+        assert_eq!(find_last_copy(&[first], &[first]), Some(second), "it carries the acknowledged one");
+        assert_eq!(find_last_copy(&[second], &[first, second]), None);
+        assert_eq!(find_last_copy(&[], &[]), None, "nobody was promised anything");
+    }
+}

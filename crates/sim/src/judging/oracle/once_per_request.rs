@@ -1,0 +1,254 @@
+//! Checks the promise `OncePerRequest`: a request that its client sent once gets at most one dot.
+//!
+//! - A node coordinates a request only if the client asked it, or if a node that the client had asked forwarded the
+//!   request without coordinating it.
+//! - Even if the client repeats the request, a node issues at most one dot for it between two starts, and none if its
+//!   record has the version already. The core can promise this only while the record remembers the request: not if a
+//!   fault removed the key, if a fallback handed its copy over, or if a causal history was pruned.
+//!
+//! A client may repeat a request at a node that does not know of the first attempt. The oracle counts such requests. If the
+//! client has numbered its attempts, no state may hold an earlier one after it has seen a later one.
+
+use std::collections::BTreeMap;
+
+use cartwheel_check::ViolationKind;
+use cartwheel_core::id::{NodeId, RequestId};
+use cartwheel_core::version::{Dot, Siblings};
+
+use super::dots::IssuedDot;
+use super::findings::found;
+use super::{Findings, Promise, seconds};
+use crate::node_index::NodeIndex;
+use crate::simulator::lookup::Lookup;
+
+/// The number of finished requests that a coordinator remembers however old they are.
+const REQUESTS_REMEMBERED: u64 = 4_096;
+
+/// The number of repeated requests that a past remembers in any case.
+const ATTEMPTS_REMEMBERED: usize = 32;
+
+#[derive(Debug, Default)]
+pub struct OncePerRequestOracle {
+    dots: Lookup<RequestId, Vec<DotRecord>>,
+    starts: BTreeMap<NodeIndex, u64>,
+    dots_issued: BTreeMap<NodeIndex, u64>,
+    /// The requests with several dots, each with whether its client had repeated it.
+    done_twice: BTreeMap<RequestId, bool>,
+    /// The number of such requests that the oracle has forgotten.
+    done_twice_earlier: u64,
+    /// The numbers of the repetitions that have got a dot.
+    numbered: Lookup<RequestId, Vec<(Dot, u64)>>,
+    by_clients: Lookup<(RequestId, NodeId), ()>,
+    /// The nodes that may coordinate each request, with the number of times that clients or other nodes asked them to.
+    times_asked: Lookup<(RequestId, NodeId), u64>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct DotRecord {
+    at_ns: u64,
+    node: NodeIndex,
+    start: u64,
+    count: u64,
+    dot: Dot,
+}
+
+impl OncePerRequestOracle {
+    /// After a start, `node` does not remember earlier requests.
+    pub fn on_start(&mut self, node: NodeIndex) {
+        *self.starts.entry(node).or_default() += 1;
+    }
+
+    pub fn on_client_request(&mut self, node: NodeId, request: RequestId) {
+        self.by_clients.insert((request, node), ());
+        *self.times_asked.get_or_insert_with((request, node), || 0) += 1;
+    }
+
+    /// `node` asks `to` to coordinate the request. After several requests, it may also coordinate one attempt itself.
+    pub fn on_forward(&mut self, node: NodeId, to: NodeId, request: RequestId) {
+        let has_coordinated = |made: &Vec<DotRecord>| made.iter().any(|made| made.node.id() == node);
+        let asked = self.times_asked.get(&(request, node)).copied().unwrap_or(0);
+        let may_ask = asked > 1 || !self.dots.get(&request).is_some_and(has_coordinated);
+        if may_ask && self.by_clients.get(&(request, node)).is_some() {
+            *self.times_asked.get_or_insert_with((request, to), || 0) += 1;
+        }
+    }
+
+    /// Checks a newly issued dot. `held` is the dot that the record already contained for the same request.
+    /// `is_forgotten` returns whether the record may have lost what it contained at the given time.
+    pub fn on_dot_issued(
+        &mut self,
+        issued: IssuedDot<'_>,
+        (held, is_repeated): (Option<Dot>, bool),
+        is_forgotten: impl Fn(u64) -> bool,
+        findings: &mut Findings,
+    ) {
+        let IssuedDot { at_ns, node, key, dot, request } = issued;
+        findings.count(Promise::OncePerRequest, 1);
+        let count = self.dots_issued.entry(node).or_default();
+        *count += 1;
+        let (start, count) = (self.starts.get(&node).copied().unwrap_or(0), *count);
+        let now = DotRecord { at_ns, node, start, count, dot };
+        let made = self.dots.get_or_insert_with(request, || Vec::with_capacity(1));
+        let earlier = made.iter().find(|made| {
+            (made.node, made.start) == (now.node, now.start)
+                && now.count - made.count <= REQUESTS_REMEMBERED
+                && !is_forgotten(made.at_ns)
+        });
+        let facts = |kind| found(kind, node.id(), at_ns).key(key);
+        if let Some(&DotRecord { at_ns: before, dot: first, .. }) = earlier {
+            findings.add(Promise::OncePerRequest, facts(ViolationKind::DoneTwice), || {
+                let (at, before) = (seconds(at_ns), seconds(before));
+                format!(
+                    "{node} issued {dot} for {key} at {at}, although it had issued {first} for the same request \
+                     at {before}"
+                )
+            });
+        } else if let Some(held) = held {
+            findings.add(Promise::OncePerRequest, facts(ViolationKind::DoneTwice), || {
+                let at = seconds(at_ns);
+                format!("{node} issued {dot} for {key} at {at}, although it held {held} of the same request")
+            });
+        } else if self.times_asked.get(&(request, node.id())).is_none() {
+            let kind = if made.is_empty() { ViolationKind::UnknownRequest } else { ViolationKind::DoneTwice };
+            findings.add(Promise::OncePerRequest, facts(kind), || {
+                let who = made.first().map_or_else(
+                    || {
+                        "no client had sent a request with this id to it, or to a node that forwarded it"
+                            .to_string()
+                    },
+                    |made| format!("{} had issued {} for the same request itself", made.node, made.dot),
+                );
+                format!("{node} issued {dot} for {key} at {}, although {who}", seconds(at_ns))
+            });
+        } else if let Some(DotRecord { node: other, dot: first, .. }) = made.first().filter(|_| !is_repeated)
+        {
+            findings.add(Promise::OncePerRequest, facts(ViolationKind::DoneTwice), || {
+                let at = seconds(at_ns);
+                format!("{node} issued {dot} for {key} at {at}, and {other} {first}, although the client had sent the request once")
+            });
+        }
+        if !made.is_empty() {
+            self.done_twice.insert(request, is_repeated);
+        }
+        made.push(now);
+    }
+
+    pub fn on_numbered_attempt(&mut self, request: RequestId, dot: Dot, number: u64) {
+        self.numbered.get_or_insert_with(request, Vec::new).push((dot, number));
+    }
+
+    /// Returns a version of `state` and a later attempt of its request that the state has seen. A past with many attempt entries may
+    /// have forgotten the attempt.
+    pub fn find_earlier_attempt(&self, state: &Siblings) -> Option<(Dot, Dot)> {
+        let remembers = |dot: Dot| {
+            state.versions().iter().any(|it| {
+                it.dot == dot
+                    || (it.past.contains(dot) && it.past.attempt_entries().len() < ATTEMPTS_REMEMBERED)
+            })
+        };
+        state.versions().iter().filter(|_| state.versions().len() > 1).find_map(|version| {
+            let attempts = self.numbered.get(&version.request)?;
+            let own = attempts.iter().find(|(dot, _)| *dot == version.dot).map_or(0, |(_, number)| *number);
+            let (later, _) = attempts.iter().find(|(dot, number)| *number > own && remembers(*dot))?;
+            Some((version.dot, *later))
+        })
+    }
+
+    /// Returns whether `request` was done twice because its client had repeated it.
+    pub fn is_excused(&self, request: RequestId) -> bool {
+        self.done_twice.get(&request) == Some(&true)
+    }
+
+    pub fn done_twice_count(&self) -> u64 {
+        self.done_twice.len() as u64 + self.done_twice_earlier
+    }
+
+    /// `may_be_held` returns whether a disk may still hold a version of a request.
+    pub fn forget(&mut self, is_old: impl Fn(RequestId) -> bool, may_be_held: impl Fn(RequestId) -> bool) {
+        self.dots.retain(|request, _| !is_old(*request));
+        self.numbered.retain(|request, _| !is_old(*request) || may_be_held(*request));
+        self.by_clients.retain(|(request, _), ()| !is_old(*request));
+        self.times_asked.retain(|(request, _), _| !is_old(*request));
+        let forgotten =
+            self.done_twice.extract_if(.., |request, _| is_old(*request) && !may_be_held(*request));
+        self.done_twice_earlier += forgotten.count() as u64;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_core::version::Policy;
+
+    use super::*;
+    use crate::judging::oracle::test_history::{dot, key};
+
+    fn issue(
+        oracle: &mut OncePerRequestOracle,
+        findings: &mut Findings,
+        number: u32,
+        counter: u64,
+        held: Option<Dot>,
+    ) {
+        let (node, dot) = (NodeIndex::from_number(number), dot(number.into(), counter));
+        let issued = IssuedDot { at_ns: counter * 1_000_000, node, key: &key(), dot, request: RequestId(9) };
+        oracle.on_client_request(node.id(), issued.request);
+        oracle.on_dot_issued(issued, (held, true), |_| false, findings);
+    }
+
+    #[test]
+    fn a_node_may_not_forward_a_request_that_it_coordinates_itself() {
+        let (mut oracle, mut findings) =
+            (OncePerRequestOracle::default(), Findings::new(Policy::KeepSiblings));
+        let (request, names) = (RequestId(9), [1, 2, 3, 4].map(NodeId));
+        let made = |oracle: &mut OncePerRequestOracle, findings: &mut Findings, number: u32| {
+            let node = NodeIndex::from_number(number);
+            let (at_ns, dot) = (u64::from(number) * 1_000_000, dot(number.into(), 1));
+            oracle.on_dot_issued(
+                IssuedDot { at_ns, node, key: &key(), dot, request },
+                (None, true),
+                |_| false,
+                findings,
+            );
+        };
+        oracle.on_client_request(names[0], request);
+        oracle.on_forward(names[0], names[1], request);
+        made(&mut oracle, &mut findings, 2);
+        made(&mut oracle, &mut findings, 1);
+        assert_eq!(findings.examples(Promise::OncePerRequest), [] as [&str; 0]);
+        oracle.on_forward(names[0], names[2], request);
+        made(&mut oracle, &mut findings, 3);
+        let third = "n3 issued n3.1.1:1 for b/k at 0.003 s, although n2 had issued n2.1.1:1 for the same request itself";
+        assert_eq!(findings.examples(Promise::OncePerRequest), [third]);
+    }
+
+    #[test]
+    fn a_second_dot_is_reported_only_if_the_same_coordinator_issued_both() {
+        let (mut oracle, mut findings) =
+            (OncePerRequestOracle::default(), Findings::new(Policy::KeepSiblings));
+        issue(&mut oracle, &mut findings, 1, 1, None);
+        assert_eq!(oracle.done_twice_count(), 0);
+        issue(&mut oracle, &mut findings, 2, 1, None);
+        oracle.on_start(NodeIndex::FIRST);
+        issue(&mut oracle, &mut findings, 1, 2, None);
+        assert_eq!(findings.examples(Promise::OncePerRequest), [] as [&str; 0]);
+        assert_eq!(oracle.done_twice_count(), 1);
+        issue(&mut oracle, &mut findings, 1, 3, None);
+        assert_eq!(
+            findings.examples(Promise::OncePerRequest),
+            [
+                "n1 issued n1.1.1:3 for b/k at 0.003 s, although it had issued n1.1.1:2 for the same request at 0.002 s"
+            ]
+        );
+    }
+
+    #[test]
+    fn a_coordinator_that_already_holds_the_version_may_not_issue_another_dot() {
+        let (mut oracle, mut findings) =
+            (OncePerRequestOracle::default(), Findings::new(Policy::KeepSiblings));
+        issue(&mut oracle, &mut findings, 1, 1, Some(dot(2, 7)));
+        assert_eq!(
+            findings.examples(Promise::OncePerRequest),
+            ["n1 issued n1.1.1:1 for b/k at 0.001 s, although it held n2.1.1:7 of the same request"]
+        );
+    }
+}

@@ -1,0 +1,186 @@
+//! Remembers the reads and writes between nodes, because a reply contains only the number of its operation.
+
+use std::collections::VecDeque;
+
+use cartwheel_core::Key;
+use cartwheel_core::id::{NodeId, OpId};
+use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::version::{Policy, Siblings, Value, Version};
+
+/// The number of operations that are remembered for each node. Replies to older operations are not checked.
+const OPERATIONS_MAX: usize = 1 << 14;
+
+#[derive(Debug, Default)]
+pub struct ReplicaRequests(Vec<NodeRequests>);
+
+/// The requests of one node since its last start. It numbers its operations consecutively, from any number on.
+#[derive(Debug, Default)]
+struct NodeRequests {
+    first: u64,
+    requests: VecDeque<Option<ReplicaRequest>>,
+}
+
+#[derive(Debug)]
+pub struct ReplicaRequest {
+    /// The time at which the request was first sent.
+    pub at_ns: u64,
+    pub key: Key,
+    /// The state to store. `None`: the request is a read.
+    pub state: Option<Siblings>,
+    pub acknowledged_by: Vec<NodeId>,
+}
+
+impl ReplicaRequests {
+    pub fn on_message(&mut self, at_ns: u64, from: NodeId, message: &ReplicaMessage) {
+        let (op, key, state) = match message {
+            ReplicaMessage::Read { op, key } | ReplicaMessage::ReadDigest { op, key, .. } => (*op, key, None),
+            ReplicaMessage::Write { op, key, siblings, .. } => (*op, key, Some(siblings)),
+            // A confirmation needs no check here. The sender holds the state itself and checks the reply.
+            ReplicaMessage::Confirm { .. }
+            | ReplicaMessage::ReadReply { .. }
+            | ReplicaMessage::DigestReply { .. }
+            | ReplicaMessage::WriteReply { .. }
+            | ReplicaMessage::Held { .. } => return,
+        };
+        if let Some(entry @ None) = self.node_requests(from).entry(op.0) {
+            let (key, state) = (key.clone(), state.cloned());
+            *entry = Some(ReplicaRequest { at_ns, key, state, acknowledged_by: Vec::new() });
+        }
+    }
+
+    pub fn get(&self, by: NodeId, op: OpId) -> Option<&ReplicaRequest> {
+        let node_requests = self.0.get(by.0 as usize)?;
+        node_requests.requests.get(usize::try_from(op.0.checked_sub(node_requests.first)?).ok()?)?.as_ref()
+    }
+
+    pub fn on_acknowledgement(&mut self, node: NodeId, op: OpId, from: NodeId) {
+        let Some(node_requests) = self.0.get_mut(node.0 as usize) else { return };
+        let Some(at) = op.0.checked_sub(node_requests.first) else { return };
+        if let Some(Some(request)) = node_requests.requests.get_mut(at as usize)
+            && !request.acknowledged_by.contains(&from)
+        {
+            request.acknowledged_by.push(from);
+        }
+    }
+
+    /// Returns whether `from` has acknowledged to `node` exactly what `policy` shows as `state` of `key`, for a request since
+    /// `since_ns`.
+    pub fn has_acknowledged(
+        &self,
+        since_ns: u64,
+        node: NodeId,
+        from: NodeId,
+        key: &Key,
+        (state, policy): (&Siblings, Policy),
+    ) -> bool {
+        let requests = self.0.get(node.0 as usize).into_iter().flat_map(|node| node.requests.iter().rev());
+        let mut recent = requests.flatten().take_while(|request| request.at_ns >= since_ns);
+        recent.any(|request| {
+            request.acknowledged_by.contains(&from)
+                && request.key == *key
+                && request.state.as_ref().is_some_and(|sent| is_shown_as(&sent.visible(policy), state))
+        })
+    }
+
+    /// After its next start, `node` numbers its operations from another number.
+    pub fn on_crash(&mut self, node: NodeId) {
+        *self.node_requests(node) = NodeRequests::default();
+    }
+
+    fn node_requests(&mut self, node: NodeId) -> &mut NodeRequests {
+        let at = node.0 as usize;
+        if self.0.len() <= at {
+            self.0.resize_with(at + 1, NodeRequests::default);
+        }
+        &mut self.0[at]
+    }
+}
+
+impl NodeRequests {
+    /// Returns the entry of `op`, or `None` if it is too old. An operation may send its first message late.
+    fn entry(&mut self, op: u64) -> Option<&mut Option<ReplicaRequest>> {
+        // A node without clients numbers many other operations between two requests.
+        if self.requests.is_empty()
+            || op.saturating_sub(self.first) >= (self.requests.len() + OPERATIONS_MAX) as u64
+        {
+            self.requests.clear();
+            self.first = op;
+        }
+        let missing = usize::try_from(self.first.saturating_sub(op))
+            .ok()
+            .filter(|missing| *missing <= OPERATIONS_MAX)?;
+        (0..missing).for_each(|_| self.requests.push_front(None));
+        self.first -= missing as u64;
+        let at = usize::try_from(op - self.first).ok()?;
+        if self.requests.len() <= at {
+            self.requests.resize_with(at + 1, || None);
+        }
+        let excess = self.requests.len().saturating_sub(OPERATIONS_MAX).min(at);
+        self.requests.drain(..excess);
+        self.first += excess as u64;
+        self.requests.get_mut(at - excess)
+    }
+}
+
+/// Checks whether `shown` is `sent`, apart from values that have expired in between.
+fn is_shown_as(sent: &Siblings, shown: &Siblings) -> bool {
+    let is_same = |(sent, shown): (&Version, &Version)| {
+        sent == shown
+            || (shown.has_expired() && *shown == Version { value: Value::Tombstone, ..sent.clone() })
+    };
+    sent == shown
+        || (sent.versions().len() == shown.versions().len()
+            && sent.versions().iter().zip(shown.versions()).all(is_same))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::judging::oracle::test_history::{dot, key, siblings, version};
+
+    fn write(op: u64, state: &Siblings) -> ReplicaMessage {
+        ReplicaMessage::Write { op: OpId(op), key: key(), siblings: state.clone(), owed: None, fence: 0 }
+    }
+
+    #[test]
+    fn acknowledgements_are_recorded_for_each_operation() {
+        let (node, peer) = (NodeId(1), NodeId(2));
+        let state = siblings(&[version(dot(1, 1), &[], 1)]);
+        let mut requests = ReplicaRequests::default();
+        requests.on_message(5, node, &write(100, &state));
+        requests.on_message(6, node, &write(102, &state));
+        assert!(!requests.has_acknowledged(5, node, peer, &key(), (&state, Policy::KeepSiblings)));
+        requests.on_acknowledgement(node, OpId(100), peer);
+        assert!(requests.has_acknowledged(5, node, peer, &key(), (&state, Policy::KeepSiblings)));
+        assert!(
+            !requests.has_acknowledged(6, node, peer, &key(), (&state, Policy::KeepSiblings)),
+            "it was asked before that"
+        );
+        assert!(!requests.has_acknowledged(
+            5,
+            node,
+            peer,
+            &key(),
+            (&Siblings::default(), Policy::KeepSiblings)
+        ));
+        assert!(requests.get(node, OpId(101)).is_none() && requests.get(node, OpId(99)).is_none());
+    }
+
+    #[test]
+    fn old_operations_and_those_before_a_crash_are_forgotten() {
+        let node = NodeId(1);
+        let mut requests = ReplicaRequests::default();
+        (0..3 * OPERATIONS_MAX as u64)
+            .for_each(|op| requests.on_message(op, node, &write(op, &Siblings::default())));
+        assert_eq!(requests.0[1].requests.len(), OPERATIONS_MAX);
+        assert_eq!(
+            requests.get(node, OpId(3 * OPERATIONS_MAX as u64 - 1)).unwrap().at_ns,
+            3 * OPERATIONS_MAX as u64 - 1
+        );
+        requests.on_crash(node);
+        requests.on_message(7, node, &write(5, &Siblings::default()));
+        requests.on_message(8, node, &write(3, &Siblings::default()));
+        assert_eq!(requests.get(node, OpId(3)).unwrap().at_ns, 8, "it was begun before the other one");
+        assert_eq!(requests.get(node, OpId(5)).unwrap().at_ns, 7);
+    }
+}

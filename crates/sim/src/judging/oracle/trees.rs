@@ -1,0 +1,51 @@
+//! Checks the promise `TreeTruth`: each hash tree of a disk equals one that is newly built from the disk's records.
+
+use cartwheel_check::ViolationKind;
+
+use super::findings::found;
+use super::{Findings, Promise, seconds};
+use crate::node_index::NodeIndex;
+use crate::simulator::nodes::disk::Disk;
+
+/// Checks all hash trees of `node` (counted from 1). `what` says when: `after a crash`.
+pub fn check(at_ns: u64, node: NodeIndex, what: &str, disk: &Disk, findings: &mut Findings) {
+    findings.count(Promise::TreeTruth, 1);
+    for partition in disk.wrong_trees() {
+        findings.add(Promise::TreeTruth, found(ViolationKind::Other, node.id(), at_ns), || {
+            let (at, partition) = (seconds(at_ns), partition.0);
+            format!("the tree of partition {partition} at {node} differs from its records at {at}, {what}")
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_core::id::StoreId;
+    use cartwheel_core::replica::Update;
+    use cartwheel_core::storage::Ticket;
+    use cartwheel_core::version::Policy;
+
+    use super::*;
+    use crate::judging::oracle::test_history::{dot, key, siblings, version};
+
+    #[test]
+    fn a_record_that_is_missing_in_its_tree_is_reported() {
+        let policy = Policy::KeepSiblings;
+        let merge = |counter| {
+            let siblings = siblings(&[version(dot(1, counter), &[], 1)]);
+            Update::Merge { siblings, owed: None, policy }
+        };
+        let mut disk = Disk::new(StoreId(1), 8);
+        disk.apply(Ticket(1), &key(), &merge(1)).unwrap();
+        let mut findings = Findings::new(policy);
+        check(1_000_000, NodeIndex::from_number(3), "after a crash", &disk, &mut findings);
+        assert_eq!(findings.examples(Promise::TreeTruth), [] as [&str; 0]);
+        disk.forget_in_trees(&key());
+        check(1_000_000, NodeIndex::from_number(3), "after a crash", &disk, &mut findings);
+        let partition = key().token().partition(8).0;
+        let expected = format!(
+            "the tree of partition {partition} at n3 differs from its records at 0.001 s, after a crash"
+        );
+        assert_eq!(findings.examples(Promise::TreeTruth), [expected]);
+    }
+}

@@ -1,0 +1,260 @@
+//! Passes the updates of disks on to the oracles.
+
+use cartwheel_check::{ViolationKind, WriteId};
+use cartwheel_core::Key;
+use cartwheel_core::replica::{Change, LastHintAction, Update, Write, WriteContent};
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Siblings, Version};
+
+use super::dots::IssuedDot;
+use super::findings::found;
+use super::handoff::{HandoffOracle, Removal};
+use super::{ClusterSnapshot, Oracle, Promise, may_return, seconds};
+use crate::judging::facts::KeyFact;
+use crate::node_index::NodeIndex;
+use crate::simulator::workload::{Truth, WriteSet};
+
+impl Oracle {
+    /// The simulator calls this after a disk has applied an update.
+    pub fn on_update(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeIndex,
+        key: &Key,
+        update: &Update,
+        before: &Siblings,
+        change: &Change,
+    ) {
+        match update {
+            _ if self.ledger.judges(key) => {
+                self.facts.hint_room.on_update(node, change);
+                return self.listing.on_key_changed(key, || snapshot.disk(node.id()).read(key));
+            }
+            _ if update.is_stamp() => return self.contexts.on_stamped(snapshot.truth, key, before),
+            Update::Coordinate { write, .. } => {
+                self.on_coordinated(snapshot, node, key, write, before, change);
+                self.note_spent_tombstones(snapshot.truth, key, before, &change.siblings);
+                let entries_max = snapshot.processes[node.position()].config.past_entries_max as usize;
+                self.siblings.on_coordinated(
+                    &self.contexts,
+                    key,
+                    (&write.context.0, entries_max),
+                    before,
+                    change,
+                );
+            }
+            Update::CoordinateWithin { coordinate, .. } => {
+                return self.on_update(snapshot, node, key, coordinate, before, change);
+            }
+            Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => {
+                let (truth, at) = (snapshot.truth, (snapshot.at_ns, node));
+                self.version_drops.record(truth, at, before, siblings.versions(), &change.siblings);
+                self.check_for_reaped(snapshot, node, key, siblings, &change.siblings);
+            }
+            Update::Settle { home, delivered, settled } => {
+                let is_gone =
+                    *settled == LastHintAction::DropRecord && snapshot.disk(node.id()).read(key).is_empty();
+                if before.digest() == *delivered {
+                    let removal = (Removal { node: node.id(), key, state: before }, is_gone);
+                    let (losses, findings) = (&self.known.losses, &mut self.findings);
+                    self.handoff.on_hint_deleted(snapshot, losses, removal, *home, findings);
+                }
+                if is_gone {
+                    self.known.losses.on_copy_dropped(snapshot.at_ns, node.id(), key);
+                    self.regular_reads.on_copy_lost(node.id(), Some(key));
+                }
+            }
+            Update::Drop { .. } => self.on_drop(snapshot, Removal { node: node.id(), key, state: before }),
+            Update::Owe { .. } | Update::Redirect { .. } | Update::Confirm => {}
+            Update::Expire { .. } => self.version_drops.record(
+                snapshot.truth,
+                (snapshot.at_ns, node),
+                before,
+                &[],
+                &change.siblings,
+            ),
+        }
+        self.note_stored(snapshot.at_ns, node, key, before, change);
+        if self.findings.one_value.period(key).is_some() {
+            let incoming_writes =
+                incoming_writes(snapshot.truth, update).into_iter().chain(snapshot.truth.of_siblings(before));
+            self.undo.on_update((snapshot, node), key, incoming_writes, &change.siblings, &mut self.findings);
+        } else {
+            self.check_attempts(snapshot, node, key, &change.siblings);
+        }
+        self.listing.on_key_changed(key, || snapshot.disk(node.id()).read(key));
+        let is_done_twice = |version: &Version| {
+            self.once_per_request.is_excused(snapshot.truth.own_request(version.request, &version.value))
+        };
+        let states = (before, &change.siblings);
+        self.expiry.on_update((snapshot, node.id()), key, states, &mut self.findings);
+        self.siblings.on_update((snapshot, node), key, states, is_done_twice, &mut self.findings);
+    }
+
+    /// Old copies hold deleted versions until their nodes find out, and share them. These must not get anywhere else.
+    fn check_for_reaped(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeIndex,
+        key: &Key,
+        incoming: &Siblings,
+        after: &Siblings,
+    ) {
+        let is_old = self.outdated_disks.contains(&node.id());
+        // The other copy may also send back what it has got from this one.
+        let has_other_copy = is_old && self.restored_writes.keys().any(|other| *other != node);
+        let is_shared = |write| has_other_copy && self.restored_writes.values().any(|it| it.contains(&write));
+        let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
+        let is_excused = |write| may_return(write) || is_shared(write);
+        let states = (incoming, if is_old { incoming } else { after });
+        self.known.reaped_tombstones.on_merge(
+            snapshot,
+            node.id(),
+            key,
+            states,
+            is_excused,
+            &mut self.findings,
+        );
+    }
+
+    fn note_spent_tombstones(&mut self, truth: &Truth, key: &Key, before: &Siblings, after: &Siblings) {
+        if let Some(spent) = self.contexts.on_replaced(truth, key, before, after) {
+            self.known.reaped_tombstones.on_replaced_unread(key, &spent);
+            self.known.losses.spent.get_or_insert_with(key.clone(), WriteSet::default).join(&spent);
+        }
+    }
+
+    fn check_attempts(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeIndex,
+        key: &Key,
+        state: &Siblings,
+    ) {
+        if let Some((earlier, later)) = self.once_per_request.find_earlier_attempt(state) {
+            let facts = found(ViolationKind::Other, node.id(), snapshot.at_ns).key(key);
+            self.findings.add(Promise::OncePerRequest, facts, || {
+                let at = seconds(snapshot.at_ns);
+                format!(
+                    "{node} holds {earlier} of {key} at {at}, although it has seen its repetition {later}"
+                )
+            });
+        }
+    }
+
+    fn note_stored(&mut self, at_ns: u64, node: NodeIndex, key: &Key, before: &Siblings, change: &Change) {
+        if before.is_empty() {
+            self.facts.note(at_ns, key, KeyFact::NewCopy(node));
+        }
+        if let Some(log) = self.change_logs.get_mut(key) {
+            log.note_expired(&change.siblings);
+        }
+        self.facts.hint_room.on_update(node, change);
+        self.hints_suffice.on_stored(at_ns, node.id(), key);
+    }
+
+    fn on_drop(&mut self, snapshot: &ClusterSnapshot<'_>, removal: Removal<'_>) {
+        let Removal { node, key, state } = removal;
+        let is_home = snapshot.ring(node).is_some_and(|ring| ring.is_home(node, key.token(), snapshot.n));
+        if is_home && !state.is_found() {
+            let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
+            HandoffOracle::on_reaped(snapshot, removal, may_return, &self.outdated_disks, &mut self.findings);
+            self.known.reaped_tombstones.on_reaped(snapshot, key, state);
+        } else {
+            self.handoff.on_handoff(snapshot, &self.known.losses, removal, &mut self.findings);
+            self.regular_reads.on_copy_lost(node, Some(key));
+        }
+        self.known.losses.on_copy_dropped(snapshot.at_ns, node, key);
+    }
+
+    fn on_coordinated(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeIndex,
+        key: &Key,
+        write: &Write,
+        before: &Siblings,
+        change: &Change,
+    ) {
+        let Some(dot) = change.dot else { return };
+        let has_version = |state: &Siblings| state.versions().iter().any(|version| version.dot == dot);
+        // A state contains the complete history of each actor: with a dot, it has seen all earlier dots of the actor.
+        let was_known = before.counter(dot.actor) >= dot.counter;
+        let is_new = !was_known || (has_version(&change.siblings) && !has_version(before));
+        if !is_new {
+            return;
+        }
+        let request = snapshot.truth.own_request_of(write.request, &write.value);
+        let is_own = |held: &&Version| snapshot.truth.own_request(held.request, &held.value) == request;
+        // An expired version no longer shows whether a request with its id has the same value.
+        let held = before
+            .versions()
+            .iter()
+            .filter(|held| !held.has_expired())
+            .find(is_own)
+            .map(|version| version.dot);
+        let issued = IssuedDot { at_ns: snapshot.at_ns, node, key, dot, request };
+        self.dots.on_dot_issued(issued, &mut self.findings);
+        if let number @ 1.. = write.context.0.attempt_of(write.request) {
+            self.once_per_request.on_numbered_attempt(request, dot, number);
+        }
+        let id = snapshot.truth.of_request(request);
+        if let Some(id) = id {
+            self.contexts.on_dot_issued(snapshot.truth, key, dot, id);
+        }
+        self.expiry.on_dot_issued((snapshot.at_ns, key), id, write, &mut self.findings);
+        let keeps_one_value = self.findings.one_value.period(key).is_some();
+        let is_forgotten = |since_ns| {
+            self.known.losses.is_lost_since(since_ns, node.id(), key)
+                || self.known.losses.is_dropped_since(since_ns, node.id(), key)
+                || id.is_some_and(|id| self.siblings.may_return(id))
+                || keeps_one_value
+        };
+        let is_repeated = snapshot.truth.is_repeated(request);
+        self.once_per_request.on_dot_issued(issued, (held, is_repeated), is_forgotten, &mut self.findings);
+        let version = change.siblings.versions().iter().find(|version| version.dot == dot);
+        let past = write.context.0.clone();
+        let raw = match (&write.value, version) {
+            (WriteContent::Value(value), _) => Version {
+                dot,
+                past,
+                request,
+                written_at: write.written_at,
+                value: value.clone(),
+                expiry: write.expiry,
+            },
+            // A change of a data type replaces the value that the coordinator holds, even an unseen one.
+            (WriteContent::Changed(_), Some(version)) => {
+                self.data_types.on_dot_issued(request, dot);
+                if let Some(lineage) = &mut self.data_types.lineage {
+                    // The context of a change carries the microsecond before its coordinator's time.
+                    lineage.on_version(before, version, WallTime(write.context.0.latest().0 + 1));
+                }
+                version.clone()
+            }
+            (WriteContent::Changed(_), None) => return,
+        };
+        self.log_version(snapshot.at_ns, key, write, before, &raw);
+        self.findings.one_value.on_version(
+            key,
+            (id, dot),
+            version.map_or(raw.written_at, |it| it.written_at),
+        );
+        if let Some(id) = id {
+            self.requests.insert(id, request);
+        }
+        self.version_drops.record(snapshot.truth, (snapshot.at_ns, node), before, &[raw], &change.siblings);
+    }
+}
+
+fn incoming_writes(truth: &Truth, update: &Update) -> Vec<WriteId> {
+    match update {
+        Update::Coordinate { write, .. } => {
+            truth.of_request(truth.own_request_of(write.request, &write.value)).into_iter().collect()
+        }
+        Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => {
+            truth.of_siblings(siblings).collect()
+        }
+        _ => Vec::new(),
+    }
+}

@@ -1,0 +1,98 @@
+//! Runs the museum: planted bugs, modelled on real bugs of similar systems. Each planted bug has a scenario that is
+//! green without the bug and red with it. The general swarm, which has no special scenario for any bug, must find it
+//! too.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
+
+use cartwheel_core::flaw::Flaw;
+use serde::{Deserialize, Serialize};
+
+use super::fuzz::{FailurePolicy, fuzz_by};
+use super::shrink::Symptom;
+pub use crate::base_scenario::show;
+#[expect(deprecated, reason = "programs for earlier releases use the old names")]
+#[doc(hidden)]
+pub use crate::former_names::{Found, museum::Shown};
+use crate::scenario::{PlantedBug, ScenarioFile};
+use crate::swarm;
+
+/// A comparison of the oracles that must detect a planted bug with those that did.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PlantedBugResult {
+    pub flaw: String,
+    /// The oracles that must detect the bug, according to the scenario file.
+    pub oracles: BTreeSet<String>,
+    pub green_without: bool,
+    /// The oracles that reported a problem in the run with the bug.
+    pub red_with: BTreeSet<String>,
+}
+
+impl PlantedBugResult {
+    /// Checks whether the run without the bug was green, and all expected oracles detected the bug.
+    pub fn is_as_expected(&self) -> bool {
+        self.green_without && self.red_with.is_superset(&self.oracles)
+    }
+}
+
+/// The work that the general swarm needed to find a planted bug.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct SearchResult {
+    /// The number of seeds that were run, from 0 up to and including the failing one.
+    pub seeds: u64,
+    /// The sum over all these runs.
+    pub sim_seconds: f64,
+}
+
+impl ScenarioFile {
+    /// Runs the scenario of a planted bug without the bug and with it. It returns `None` if the scenario names no
+    /// planted bug.
+    pub fn show_planted_bug(&self) -> Option<PlantedBugResult> {
+        let museum = self.museum.as_ref()?;
+        let bug: PlantedBug = museum.flaw.parse().ok()?;
+        let seed = self.seed.unwrap_or(1);
+        let without = self.clone().with_flaw(None).run(seed);
+        let with = self.clone().with_bug(Some(bug)).run(seed);
+        Some(PlantedBugResult {
+            flaw: museum.flaw.clone(),
+            oracles: museum.oracles.iter().cloned().collect(),
+            green_without: without.expectations_hold,
+            red_with: Symptom::seen_by(&with),
+        })
+    }
+}
+
+/// Works like [`find_bug`].
+pub fn find(flaw: Flaw, seeds_max: u64, threads: usize, progress: impl Fn() + Sync) -> Option<SearchResult> {
+    find_bug(PlantedBug::Core(flaw), seeds_max, threads, progress)
+}
+
+/// Searches for the planted `bug` with the general swarm, with the seeds from 0 up to `seeds_max`. A failing seed
+/// only counts if it is green without the bug. The result does not depend on the number of threads.
+pub fn find_bug(
+    bug: PlantedBug,
+    seeds_max: u64,
+    threads: usize,
+    progress: impl Fn() + Sync,
+) -> Option<SearchResult> {
+    let simulated_ns = Mutex::new(BTreeMap::new());
+    let run = |seed| Some(swarm::file(seed).with_bug(Some(bug)).run(seed));
+    let mut from = 0;
+    loop {
+        let campaign = fuzz_by(from..seeds_max, threads, FailurePolicy::Stop, run, |report| {
+            simulated_ns
+                .lock()
+                .expect("no thread has panicked with the lock")
+                .insert(report.seed, report.simulated_ns);
+            progress();
+            true
+        });
+        let seed = campaign.failures.first()?.seed;
+        if swarm::file(seed).run(seed).expectations_hold {
+            let simulated_ns = simulated_ns.into_inner().expect("no thread has panicked with the lock");
+            let ns: u128 = simulated_ns.range(..=seed).map(|(_, ns)| u128::from(*ns)).sum();
+            return Some(SearchResult { seeds: seed + 1, sim_seconds: ns as f64 / 1e9 });
+        }
+        from = seed + 1;
+    }
+}

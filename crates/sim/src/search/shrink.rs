@@ -1,0 +1,263 @@
+//! Turns a failing run into the smallest scenario that fails in the same way.
+//!
+//! First, the run becomes an explicit scenario ([`ScenarioFile::run_and_spell_out`]): all visits and faults are data. The remaining
+//! random numbers depend only on their event, so removing a visit does not change those of all others.
+//!
+//! Then the steps of `shrink/steps.rs` try to remove or simplify everything, the largest parts first, until no step
+//! succeeds any more. A smaller candidate replaces the scenario only if it fails like the first run, has the same
+//! kind of cause, and stays within the fault budget. N, R and W never change. If the scenario has a planted bug, the candidate must also be green without the bug.
+//!
+//! Some failures depend on a coincidence that a change of the ring or of the times destroys. Such candidates are run
+//! with more and more seeds, as long as the scenario is too large for a person to read. The number of seeds is limited
+//! by simulated events, so small candidates get many, and the result does not depend on the machine.
+
+mod aimed;
+pub(crate) mod application;
+mod ddmin;
+mod failure;
+mod steps;
+mod symptom;
+
+use std::collections::BTreeMap;
+
+pub use failure::Failure;
+pub use symptom::Symptom;
+
+pub use crate::base_scenario::shrink;
+use crate::explanation::report::Report;
+#[expect(deprecated, reason = "programs for earlier releases use the old names")]
+#[doc(hidden)]
+pub use crate::former_names::Shrunk;
+use crate::scenario::{ExpectSpec, Probability, Scenario, ScenarioFile, Span};
+use crate::simulator::nemesis::Budget;
+
+#[derive(Clone, Debug)]
+pub struct ShrinkResult {
+    /// The smallest scenario that was found, with its seed.
+    pub scenario: Scenario,
+    pub report: Report,
+    /// The symptom that it shares with the first run.
+    pub symptom: Symptom,
+    pub runs: u64,
+}
+
+/// The smallest run that was found.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ShrunkRun {
+    /// It has its seed.
+    pub scenario: Scenario,
+    pub report: Report,
+    /// The failure that it shares with the first run.
+    pub failure: Failure,
+    pub runs: u64,
+}
+
+impl ScenarioFile {
+    /// Works like [`Self::shrink_failure`], but only for a run that has a [`Symptom`].
+    pub fn shrink(&self, seed: u64, may_continue: &dyn Fn() -> bool) -> Option<ShrinkResult> {
+        let symptom = Symptom::of(&self.run(seed))?;
+        let ShrunkRun { scenario, report, runs, .. } = self.shrink_failure(seed, may_continue)?;
+        Some(ShrinkResult { scenario, report, symptom, runs })
+    }
+
+    /// Shrinks the scenario, which fails with `seed`, until nothing more can be removed or `may_continue` returns false.
+    /// It returns the smallest scenario found so far, or `None` if the run has a leader or no [`Failure`]. The further keys stay
+    /// as they are: [`Self::with_base`] adds them to the result.
+    pub fn shrink_failure(&self, seed: u64, may_continue: &dyn Fn() -> bool) -> Option<ShrunkRun> {
+        if self.has_leader() {
+            return None;
+        }
+        let (report, mut explicit) = self.run_and_spell_out(seed);
+        let failure = Failure::of(&report)?;
+        explicit.expect = expectations_of_smaller_runs(&self.expect, failure);
+        let (check, mechanism) = (failure.check(&report), self.chain(&report)?.mechanism);
+        let needs_bug = self.bug().is_some() && explicit.is_green_without_bug(seed);
+        let mut trial = |candidate: &Scenario, seed| {
+            let candidate = self.with_base(candidate.clone());
+            let report = candidate.run(seed);
+            let fails = failure.is_in(&report) && failure.check(&report) == check;
+            let fails = fails && candidate.chain(&report).is_some_and(|cause| cause.mechanism == mechanism);
+            (fails && (!needs_bug || candidate.is_green_without_bug(seed)), report)
+        };
+        let (fails, explicit_report) = trial(&explicit, seed);
+        if !fails {
+            // Only the scenario itself is known to fail.
+            let scenario = Scenario { seed: Some(seed), ..self.base.clone() };
+            return Some(ShrunkRun { scenario, report, failure, runs: 2 });
+        }
+        let mut search = Search::new(explicit.base, explicit_report, &mut trial, may_continue);
+        search.repeat(steps::round);
+        let Search { best, report, runs, seed, .. } = search;
+        Some(ShrunkRun { scenario: Scenario { seed: Some(seed), ..best }, report, failure, runs: runs + 1 })
+    }
+
+    fn is_green_without_bug(&self, seed: u64) -> bool {
+        Symptom::of(&self.clone().with_bug(None).run(seed)).is_none()
+    }
+}
+
+/// A smaller run need not reach the minimums, and one stale or failed request is enough to show why there are too many.
+fn expectations_of_smaller_runs(expect: &ExpectSpec, failure: Failure) -> ExpectSpec {
+    ExpectSpec {
+        happened: BTreeMap::new(),
+        stale_reads_max: (failure == Failure::StaleReads).then_some(0),
+        availability_min: Probability::new(1.0)
+            .filter(|_| failure == Failure::LowAvailability)
+            .unwrap_or_default(),
+        ..expect.clone()
+    }
+}
+
+/// Runs a candidate with a seed, and returns whether it fails like the first run.
+pub type Trial<'a> = &'a mut dyn FnMut(&Scenario, u64) -> (bool, Report);
+
+/// The number of events that the runs of one candidate may have before no further seed is tried, at the lowest effort.
+const EVENTS_MAX: u64 = 25_000;
+
+/// The number of seeds for one candidate, at the lowest effort.
+const SEEDS_MAX: u64 = 20;
+
+/// Each level of effort multiplies the limits above by four.
+const EFFORT_MAX: u32 = 6;
+
+/// The size of a scenario, as far as it matters to a reader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Size {
+    nodes: usize,
+    faults: usize,
+    visits: usize,
+}
+
+impl Size {
+    /// The largest size that a person can easily understand.
+    const SMALL: Self = Self { nodes: 5, faults: 3, visits: 10 };
+
+    fn of(scenario: &Scenario) -> Self {
+        let nodes = (scenario.cluster.nodes + scenario.cluster.spares) as usize;
+        Self { nodes, faults: scenario.fault.len(), visits: scenario.visit.len() + scenario.app_visit.len() }
+    }
+
+    fn is_within(self, Self { nodes, faults, visits }: Self) -> bool {
+        self.nodes <= nodes && self.faults <= faults && self.visits <= visits
+    }
+}
+
+/// The smallest scenario so far, and the state of the search for a smaller one.
+struct Search<'a> {
+    trial: Trial<'a>,
+    /// A scenario of this size needs no further effort.
+    small: Size,
+    best: Scenario,
+    report: Report,
+    seed: u64,
+    /// The first run stayed within the fault budget, so every candidate must do so too.
+    is_within_budget: bool,
+    /// The time that the first run had for converging.
+    settle: Span,
+    runs: u64,
+    /// Each level allows four times as many seeds for a candidate.
+    effort: u32,
+    may_continue: &'a dyn Fn() -> bool,
+}
+
+impl<'a> Search<'a> {
+    /// `failing` lists its seed, its visits and its faults.
+    fn new(failing: Scenario, report: Report, trial: Trial<'a>, may_continue: &'a dyn Fn() -> bool) -> Self {
+        Self {
+            trial,
+            // A failure may need a fallback or a new node beside the homes.
+            small: Size { nodes: Size::SMALL.nodes.max(usize::from(failing.cluster.n) + 1), ..Size::SMALL },
+            is_within_budget: Budget::new(&failing.cluster).covers(&failing),
+            settle: failing.settle,
+            seed: report.seed,
+            best: failing,
+            report,
+            runs: 1,
+            effort: 0,
+            may_continue,
+        }
+    }
+
+    /// Repeats `round` while it helps, and with more effort while the scenario is too large.
+    fn repeat(&mut self, round: fn(&mut Search<'_>)) {
+        while (self.may_continue)() {
+            let before = Size::of(&self.best);
+            round(self);
+            let size = Size::of(&self.best);
+            if size < before {
+                continue;
+            }
+            if size.is_within(self.small) || self.effort == EFFORT_MAX {
+                break;
+            }
+            self.effort += 1;
+        }
+    }
+
+    /// Checks whether one part of the scenario's size is larger than a person can easily understand.
+    fn has_too_many(&self, of: fn(Size) -> usize) -> bool {
+        of(Size::of(&self.best)) > of(self.small)
+    }
+
+    /// Returns whether `candidate` fails in the same way, and so became the best scenario.
+    fn try_one_seed(&mut self, candidate: &Scenario) -> bool {
+        self.try_seeds(candidate, 1, None)
+    }
+
+    /// Use this for changes that keep most random numbers.
+    fn try_two_seeds(&mut self, candidate: &Scenario) -> bool {
+        self.try_seeds(candidate, 2, None)
+    }
+
+    /// Use this for changes that change most random numbers.
+    fn try_some_seeds(&mut self, candidate: &Scenario) -> bool {
+        self.try_seeds(candidate, 2, Some(0))
+    }
+
+    /// Tries `candidate` with as many seeds as the effort allows if the change `is_important`, and otherwise two.
+    fn try_many_seeds(&mut self, candidate: &Scenario, is_important: bool) -> bool {
+        self.try_seeds(candidate, 2, is_important.then_some(self.effort))
+    }
+
+    /// Uses 16 times as many seeds as the current effort allows.
+    fn try_most_seeds(&mut self, candidate: &Scenario) -> bool {
+        self.try_seeds(candidate, 2, Some(self.effort + 2))
+    }
+
+    /// Tries `candidate` with at least `seeds_min` seeds. If there is an `effort`, the function tries more seeds within
+    /// its limits. If a run fails in the same way, `candidate` becomes the best scenario, and this returns true.
+    fn try_seeds(&mut self, candidate: &Scenario, seeds_min: u64, effort: Option<u32>) -> bool {
+        let mut candidate = candidate.clone();
+        candidate.forget_removed_visits();
+        let candidate = &candidate;
+        let is_allowed = !self.is_within_budget || Budget::new(&candidate.cluster).covers(candidate);
+        if *candidate == self.best || candidate.check().is_err() || !is_allowed {
+            return false;
+        }
+        let (events_max, seeds_max) =
+            effort.map_or((0, 0), |effort| (EVENTS_MAX << (2 * effort), SEEDS_MAX << (2 * effort)));
+        let (mut tried, mut events) = (0, 0);
+        while (tried < seeds_min || events < events_max && tried < seeds_max) && (self.may_continue)() {
+            let seed = self.seed.wrapping_add(tried);
+            self.runs += 1;
+            let (fails, report) = (self.trial)(candidate, seed);
+            (tried, events) = (tried + 1, events + report.events);
+            if fails && self.fails_with_enough_time(candidate, seed) {
+                (self.best, self.report, self.seed) = (candidate.clone(), report, seed);
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Checks whether the run also fails if it has as much time for converging as the first run. Even a healthy cluster
+    /// needs some time.
+    fn fails_with_enough_time(&mut self, candidate: &Scenario, seed: u64) -> bool {
+        if candidate.settle >= self.settle {
+            return true;
+        }
+        self.runs += 1;
+        (self.trial)(&Scenario { settle: self.settle, ..candidate.clone() }, seed).0
+    }
+}

@@ -1,0 +1,96 @@
+//! Shrinks the run of an application. Its failures are mostly races of a few visits, and need no fault.
+
+use super::ddmin::remove_parts;
+use super::{Search, Size, Trial, steps};
+use crate::explanation::report::Report;
+use crate::scenario::{AppVisit, ClusterSpec, Scenario};
+
+const SMALL: Size = Size { visits: 6, ..Size::SMALL };
+
+/// `failing` lists all visits and faults of a run that fails, with its seed. `trial` runs a candidate with a seed, and says whether it
+/// fails in the same way. The function returns the smallest such scenario, and the number of runs.
+pub fn shrink(
+    failing: Scenario,
+    report: Report,
+    trial: Trial<'_>,
+    may_continue: &dyn Fn() -> bool,
+) -> (Scenario, u64) {
+    let mut search = Search::new(failing, report, trial, may_continue);
+    search.small.visits = SMALL.visits;
+    search.repeat(round);
+    (Scenario { seed: Some(search.seed), ..search.best }, search.runs)
+}
+
+fn round(search: &mut Search<'_>) {
+    end_early(search);
+    search.try_two_seeds(&Scenario { fault: Vec::new(), ..search.best.clone() });
+    steps::remove_faults(search);
+    remove_visits(search);
+    steps::simplify_environment(search);
+    steps::remove_nodes(search);
+    steps::reset_settings(search, ClusterSpec::of_application);
+    remove_single_visits(search);
+    steps::move_events_forward(search);
+    steps::simplify_faults(search);
+    steps::round_times(search);
+    renumber(search);
+}
+
+/// Tries ever longer beginnings of the run. An application can be slow, so short runs come first.
+fn end_early(search: &mut Search<'_>) {
+    let mut count = 8;
+    while let Some(end) = search.best.app_visit.get(count).map(|visit| visit.at) {
+        let mut candidate = Scenario { duration: end, ..search.best.clone() };
+        candidate.app_visit.truncate(count);
+        candidate.fault.retain(|fault| fault.at() < end);
+        if search.try_two_seeds(&candidate) {
+            return;
+        }
+        count *= 2;
+    }
+}
+
+fn remove_visits(search: &mut Search<'_>) {
+    let len = search.best.app_visit.len();
+    remove_parts(len, (len / 24) >> search.effort, |part| {
+        let mut candidate = search.best.clone();
+        candidate.app_visit.drain(part);
+        // If a scenario lists no visits, its clients make random ones.
+        !candidate.app_visit.is_empty() && search.try_many_seeds(&candidate, search.effort > 0)
+    });
+}
+
+/// A race can depend on the delays that other visits have caused. So without one visit, the others also try other seeds of their own,
+/// and the last two begin at the same time.
+fn remove_single_visits(search: &mut Search<'_>) {
+    for index in (0..search.best.app_visit.len()).rev() {
+        if !(2..=3 * SMALL.visits).contains(&search.best.app_visit.len()) {
+            return;
+        }
+        let mut candidate = search.best.clone();
+        candidate.app_visit.remove(index);
+        if let [.., one, other] = &mut candidate.app_visit[..] {
+            other.at = one.at;
+        }
+        if !search.try_two_seeds(&candidate) {
+            candidate.app_visit.iter_mut().for_each(|visit| visit.seed = search.effort);
+            search.try_two_seeds(&candidate);
+        }
+    }
+}
+
+/// Gives the visits and their clients the numbers from 1 on.
+fn renumber(search: &mut Search<'_>) {
+    let mut candidate = search.best.clone();
+    (1..).zip(&mut candidate.app_visit).for_each(|(id, visit)| visit.id = id);
+    search.try_some_seeds(&candidate);
+
+    let mut candidate = search.best.clone();
+    let mut clients: Vec<u32> = Vec::new();
+    for AppVisit { client, .. } in &mut candidate.app_visit {
+        clients.extend((!clients.contains(client)).then_some(*client));
+        *client = clients.iter().position(|it| it == client).unwrap_or(0) as u32 + 1;
+    }
+    candidate.workload.clients = clients.len() as u32;
+    search.try_some_seeds(&candidate);
+}

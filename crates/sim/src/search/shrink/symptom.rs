@@ -1,0 +1,150 @@
+use std::collections::BTreeSet;
+use std::fmt;
+
+use cartwheel_check::{Guarantee, Judge, Ruling};
+
+use crate::explanation::report::{DIVERGED_KEYS, LOSSES, Report, describe_copies};
+use crate::scenario::Promise;
+
+/// The ways in which a run can fail, the most serious one first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Symptom {
+    /// Only acknowledged writes count (`NoLostAck`).
+    LostWrite,
+    Broken(Promise),
+    /// A judge has found a violation. An oracle that has found one too is closer to the cause. `Writable` stands for all
+    /// judges of availability, and [`Symptom::judge`] tells them apart.
+    Guarantee(Guarantee),
+    /// At the end of the run, the replicas of more keys differ than the scenario allows.
+    Diverged,
+    HintsLeft,
+    Unfinished,
+}
+
+impl Symptom {
+    fn all() -> Vec<Self> {
+        let mut all = vec![Self::LostWrite];
+        all.extend(Promise::ALL.map(Self::Broken));
+        all.extend([Promise::Merged, Promise::NoUndo, Promise::Expires].map(Self::Broken));
+        all.extend(Guarantee::ALL.map(Self::Guarantee));
+        all.extend([Self::Diverged, Self::HintsLeft, Self::Unfinished]);
+        all
+    }
+
+    pub fn oracle(self) -> String {
+        match self {
+            Self::LostWrite => "NoLostAck".into(),
+            Self::Broken(promise) => promise.to_string(),
+            Self::Guarantee(guarantee) => guarantee.to_string(),
+            Self::Diverged | Self::HintsLeft | Self::Unfinished => "Converge".into(),
+        }
+    }
+
+    pub fn oracles() -> BTreeSet<String> {
+        Promise::oracles()
+    }
+
+    /// Returns the names of the oracles that report a problem in `report`.
+    pub fn seen_by(report: &Report) -> BTreeSet<String> {
+        let oracles =
+            Self::all().into_iter().filter(|it| it.is_in(report) && !matches!(it, Self::Guarantee(_)));
+        oracles
+            .map(Self::oracle)
+            .chain(report.judgement.convictions().map(|(judge, _)| judge.to_string()))
+            .collect()
+    }
+
+    /// Returns the first judge that has found this symptom in `report`.
+    pub fn judge(self, report: &Report) -> Option<Judge> {
+        self.conviction(report).map(|(judge, _)| judge)
+    }
+
+    fn conviction(self, report: &Report) -> Option<(Judge, &Ruling)> {
+        report.judgement.convictions().find(|(judge, _)| match judge {
+            Judge::Guarantee(guarantee) => self == Self::Guarantee(*guarantee),
+            _ => self == Self::Guarantee(Guarantee::Writable),
+        })
+    }
+
+    /// Returns the most serious symptom of `report`. An event that did not happen as expected is not a symptom.
+    pub fn of(report: &Report) -> Option<Self> {
+        Self::all().into_iter().find(|symptom| symptom.is_in(report))
+    }
+
+    /// Lost writes and diverged keys count only above the scenario's limits.
+    pub fn is_in(self, report: &Report) -> bool {
+        match self {
+            Self::LostWrite => report.lost_writes > 0 && report.misses(LOSSES),
+            Self::Broken(promise) => report.promises.get(&promise).is_some_and(|broken| broken.count > 0),
+            Self::Guarantee(_) => self.judge(report).is_some(),
+            Self::Diverged => report.misses(DIVERGED_KEYS),
+            Self::HintsLeft => report.hints_left > 0,
+            Self::Unfinished => !report.unfinished.is_empty(),
+        }
+    }
+
+    /// Explains what went wrong in `report`, for readers who do not know the code, with the oracle and an example.
+    pub fn cause(self, report: &Report) -> String {
+        let example = self.examples(report).first().map(|example| format!(": {example}")).unwrap_or_default();
+        match self.judge(report) {
+            Some(judge) => format!("{} ({judge}){example}", judge.problem()),
+            None => format!("{} ({}){example}", self.problem(), self.oracle()),
+        }
+    }
+
+    fn examples(self, report: &Report) -> Vec<String> {
+        match self {
+            Self::LostWrite => report.lost.clone(),
+            Self::Broken(promise) => {
+                report.promises.get(&promise).map(|broken| broken.examples.clone()).unwrap_or_default()
+            }
+            Self::Guarantee(_) => {
+                self.conviction(report).map(|(_, it)| it.examples().to_vec()).unwrap_or_default()
+            }
+            Self::Diverged => {
+                report.diverged.iter().map(|key| format!("{}: {}", key.key, describe_copies(key))).collect()
+            }
+            Self::HintsLeft => vec![format!("{} hints are left", report.hints_left)],
+            Self::Unfinished => report.unfinished.clone(),
+        }
+    }
+
+    fn problem(self) -> &'static str {
+        match self {
+            Self::LostWrite => "An acknowledged write was lost",
+            Self::Broken(promise) => promise.problem(),
+            Self::Guarantee(guarantee) => guarantee.problem(),
+            Self::Diverged => "The copies of a key still differ after all faults have ended",
+            Self::HintsLeft => "Nodes still lack writes that they had missed, although all faults have ended",
+            Self::Unfinished => "The cluster did not finish its work after all faults had ended",
+        }
+    }
+}
+
+impl fmt::Display for Symptom {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::LostWrite | Self::Broken(_) | Self::Guarantee(_) => f.write_str(&self.oracle()),
+            Self::Diverged => f.write_str("Converge: replicas differ"),
+            Self::HintsLeft => f.write_str("Converge: hints are left"),
+            Self::Unfinished => f.write_str("Converge: something is still under way"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_check::Service;
+
+    use super::*;
+
+    #[test]
+    fn a_judge_of_the_service_is_named_as_itself() {
+        let mut report = Report::default();
+        let ruling = Ruling::Broken { cases: 1, violations: 1, examples: vec!["at n1".into()] };
+        report.judgement.service.insert(Service::Readable, ruling);
+        let cause = Symptom::of(&report).unwrap().cause(&report);
+        assert_eq!(cause, "A get failed although enough nodes could be reached (Readable): at n1");
+        assert_eq!(Symptom::seen_by(&report), ["Readable".to_owned()].into());
+    }
+}
