@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::process::Command;
 
-use fjall::{KeyspaceCreateOptions, PersistMode};
 use tempfile::TempDir;
 
 use super::*;
@@ -23,40 +22,33 @@ fn content(database: &Database) -> Content {
     KEYSPACES.into_iter().map(|keyspace| (keyspace.name(), entries(keyspace))).collect()
 }
 
-/// Leaves data both in the tables and in the journal.
-fn create_fjall_database(path: &Path) -> Content {
-    let db = fjall::Database::builder(path).open().expect("a new database");
-    let keyspaces: BTreeMap<&str, fjall::Keyspace> = KEYSPACES
-        .iter()
-        .map(|it| (it.name(), db.keyspace(it.name(), KeyspaceCreateOptions::default).expect("made")))
-        .collect();
+fn unpack(archive: &str) -> TempDir {
+    let dir = TempDir::new().expect("a directory");
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(archive);
+    let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(dir.path()).status();
+    assert!(unpacked.expect("tar").success());
+    dir
+}
+
+/// fjall 3.1.13 has written these rounds as one batch each, and has flushed the records after the rounds 99, 199 and 299. The
+/// archive lacks the zeros at the end of the journal.
+fn unpack_fjall_database() -> (TempDir, Content) {
+    let dir = unpack("src/upgrade/fjall.tar.gz");
+    let journal = fs::File::options().write(true).open(dir.path().join("0.jnl"));
+    journal.and_then(|journal| journal.set_len(64 << 20)).expect("padded");
     let mut content: Content = KEYSPACES.iter().map(|it| (it.name(), BTreeMap::new())).collect();
     for round in 0..400_u32 {
-        let mut batch = db.batch();
-        for (number, (name, keyspace)) in (0_u32..).zip(&keyspaces) {
-            let entries = content.get_mut(name).expect("the keyspace exists");
+        for (number, entries) in (0..).zip(content.values_mut()) {
             let key = (round * 7 % 90 + number).to_be_bytes().to_vec();
             // Some values are long enough to be compressed.
             let value = vec![round.to_le_bytes()[0]; (round % 10 * 900) as usize];
-            if round % 5 == 4 {
-                batch.remove(keyspace, &key[..]);
-                entries.remove(&key);
-            } else {
-                batch.insert(keyspace, &key[..], &value[..]);
-                entries.insert(key, value);
-            }
+            _ = if round % 5 == 4 { entries.remove(&key) } else { entries.insert(key, value) };
         }
-        batch.commit().expect("written");
         if round == 150 {
-            keyspaces["index"].clear().expect("cleared");
             content.insert("index", BTreeMap::new());
         }
-        if round % 100 == 99 && round < 350 {
-            keyspaces["records"].rotate_memtable_and_wait().expect("flushed");
-        }
     }
-    db.persist(PersistMode::SyncAll).expect("synced");
-    content
+    (dir, content)
 }
 
 /// Converts a database and opens the result. It returns whether all synced batches could be read, and the content.
@@ -70,8 +62,7 @@ fn convert_and_open(from: &Path) -> (bool, Content) {
 
 #[test]
 fn tables_and_journal_are_converted() {
-    let dir = TempDir::new().expect("a directory");
-    let written = create_fjall_database(dir.path());
+    let (dir, written) = unpack_fjall_database();
     assert!(written["records"].len() > 50);
     assert_eq!(convert_and_open(dir.path()), (true, written.clone()));
     assert_eq!(convert_and_open(dir.path()), (true, written), "the old one is as it was");
@@ -88,8 +79,7 @@ fn last_journal_file(database: &Path) -> (PathBuf, usize) {
 /// The library fjall refuses to open a journal with such a hole, but the upgrade reads it.
 #[test]
 fn a_hole_in_the_last_batch_loses_only_that_batch() {
-    let dir = TempDir::new().expect("a directory");
-    let written = create_fjall_database(dir.path());
+    let (dir, written) = unpack_fjall_database();
     let (path, end) = last_journal_file(dir.path());
     let mut bytes = fs::read(&path).expect("readable");
     bytes.truncate(end);
@@ -105,8 +95,7 @@ fn a_hole_in_the_last_batch_loses_only_that_batch() {
 /// For some flipped bits, the library fjall would drop all later batches without an error.
 #[test]
 fn a_flipped_bit_in_the_old_journal_loses_one_batch_and_is_reported() {
-    let dir = TempDir::new().expect("a directory");
-    let written = create_fjall_database(dir.path());
+    let (dir, written) = unpack_fjall_database();
     let (path, end) = last_journal_file(dir.path());
     let whole = fs::read(&path).expect("readable")[..end].to_vec();
     for place in (0..15).map(|part| end * part / 20) {
@@ -127,11 +116,7 @@ fn identity() -> Identity {
 }
 
 fn unpack_format_1() -> (TempDir, PathBuf) {
-    let (parent, fixture) =
-        (TempDir::new().expect("a directory"), "../cartwheel/tests/real/formats/1/data.tar.gz");
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(fixture);
-    let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(parent.path()).status();
-    assert!(unpacked.expect("tar").success());
+    let parent = unpack("../cartwheel/tests/real/formats/1/data.tar.gz");
     let dir = parent.path().join("data");
     (parent, dir)
 }
