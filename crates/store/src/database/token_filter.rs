@@ -3,12 +3,12 @@
 //! This is a Bloom filter of the tokens of all records. It has a fixed size, so it saves less the more keys a node has: about four of five
 //! lookups at ten million keys. It is only in memory, and is not used before it has learned the records that the start has found.
 
-use std::iter;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::token_of;
 
 const WORDS: usize = (4 << 20) / size_of::<u64>();
+const PAGE_WORDS: usize = 512;
 
 pub struct TokenFilter {
     words: Box<[AtomicU64]>,
@@ -17,8 +17,12 @@ pub struct TokenFilter {
 
 impl Default for TokenFilter {
     fn default() -> Self {
-        let words = iter::repeat_with(AtomicU64::default).take(WORDS).collect();
-        Self { words, is_complete: AtomicBool::new(false) }
+        // Without optimisation, a loop over single words would take longer than the rest of a start.
+        let mut pages = Vec::with_capacity(WORDS / PAGE_WORDS);
+        for _ in 0..WORDS / PAGE_WORDS {
+            pages.push(const { [const { AtomicU64::new(0) }; PAGE_WORDS] });
+        }
+        Self { words: pages.into_flattened().into(), is_complete: AtomicBool::new(false) }
     }
 }
 
