@@ -12,21 +12,20 @@ mod background;
 mod batch;
 mod chain;
 mod compaction;
-mod damaged_tables;
 mod error;
 mod files;
 pub mod format_1;
 mod gaps;
 mod inspection;
 mod links;
+mod lsm;
 mod memory;
 mod opening;
-mod pacing;
+mod reading;
 mod reclaim;
 mod removals;
 mod snapshot;
 mod sweep;
-mod tables;
 mod token_filter;
 
 use std::fs;
@@ -35,24 +34,22 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use cartwheel_journal::Journal;
-use lsm_tree::{AbstractTree, Slice, Tree};
 
 use self::background::{BackgroundThreads, Tasks};
 pub use self::batch::{Batch, BatchWriter, Change};
 pub use self::chain::StoredValue;
-pub use self::damaged_tables::Remains;
 pub use self::error::EngineError;
 use self::files::Directory;
 pub use self::gaps::{ALL_TOKENS, Gaps, Tokens, contains, token_of};
 pub use self::inspection::DiskUsage;
+use self::lsm::{Caches, Entry, Slack, TableSpan, Tree};
+pub use self::lsm::{KeyRange, Slice};
 use self::memory::{ActiveSnapshots, Garbage, Generation};
-use self::pacing::Slack;
+pub use self::reading::Remains;
 use self::removals::{Header, Removal, Removals};
 use self::snapshot::View;
 pub use self::snapshot::{Entries, Snapshot, end_of_prefix};
 use self::sweep::Sweeps;
-pub use self::tables::KeyRange;
-use self::tables::{TableSpan, Tables, add_tables};
 use self::token_filter::TokenFilter;
 use crate::disk_space::{AllowedUpdates, DiskSpace};
 use crate::file_system::{copy_file, sync_directory};
@@ -125,20 +122,20 @@ impl Builder {
     /// Starts with an empty database in the directory `path`, which must be missing or empty.
     pub fn new(path: &Path) -> Result<Self, EngineError> {
         fs::create_dir_all(path)?;
-        let files = tables::Caches::default();
+        let files = Caches::default();
         let trees = try_each(|keyspace| files.create(&path.join(keyspace.name())))?;
         Ok(Self { path: path.to_owned(), trees, slack: files.slack })
     }
 
     /// Writes `entries`, which must be in the order of their keys, to tables of an empty keyspace. Neither the journal
-    /// nor the memory holds them on the way. Each has a key, the number of its batch, and a value.
+    /// nor the memory holds them on the way.
     pub fn add(
         &mut self,
         keyspace: Keyspace,
-        entries: impl Iterator<Item = Result<(Slice, u64, Slice), EngineError>>,
+        entries: impl Iterator<Item = Result<Entry<Slice>, EngineError>>,
     ) -> Result<(), EngineError> {
         let entries = entries.map(|entry| entry.map(|(key, sequence, value)| (key, sequence, Some(value))));
-        add_tables(&self.trees[keyspace as usize], TableSpan::Any, &self.slack, entries)
+        self.trees[keyspace as usize].add(TableSpan::Any, entries)
     }
 
     /// Takes over the log of removals of the database `from`, whose batches have kept their numbers.
@@ -149,8 +146,7 @@ impl Builder {
 
     /// Completes the database and returns it. It is durable, except for the name of its directory.
     pub fn finish(self) -> Result<Database, EngineError> {
-        let flushed =
-            self.trees.iter().filter_map(AbstractTree::get_highest_persisted_seqno).max().unwrap_or(0);
+        let flushed = self.trees.iter().filter_map(Tree::last_sequence).max().unwrap_or(0);
         let journal = Journal::create(Directory::new(&self.path), flushed + 1, salt()?)?;
         let removals = match Removals::open(&self.path) {
             Some(copied) => copied.secure(flushed, 0).map(|()| copied),
@@ -175,7 +171,7 @@ impl Database {
         recent: Generation,
         removals: Removals,
     ) -> Result<Self, EngineError> {
-        let tables = trees.each_ref().map(|tree| Arc::new(Tables::of(tree)));
+        let tables = trees.each_ref().map(|tree| Arc::new(tree.snapshot()));
         let shared = Arc::new(DatabaseState {
             path: path.to_owned(),
             trees,
@@ -329,9 +325,9 @@ impl Database {
             let view = self.shared.view().clone();
             let recent = view.generations.iter().find_map(|it| it.read().latest(Keyspace::Records, &key));
             let latest = match recent {
-                None => {
-                    view.tables[Keyspace::Records as usize].latest(&key)?.map(|(at, it)| (at, it.is_some()))
-                }
+                None => view.tables[Keyspace::Records as usize]
+                    .latest(&key)?
+                    .map(|(_, at, it)| (at, it.is_some())),
                 Some((written, value)) => Some((written, value.is_some())),
             };
             Ok(latest.is_some_and(|(written, is_set)| written < sequence && is_set).then_some(key))

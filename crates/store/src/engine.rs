@@ -40,11 +40,10 @@ use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::Siblings;
 use cartwheel_wire::{decode_key, encode_key, is_amendment, key_fits};
 use indexmap::IndexMap;
-use lsm_tree::Slice;
 
 use crate::cluster_file;
 use crate::database::{
-    Batch, Builder, Database, EngineError, Gaps, KEYSPACES, KeyRange, Keyspace, Snapshot, StoredValue,
+    Batch, Builder, Database, EngineError, Gaps, KEYSPACES, KeyRange, Keyspace, Slice, Snapshot, StoredValue,
 };
 use crate::error::OpenError;
 use crate::fault::Faults;

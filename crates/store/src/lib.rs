@@ -53,6 +53,8 @@ mod restore;
 mod scrub;
 mod state_file;
 mod sync;
+#[cfg(test)]
+mod testing;
 mod trees;
 mod upgrade;
 mod verify;

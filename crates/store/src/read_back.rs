@@ -10,12 +10,11 @@ use cartwheel_core::replica::Update;
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::{Policy, Siblings};
 use cartwheel_wire::decode_key;
-use lsm_tree::Slice;
 use thiserror::Error;
 
 use crate::boot::BootFile;
 use crate::committer::{BATCH_BYTES_MAX, BATCH_UPDATES_MAX, Batch};
-use crate::database::{EngineError, Keyspace, Remains};
+use crate::database::{EngineError, Keyspace, Remains, Slice};
 use crate::disk_space::AllowedUpdates;
 use crate::error::OpenError;
 use crate::identity::Identity;

@@ -10,19 +10,16 @@
 mod merges;
 
 use std::collections::VecDeque;
-use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use cartwheel_journal::Journal;
-use lsm_tree::{AbstractTree, Slice};
 
-use super::chain::StoredValue;
 use super::files::Directory;
+use super::lsm::TableSpan;
 use super::memory::{Garbage, Generation};
-use super::tables::{TableSpan, Tables, add_tables};
 use super::{DatabaseState, EngineError, KEYSPACES, Keyspace};
 use crate::sync::lock;
 
@@ -79,19 +76,10 @@ pub struct Tasks {
     changed: Condvar,
     /// The number of bytes that the largest of the next merges may write.
     merge_bytes: AtomicU64,
-    /// Table files that failed flushes and merges have left behind. A flush holds this lock while it creates tables
-    /// that are in no list yet.
-    leftovers: Mutex<Vec<LeftoverTables>>,
     /// A thread holds this lock while it gives the view new tables.
     publishing: Mutex<()>,
     /// The number of merges since the database was opened.
     pub merges: AtomicU64,
-}
-
-/// A range of table files, by their numbers. They may be in no list of tables.
-struct LeftoverTables {
-    keyspace: Keyspace,
-    tables: Range<u64>,
 }
 
 #[derive(Default)]
@@ -430,38 +418,20 @@ impl DatabaseState {
     }
 
     fn flush_keyspace(&self, generation: &Generation, keyspace: Keyspace) -> Result<(), EngineError> {
-        let (tree, maps) = (&self.trees[keyspace as usize], generation.read());
-        if maps.last_change(keyspace) <= tree.get_highest_persisted_seqno() {
+        let tree = &self.trees[keyspace as usize];
+        let maps = generation.read();
+        if maps.last_change(keyspace) <= tree.last_sequence() {
             // Either there is nothing to flush, or this keyspace was flushed before the flush of another one failed.
             return Ok(());
         }
         let span = if self.is_room_scarce() { TableSpan::Narrow } else { TableSpan::Any };
-        let entries = maps.entries(keyspace).map(|(key, sequence, value)| {
-            (key.clone(), sequence, value.clone().map(StoredValue::into_whole))
-        });
-        self.add_tables(keyspace, span, entries.map(Ok))
-    }
-
-    /// Writes `entries`, which must be in the order of their keys, to new tables. After a failure, the function
-    /// remembers the files that it has left behind.
-    pub fn add_tables(
-        &self,
-        keyspace: Keyspace,
-        span: TableSpan,
-        entries: impl Iterator<Item = Result<(Slice, u64, Option<Slice>), EngineError>>,
-    ) -> Result<(), EngineError> {
-        let tree = &self.trees[keyspace as usize];
-        let mut leftovers = lock(&self.tasks.leftovers);
-        let first = tree.next_table_id();
-        add_tables(tree, span, &self.slack, entries).inspect_err(|_| {
-            leftovers.push(LeftoverTables { keyspace, tables: first..tree.next_table_id() });
-        })
+        tree.add(span, maps.entries(keyspace).map(Ok))
     }
 
     /// Replaces the tables of the view with the current ones, and applies `change` to the view at the same time.
     fn publish_tables(&self, change: impl FnOnce(&mut super::View)) {
         let _publishing = lock(&self.tasks.publishing);
-        let tables = self.trees.each_ref().map(|tree| Arc::new(Tables::of(tree)));
+        let tables = self.trees.each_ref().map(|tree| Arc::new(tree.snapshot()));
         let mut view = self.view_mut();
         change(&mut view);
         let before = std::mem::replace(&mut view.tables, tables);

@@ -16,11 +16,11 @@ use std::mem;
 
 use bytes::{Bytes, BytesMut};
 use cartwheel_core::replica::Record;
-use lsm_tree::Slice;
 
 use super::links::Links;
+use super::lsm::KEY_BYTES_MAX;
 use super::removals::Removal;
-use super::{Database, EngineError, KEYSPACES, Keyspace};
+use super::{Database, EngineError, KEYSPACES, Keyspace, Slice};
 use crate::record::encode_with_checksum;
 
 const HEAD_BYTES: usize = 8;
@@ -28,8 +28,6 @@ const LINKS: u8 = 128;
 
 /// A [`BatchWriter`] writes a batch when it has reached this size.
 const WRITER_BATCH_BYTES: usize = 1 << 20;
-
-pub const KEY_BYTES_MAX: usize = u16::MAX as usize;
 
 #[derive(Clone, Debug)]
 pub struct Change {

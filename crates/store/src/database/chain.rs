@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use cartwheel_core::replica::Record;
 use cartwheel_wire::decode_amended_record;
-use lsm_tree::Slice;
 
+use super::Slice;
 use crate::record::{Damage, decode_with_checksum, encode_with_checksum};
 use crate::sync::lock;
 

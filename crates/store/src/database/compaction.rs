@@ -3,13 +3,10 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use lsm_tree::AbstractTree;
-use lsm_tree::table::filter::standard_bloom::Builder as BloomFilter;
-
+use super::lsm::Merge;
 use super::opening::removals_in_tables;
 use super::removals::Removal;
-use super::tables::DROP_OLD_VERSIONS;
-use super::{DatabaseState, EngineError, KEYSPACES, Keyspace};
+use super::{DatabaseState, EngineError, Keyspace};
 use crate::sync::lock;
 
 /// Fewer deleted bytes are never worth a compaction.
@@ -54,18 +51,17 @@ impl DatabaseState {
 
     /// Drops all values that were deleted or replaced before the call. Only the thread that merges may call this.
     pub fn compact(&self) -> Result<(), EngineError> {
-        let (freed, before) = (self.removals.freed_bytes.load(Ordering::Relaxed), self.store_bytes());
+        let freed = self.removals.freed_bytes.load(Ordering::Relaxed);
+        let before = self.store_bytes();
         self.empty_journal()?;
-        for keyspace in KEYSPACES {
-            let bytes = self.trees[keyspace as usize].disk_space();
+        for tree in &self.trees {
+            let bytes = tree.bytes();
             if self.is_closing() {
                 return Ok(());
             } else if bytes > WHOLE_MERGE_BYTES_MAX || !self.disk_space.has_free(2 * bytes) {
-                self.merge_in_pieces(keyspace)?;
+                self.merge_in_pieces(tree)?;
             } else if bytes > 0 {
-                self.run_merge(keyspace, |tree| {
-                    tree.major_compact(self.limits().table_bytes, DROP_OLD_VERSIONS)
-                })?;
+                self.run_merge(tree, Merge::Whole { table_bytes: self.limits().table_bytes })?;
             }
         }
         self.removals.freed_bytes.fetch_sub(freed, Ordering::Relaxed);
@@ -80,17 +76,11 @@ impl DatabaseState {
             true => None,
             false => Some(self.empty_journal().map(|()| removals_in_tables(&self.trees))?),
         };
-        // The batches up to this one are in the tables of the following version, and in the journal no more.
+        // The batches up to this one have left the journal. The tables are taken afterwards, so they have all of them.
         let retired = self.retired.load(Ordering::SeqCst);
-        let version = self.trees[Keyspace::Records as usize].current_version();
-        let is_needed = |Removal { sequence, key }: &Removal| {
-            let (hash, runs) =
-                (BloomFilter::get_hash(key), version.iter_levels().flat_map(|level| level.iter()));
-            let mut earlier =
-                runs.filter_map(|run| run.get_for_key(key)).map(|table| table.get(key, *sequence, hash));
-            *sequence > retired
-                || earlier.any(|found| !found.is_ok_and(|it| it.is_none_or(|it| it.key.is_tombstone())))
-        };
+        let has_earlier_value = self.trees[Keyspace::Records as usize].earlier_values();
+        let is_needed =
+            |Removal { sequence, key }: &Removal| *sequence > retired || has_earlier_value(key, *sequence);
         self.removals.rewrite(u64::MAX, |old| old.filter(is_needed).map(Ok).chain(lost.into_iter().flatten()))
     }
 }

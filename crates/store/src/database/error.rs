@@ -33,7 +33,7 @@ impl EngineError {
         }
     }
 
-    /// `lsm-tree` returns these kinds if a damaged table contains a wrong length or position.
+    /// A read returns these kinds if a damaged table contains a wrong length or position.
     pub(crate) fn is_io_damage(error: &io::Error) -> bool {
         use io::ErrorKind::{InvalidData, InvalidInput, UnexpectedEof};
         is_unreadable(error) || matches!(error.kind(), UnexpectedEof | InvalidInput | InvalidData)
@@ -43,15 +43,6 @@ impl EngineError {
 impl From<io::Error> for EngineError {
     fn from(error: io::Error) -> Self {
         if is_disk_full(&error) { Self::NoRoom } else { Self::Io(error) }
-    }
-}
-
-impl From<lsm_tree::Error> for EngineError {
-    fn from(error: lsm_tree::Error) -> Self {
-        match error {
-            lsm_tree::Error::Io(error) => error.into(),
-            error => Self::Damaged(format!("a table is damaged: {error:?}")),
-        }
     }
 }
 

@@ -13,12 +13,11 @@ use std::ops::Bound;
 use std::path::{Path, PathBuf};
 
 use cartwheel_journal::{Files, Journal};
-use lsm_tree::{AbstractTree, Slice};
 
 use self::journal::Entry;
 use super::files::Directory;
-use super::tables::{Caches, Tables, checked_tables};
-use super::{Batch, Change, EngineError, KEYSPACES, Keyspace, salt};
+use super::lsm::{Caches, CheckedTree};
+use super::{Batch, Change, EngineError, KEYSPACES, Keyspace, Slice, salt};
 use crate::file_system::{is_unreadable, sync_directory};
 
 /// The size of the batches in the new journal, in bytes. A single entry can be larger.
@@ -48,7 +47,7 @@ pub fn convert(from: &Path, to: &Path) -> Result<bool, EngineError> {
             None => continue,
         }
         match files.open(&path) {
-            Ok(tree) => in_tables[keyspace as usize] = tree.get_highest_persisted_seqno(),
+            Ok(tree) => in_tables[keyspace as usize] = tree.last_sequence(),
             Err(error) if error.is_damage() => tracing::error!(%error, "a list of tables is unusable"),
             Err(error) => return Err(error),
         }
@@ -70,7 +69,7 @@ pub fn check(path: &Path) -> Result<(), EngineError> {
     for entry in fs::read_dir(path.join("keyspaces"))? {
         let tree = entry?.path();
         if tree.is_dir() {
-            checked_tables(&tree)?;
+            CheckedTree::open(&tree)?;
         }
     }
     Ok(())
@@ -83,11 +82,9 @@ fn tree(database: &Path, number: u64) -> PathBuf {
 /// Returns the number of each keyspace in the old database. `scratch` is the path of a temporary copy.
 fn numbers(files: &Caches, from: &Path, scratch: &Path) -> Result<BTreeMap<u64, Keyspace>, EngineError> {
     link_tree(&tree(from, 0), scratch)?;
-    let names = files.open(scratch).and_then(|names| {
-        let names =
-            Tables::of(&names).range((Bound::Included(b"n".to_vec()), Bound::Excluded(b"o".to_vec())));
-        let names = names.filter_map(|write| write.map(|(key, name)| Some((key, name?))).transpose());
-        Ok(names.collect::<lsm_tree::Result<Vec<_>>>()?)
+    let names: Result<Vec<_>, _> = files.open(scratch).and_then(|names| {
+        let names = names.snapshot().range((Bound::Included(b"n".to_vec()), Bound::Excluded(b"o".to_vec())));
+        names.filter_map(|entry| entry.map(|(key, _, name)| Some((key, name?))).transpose()).collect()
     });
     fs::remove_dir_all(scratch)?;
     let names = match names {

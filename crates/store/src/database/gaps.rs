@@ -68,7 +68,8 @@ impl Gaps {
     }
 }
 
-/// Returns the token with which the key of a record begins.
+/// Returns the token with which the key of a record begins. Missing bytes count as zeros, so that tokens are always in the
+/// order of their keys.
 pub fn token_of(key: &[u8]) -> u64 {
     let mut token = [0; 8];
     let length = key.len().min(token.len());

@@ -4,9 +4,6 @@ use std::fs;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
-use lsm_tree::AbstractTree;
-
-use super::tables::{change_tables, check_table, listed_tables};
 use super::{Database, EngineError, KEYSPACES, Keyspace, removals};
 use crate::sync::lock;
 
@@ -66,8 +63,12 @@ impl Database {
     pub fn tables(&self) -> Vec<(Keyspace, u64, u64)> {
         let mut tables = Vec::new();
         for keyspace in KEYSPACES {
-            for table in self.shared.trees[keyspace as usize].current_version().iter_tables() {
-                tables.push((keyspace, table.id(), fs::metadata(&*table.path).map_or(0, |file| file.len())));
+            for table in self.shared.trees[keyspace as usize].tables() {
+                tables.push((
+                    keyspace,
+                    table.number(),
+                    fs::metadata(table.path()).map_or(0, |file| file.len()),
+                ));
             }
         }
         tables
@@ -80,23 +81,17 @@ impl Database {
         number: u64,
         goes_on: impl FnMut(u64) -> bool,
     ) -> Result<(), EngineError> {
-        let tree = &self.shared.trees[keyspace as usize];
-        let table = tree.current_version().iter_tables().find(|table| table.id() == number).cloned();
-        table.map_or(Ok(()), |table| check_table(&table, goes_on))
+        let table =
+            self.shared.trees[keyspace as usize].tables().into_iter().find(|it| it.number() == number);
+        table.map_or(Ok(()), |table| table.check(goes_on))
     }
 
     /// Writes damaged lists of tables and a damaged log of removals anew, and gives their names to `report`.
     pub fn restore_small_files(&self, report: impl Fn(&str)) -> Result<(), EngineError> {
         for (keyspace, tree) in KEYSPACES.into_iter().zip(&self.shared.trees) {
-            // The library holds this lock while it changes the list.
-            let history = tree.get_version_history_lock();
-            let checked = listed_tables(&tree.tree_config().path);
-            drop(history);
-            if checked.is_err_and(|error| error.is_damage()) {
+            if tree.is_list_damaged() {
                 report(&format!("engine/{}/current", keyspace.name()));
-                change_tables(tree, |tree| {
-                    tree.register_tables(&[], None, None, &[], super::tables::DROP_OLD_VERSIONS)
-                })?;
+                tree.rewrite_list()?;
             }
         }
         let pruning = lock(&self.shared.pruning);

@@ -5,8 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use lsm_tree::Slice;
-
+use super::Slice;
 use super::chain::StoredValue;
 
 /// A batch repeats one earlier link, and more up to this size. A batch takes a whole page of the journal anyway.

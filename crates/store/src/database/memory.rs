@@ -4,17 +4,16 @@ mod map;
 
 use std::collections::BTreeMap;
 use std::iter;
-use std::ops::Bound;
 use std::sync::{Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use indexmap::map::Entry;
-use lsm_tree::Slice;
 
 use self::map::Map;
 use super::batch::Change;
 use super::chain::StoredValue;
 use super::links::{LastLinks, Link, Links};
-use super::{KEYSPACES, KeyRange, Keyspace};
+use super::lsm::{self, is_empty};
+use super::{KEYSPACES, KeyRange, Keyspace, Slice};
 use crate::sync::lock;
 use crate::yielding::{Turns, yielding};
 
@@ -24,7 +23,7 @@ const ENTRY_BYTES: usize = 128;
 const SORT_STEP: usize = 256;
 
 /// A key and its value. `None`: the key was removed.
-pub type Write<V = StoredValue> = (Slice, Option<V>);
+pub type Write = (Slice, Option<StoredValue>);
 
 /// The writes between two freezes, in one map for each keyspace. They are flushed to tables together, and their journal
 /// segments are deleted together.
@@ -177,10 +176,12 @@ impl Maps {
         Some((*sequence, value.clone()))
     }
 
-    /// Returns all entries of a keyspace in order, with the sequence numbers of their batches.
-    pub fn entries(&self, keyspace: Keyspace) -> impl Iterator<Item = (&Slice, u64, &Option<StoredValue>)> {
+    /// Returns all entries of a keyspace in order, as tables hold them.
+    pub fn entries(&self, keyspace: Keyspace) -> impl Iterator<Item = lsm::Entry> {
         let entries = self.keyspaces[keyspace as usize].sorted();
-        entries.map(|(key, Versions { latest, .. })| (key, latest.sequence, &latest.value))
+        entries.map(|(key, Versions { latest, .. })| {
+            (key.clone(), latest.sequence, latest.value.clone().map(StoredValue::into_whole))
+        })
     }
 
     /// Returns the last batch that has changed a keyspace.
@@ -202,17 +203,6 @@ impl Maps {
         }
         let visible = |key: &Slice, it: &Versions| Some((key.clone(), it.as_of(sequence)?.clone()));
         self.keyspaces[keyspace as usize].range(range, entries_max, visible)
-    }
-}
-
-/// `BTreeMap::range` would panic for some empty ranges, and for ends in the wrong order.
-pub fn is_empty(range: &KeyRange) -> bool {
-    match range {
-        (Bound::Included(from), Bound::Included(to)) => from > to,
-        (Bound::Included(from) | Bound::Excluded(from), Bound::Included(to) | Bound::Excluded(to)) => {
-            from >= to
-        }
-        _ => false,
     }
 }
 
@@ -264,6 +254,8 @@ impl ActiveSnapshots {
 
 #[cfg(test)]
 mod tests {
+    use std::ops::Bound;
+
     use super::*;
 
     /// Returns a generation whose keys were written in descending order, each with `value`.
@@ -280,7 +272,7 @@ mod tests {
 
     #[test]
     fn keys_are_sorted_only_for_a_scan_that_reaches_them() {
-        let generation = generation(1_000, &Slice::empty());
+        let generation = generation(1_000, &Slice::default());
         let sorted_for = |end: Bound<Vec<u8>>| {
             generation.sort(Keyspace::Index, &(Bound::Unbounded, end));
             generation.read().keyspaces[Keyspace::Index as usize].sorted_len()
@@ -290,7 +282,10 @@ mod tests {
         assert_eq!(sorted_for(Bound::Unbounded), 1_000);
         let found = generation.read().range(Keyspace::Index, &(Bound::Unbounded, Bound::Unbounded), 1, 2_000);
         assert!(
-            found.iter().map(|(key, _)| key).eq(generation.read().entries(Keyspace::Index).map(|it| it.0))
+            found
+                .iter()
+                .map(|(key, _)| key.clone())
+                .eq(generation.read().entries(Keyspace::Index).map(|it| it.0))
         );
         assert!(found.is_sorted_by_key(|(key, _)| key));
     }

@@ -4,14 +4,13 @@ use std::fs;
 use std::path::Path;
 
 use cartwheel_journal::{DamageReport, Journal};
-use lsm_tree::{AbstractTree, Slice, Table, Tree};
 
 use super::files::Directory;
 use super::gaps::{ALL_TOKENS, Gaps};
+use super::lsm::{Caches, Table, Tree};
 use super::memory::Generation;
 use super::removals::{self, Header, Removal, Removals};
-use super::tables::{Caches, check_table, checked_tables};
-use super::{Batch, Change, Database, EngineError, KEYSPACES, Keyspace, damaged_tables, salt, try_each};
+use super::{Batch, Change, Database, EngineError, KEYSPACES, Keyspace, salt, try_each};
 use crate::file_system::{remove_directory, sync_directory};
 
 /// This file exists after damage was found. It has a line for each damaged table. If it is empty, all tables are suspect.
@@ -26,7 +25,7 @@ pub struct Replay {
     pub found: DamageReport,
     removals: Vec<Removal>,
     /// The journal has an amendment whose base it has lost.
-    has_lost_base: bool,
+    pub has_lost_base: bool,
 }
 
 impl Database {
@@ -77,27 +76,6 @@ impl Database {
     pub fn finish_reindex(&self) -> Result<(), EngineError> {
         Ok(fs::remove_file(self.path().join(REINDEX))?)
     }
-
-    /// Returns the records of a database if all its files have the right checksums. It changes no file.
-    pub fn checked_records(
-        path: &Path,
-    ) -> Result<impl Iterator<Item = Result<(Slice, u64, Slice), EngineError>>, EngineError> {
-        let tables = try_each(|keyspace| checked_tables(&path.join(keyspace.name())))?;
-        let in_tables =
-            tables.each_ref().map(|it| it.iter().map(Table::get_highest_seqno).max().unwrap_or(0));
-        let Replay { recent, found, has_lost_base, .. } = read_journal(path, in_tables)?;
-        if found.is_loss() || has_lost_base {
-            return Err(EngineError::damaged(path, format!("its journal has lost data ({found})")));
-        }
-        if path.join(removals::FILE).exists() && Removals::open(path).is_none() {
-            return Err(EngineError::damaged(&path.join(removals::FILE), "it fails its checksum"));
-        }
-        let versions = |table: &Table| -> damaged_tables::Versions { Box::new(table.iter()) };
-        Ok(damaged_tables::latest_records(
-            &recent,
-            tables[Keyspace::Records as usize].iter().map(versions).collect(),
-        ))
-    }
 }
 
 struct Opening<'a> {
@@ -126,7 +104,7 @@ impl<'a> Opening<'a> {
             Ok((damaged, tree)) if keyspace == Keyspace::Records => {
                 for table in damaged {
                     self.repairs += 1;
-                    damaged_tables::rewrite(self.path, &path, &table)?;
+                    tree.rewrite(&table, |gaps| Gaps::add(self.path, gaps).map(drop))?;
                 }
                 drop(tree);
                 self.caches.open(&path)
@@ -146,15 +124,15 @@ impl<'a> Opening<'a> {
     fn find_damaged(&self, keyspace: Keyspace, tree: &Tree) -> Result<Vec<Table>, EngineError> {
         let Some(suspects) = &self.suspects else { return Ok(Vec::new()) };
         let mut damaged = Vec::new();
-        for table in tree.current_version().iter_tables() {
-            let name = keyspace.table_name(table.id());
+        for table in tree.tables() {
+            let name = keyspace.table_name(table.number());
             if !suspects.is_empty() && !suspects.lines().any(|line| line == name) {
                 continue;
             }
-            match check_table(table, |_| true) {
+            match table.check(|_| true) {
                 Err(error) if error.is_damage() => {
                     tracing::error!(%error, "a table fails its checksum");
-                    damaged.push(table.clone());
+                    damaged.push(table);
                 }
                 checked => checked?,
             }
@@ -194,10 +172,9 @@ impl<'a> Opening<'a> {
             }
             _ => {}
         }
-        let records = trees[Keyspace::Records as usize].current_version();
-        let total = |of: fn(&Table) -> u64| records.iter_tables().map(of).sum::<u64>();
-        let (removed, entries) = (total(Table::tombstone_count), total(|table| table.metadata.item_count));
-        let freed_bytes = total(|table| table.metadata.file_size) / (entries - removed).max(1) * removed;
+        let records = &trees[Keyspace::Records as usize];
+        let total = |count: fn(&Table) -> u64| records.tables().iter().map(count).sum::<u64>();
+        let freed_bytes = records.bytes() / total(Table::value_count).max(1) * total(Table::removal_count);
         Removals::create(self.path, Header::new(flushed, freed_bytes), removals_in_tables(trees))
     }
 }
@@ -206,22 +183,13 @@ impl<'a> Opening<'a> {
 pub fn removals_in_tables(
     trees: &[Tree; KEYSPACES.len()],
 ) -> impl Iterator<Item = Result<Removal, EngineError>> + use<> {
-    let tables = [Keyspace::Records, Keyspace::Tombstones].map(|keyspace| {
-        let version = trees[keyspace as usize].current_version();
-        let tables = version
-            .iter_tables()
-            .filter(|table| keyspace != Keyspace::Records || table.tombstone_count() > 0);
-        Vec::from_iter(tables.map(|table| (keyspace, table.clone())))
-    });
-    let entries = tables.into_iter().flatten().flat_map(|(keyspace, table)| {
-        let entries: Box<dyn Iterator<Item = _>> = match table.scan() {
-            Ok(entries) => Box::new(entries),
-            Err(error) => Box::new(std::iter::once(Err(error))),
-        };
-        entries.map(move |entry| {
-            let entry = entry?;
-            let value = (!entry.key.is_tombstone()).then_some(entry.value);
-            Ok(Removal::of(entry.key.seqno, &Change { keyspace, key: entry.key.user_key, value }))
+    let with_removals =
+        trees[Keyspace::Records as usize].tables().into_iter().filter(|it| it.removal_count() > 0);
+    let tombstones = trees[Keyspace::Tombstones as usize].tables();
+    let tables = [(Keyspace::Records, with_removals.collect()), (Keyspace::Tombstones, tombstones)];
+    let entries = tables.into_iter().flat_map(|(keyspace, tables)| {
+        tables.into_iter().flat_map(|table| table.scan()).map(move |entry| {
+            entry.map(|(key, sequence, value)| Removal::of(sequence, &Change { keyspace, key, value }))
         })
     });
     entries.filter_map(Result::transpose)
@@ -229,7 +197,7 @@ pub fn removals_in_tables(
 
 /// Returns the last batch in the tables of each keyspace.
 fn in_tables(trees: &[Tree; KEYSPACES.len()]) -> [u64; KEYSPACES.len()] {
-    trees.each_ref().map(|tree| tree.get_highest_persisted_seqno().unwrap_or(0))
+    trees.each_ref().map(|tree| tree.last_sequence().unwrap_or(0))
 }
 
 /// Reads the journal into memory, except for the changes that the tables already have. It writes nothing.

@@ -14,9 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use lsm_tree::Slice;
-
-use super::{Change, EngineError, Keyspace};
+use super::{Change, EngineError, Keyspace, Slice};
 use crate::file_system::{TEMPORARY, parent_of, sync_directory, with_suffix};
 use crate::sync::lock;
 

@@ -4,12 +4,10 @@ use std::iter::{self, Peekable};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use lsm_tree::Slice;
-
 use super::chain::StoredValue;
+use super::lsm::Tables;
 use super::memory::{ActiveSnapshots, Generation, Write};
-use super::tables::{KeyRange, Tables};
-use super::{EngineError, KEYSPACES, Keyspace};
+use super::{EngineError, KEYSPACES, KeyRange, Keyspace, Slice};
 
 /// A scan first copies this many entries from memory, and then twice as many each time, up to `CHUNK_MAX`.
 const CHUNK_MIN: usize = 4;
@@ -76,9 +74,7 @@ impl Snapshot {
             source(read_in_chunks(Arc::clone(generation), keyspace, self.0.sequence, range.clone()).map(Ok))
         });
         let tables = self.0.view.tables[keyspace as usize].range(range.clone());
-        let tables = tables.map(|write| {
-            write.map(|(key, value)| (key, value.map(StoredValue::Whole))).map_err(EngineError::from)
-        });
+        let tables = tables.map(|write| write.map(|(key, _, value)| (key, value.map(StoredValue::Whole))));
         Writes { sources: recent.chain([source(tables)]).collect(), _snapshot: self.clone() }
     }
 

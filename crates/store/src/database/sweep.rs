@@ -12,11 +12,9 @@ use std::mem;
 use std::ops::{Bound, Range, RangeBounds};
 use std::sync::{Mutex, MutexGuard};
 
-use lsm_tree::Slice;
-
 use self::vacancies::{BYTES_MAX, Vacancies, memory_of, successor};
 use super::snapshot::Writes;
-use super::{Change, Database, EngineError, KEYSPACES, KeyRange, Keyspace, Snapshot};
+use super::{Change, Database, EngineError, KEYSPACES, KeyRange, Keyspace, Slice, Snapshot};
 use crate::sync::lock;
 
 /// A seek costs about as much as this many steps, so a shorter run of removed entries is no vacancy.

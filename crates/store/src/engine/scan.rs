@@ -14,7 +14,7 @@ use cartwheel_wire::encode_key;
 use cartwheel_wire::limits::KEYS_PER_STEP_MAX;
 
 use super::{Engine, decode_hint, decode_stored, hint_key, partition_range, token_range};
-use crate::database::{Entries, KeyRange, Keyspace, end_of_prefix};
+use crate::database::{Entries, KeyRange, Keyspace, end_of_prefix, token_of};
 use crate::yielding::yielding;
 
 /// A page takes no further records once their values have this many bytes.
@@ -53,12 +53,12 @@ impl Engine {
                 .take()
                 .filter(|(read_until, _)| *read_until < first)
                 .and_then(|(_, mut records)| {
-                    let is_behind = matches!(records.peek(), Some(Ok((key, _))) if token_of(key) < first);
+                    let is_behind = matches!(records.peek(), Some(Ok((key, _))) if token_of(key) < first.0);
                     (!is_behind).then_some(records)
                 })
                 .unwrap_or_else(|| snapshot.range(Keyspace::Records, token_range(first, end)).peekable());
             while let Some(entry) =
-                records.next_if(|next| !matches!(next, Ok((key, _)) if token_of(key) > last))
+                records.next_if(|next| !matches!(next, Ok((key, _)) if token_of(key) > last.0))
             {
                 let (disk_key, encoded) = entry.map_err(|error| self.read_failed(&error))?;
                 let stored =
@@ -223,9 +223,4 @@ impl Engine {
     pub(super) fn check_not_fenced(&self) -> Result<(), StorageError> {
         if self.is_fenced() { Err(StorageError::Failed) } else { Ok(()) }
     }
-}
-
-/// The bytes that a damaged key lacks count as zeros, so that tokens are always in the order of their keys.
-fn token_of(disk_key: &[u8]) -> Token {
-    Token(u64::from_be_bytes(std::array::from_fn(|at| disk_key.get(at).copied().unwrap_or(0))))
 }

@@ -2,10 +2,9 @@
 //! complete is written last. So if a crash or a damaged block interrupts the building, the next start builds it again.
 
 use cartwheel_core::replica::Record;
-use lsm_tree::Slice;
 
 use super::{Engine, RecordChange, decode_stored};
-use crate::database::{Batch, BatchWriter, EngineError, Keyspace};
+use crate::database::{Batch, BatchWriter, EngineError, Keyspace, Slice};
 
 /// The name of the marker in `meta` that the index is complete.
 pub const INDEXED: &str = "tombstones_indexed";

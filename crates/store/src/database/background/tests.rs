@@ -1,7 +1,8 @@
 use tempfile::TempDir;
 
 use super::*;
-use crate::database::{Batch, Builder, Database};
+use crate::database::{Batch, Database, TokenFilter};
+use crate::testing::{directory, new_database};
 
 #[test]
 fn small_disks_have_small_tables_and_early_merges() {
@@ -18,22 +19,14 @@ fn writes_become_slower_with_each_flush_that_waits_for_a_merge() {
 
 /// Creates a database without a thread for merges, as if that were busy with a long merge.
 fn create_database_that_merges() -> (TempDir, Database) {
-    let dir = tempfile::tempdir().expect("a directory");
-    let db = Builder::new(&dir.path().join("db")).and_then(Builder::finish).expect("a database");
+    let (dir, db) = new_database(directory());
     let shared = Arc::clone(&db.shared);
     drop(db);
     shared.tasks.change(|state| (state.is_closing, state.is_merging) = (false, true));
     let flusher = Arc::clone(&shared);
     let threads = vec![thread::spawn(move || flusher.flush_all())];
-    (
-        dir,
-        Database {
-            _upkeep: BackgroundThreads { shared: Arc::clone(&shared), threads },
-            shared,
-            repairs: 0,
-            token_filter: crate::database::TokenFilter::default(),
-        },
-    )
+    let upkeep = BackgroundThreads { shared: Arc::clone(&shared), threads };
+    (dir, Database { _upkeep: upkeep, shared, repairs: 0, token_filter: TokenFilter::default() })
 }
 
 /// Without this space, the new tables could grow too large to be merged, and the disk would stay full for ever.
@@ -47,7 +40,7 @@ fn space_is_kept_free_for_the_merge_of_all_new_tables() {
         db.write(batch).expect("written");
         db.shared.freeze().expect("there is enough space");
         drop(db.shared.tasks.wait(|state| state.frozen.is_empty()));
-        assert!(db.shared.pending_bytes() >= db.shared.trees[Keyspace::Records as usize].disk_space());
+        assert!(db.shared.pending_bytes() >= db.shared.trees[Keyspace::Records as usize].bytes());
     }
     assert_eq!(db.free_min(), 0, "nothing is reserved");
     db.disk_space().keep_free(1);
@@ -92,7 +85,7 @@ fn writes_and_reads_continue_while_a_merge_locks_its_tree() {
     let (_dir, db) = create_database_that_merges();
     let (done, is_done) = std::sync::mpsc::channel();
     thread::scope(|scope| {
-        let _merge = db.shared.trees[Keyspace::Records as usize].get_version_history_lock();
+        let _merge = db.shared.trees[Keyspace::Records as usize].lock_list();
         scope.spawn(|| {
             let mut batch = Batch::default();
             batch.insert(Keyspace::Records, "a", "value");
@@ -105,17 +98,16 @@ fn writes_and_reads_continue_while_a_merge_locks_its_tree() {
 
 #[test]
 fn the_tables_of_several_flushes_are_merged_at_once() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let db = Builder::new(&dir.path().join("db")).and_then(Builder::finish).expect("a database");
+    let (_dir, db) = new_database(directory());
     let tree = &db.shared.trees[Keyspace::Records as usize];
-    let (first, merged) = (tree.next_table_id(), u64::from(db.shared.limits().merged_flushes));
+    let (first, merged) = (tree.next_table_number(), u64::from(db.shared.limits().merged_flushes));
     for _ in 0..4 * merged {
         let mut batch = Batch::default();
         ["a", "z"].into_iter().for_each(|key| batch.insert(Keyspace::Records, key, key));
         db.write(batch).expect("written");
         db.flush();
     }
-    let merges = tree.next_table_id() - first - 4 * merged;
+    let merges = tree.next_table_number() - first - 4 * merged;
     assert!((1..=4).contains(&merges), "{merges} merges of {merged} tables");
 }
 
@@ -133,8 +125,7 @@ fn pauses_end_before_the_writer_would_have_to_wait() {
 
 #[test]
 fn a_database_has_slack_until_its_disk_is_nearly_full() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let db = Builder::new(&dir.path().join("db")).and_then(Builder::finish).expect("a database");
+    let (_dir, db) = new_database(directory());
     assert!(db.shared.slack.exists() || db.shared.is_room_scarce());
     db.disk_space().keep_free(u64::MAX / 2);
     assert!(!db.shared.slack.exists());

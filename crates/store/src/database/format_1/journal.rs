@@ -20,8 +20,9 @@
 //! fjall itself cannot be used to read the journal. It does not open a journal with a hole in its last batch, as a
 //! power cut can leave it. And after some flipped bits, it drops all later batches without an error.
 
-use lsm_tree::Slice;
 use xxhash_rust::xxh3::xxh3_64;
+
+use crate::database::Slice;
 
 const START: u8 = 1;
 const ITEM: u8 = 2;

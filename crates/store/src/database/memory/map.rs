@@ -10,9 +10,8 @@ use std::sync::{Mutex, PoisonError};
 
 use indexmap::IndexMap;
 use indexmap::map::Entry;
-use lsm_tree::Slice;
 
-use crate::database::{KeyRange, token_of};
+use crate::database::{KeyRange, Slice, token_of};
 use crate::sync::lock;
 use crate::yielding::{Turns, yielding};
 

@@ -1,17 +1,10 @@
 use std::collections::BTreeSet;
 
-use tempfile::TempDir;
-
 use super::*;
-use crate::database::{Batch, Builder};
+use crate::database::Batch;
+use crate::testing::{memory_directory, new_database};
 
 const ALL: KeyRange = (Bound::Unbounded, Bound::Unbounded);
-
-fn create() -> (TempDir, Database) {
-    let dir = TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).expect("a directory");
-    let database = Builder::new(dir.path()).and_then(Builder::finish).expect("created");
-    (dir, database)
-}
 
 fn write(database: &Database, keys: impl IntoIterator<Item = u32>, value: Option<&Slice>) {
     let mut batch = Batch::default();
@@ -26,7 +19,7 @@ fn write(database: &Database, keys: impl IntoIterator<Item = u32>, value: Option
 }
 
 fn set(database: &Database, keys: impl IntoIterator<Item = u32>) {
-    write(database, keys, Some(&Slice::empty()));
+    write(database, keys, Some(&Slice::default()));
 }
 
 fn remove(database: &Database, keys: impl IntoIterator<Item = u32>) {
@@ -47,7 +40,7 @@ fn page(database: &Database, range: KeyRange, limit: usize) -> (Vec<u32>, usize)
 #[test]
 fn an_entry_costs_the_same_steps_however_many_were_removed_before_it() {
     for count in [2_000, 20_000] {
-        let (_dir, database) = create();
+        let (_dir, database) = new_database(memory_directory());
         set(&database, 0..count);
         database.flush();
         let mut steps = 0;
@@ -66,7 +59,7 @@ fn an_entry_costs_the_same_steps_however_many_were_removed_before_it() {
 
 #[test]
 fn an_idle_database_reads_its_removed_entries_once_after_a_start() {
-    let (dir, database) = create();
+    let (dir, database) = new_database(memory_directory());
     set(&database, 0..5_000);
     database.flush();
     remove(&database, 0..4_000);
@@ -86,7 +79,7 @@ fn an_idle_database_reads_its_removed_entries_once_after_a_start() {
 
 #[test]
 fn an_entry_that_is_added_during_a_sweep_is_found_by_the_next_one() {
-    let (_dir, database) = create();
+    let (_dir, database) = new_database(memory_directory());
     remove(&database, 0..100);
     let (_, sweep) = database.sweep(Keyspace::Hints, ALL);
     set(&database, [50]);
@@ -96,7 +89,7 @@ fn an_entry_that_is_added_during_a_sweep_is_found_by_the_next_one() {
 
 #[test]
 fn no_entry_is_missed_when_more_are_added_than_the_memory_holds() {
-    let (_dir, database) = create();
+    let (_dir, database) = new_database(memory_directory());
     remove(&database, 0..100);
     page(&database, ALL, 1);
     let many = u32::try_from(BYTES_MAX / memory_of(&[0; 4])).expect("the number fits");
@@ -111,7 +104,8 @@ type Ends = (u8, u8);
 cartwheel_laws::laws! {
     /// Each step removes a range of keys, sets one key, and sweeps a range.
     fn a_sweep_finds_the_entries_of_its_range(steps: Vec<(Ends, u8, Ends)>) -> bool {
-        let ((_dir, database), mut model) = (create(), BTreeSet::new());
+        let (_dir, database) = new_database(memory_directory());
+        let mut model = BTreeSet::new();
         let range = |(one, other): Ends| u32::from(one.min(other))..u32::from(one.max(other));
         let bytes = |key: u32| key.to_be_bytes().to_vec();
         steps.into_iter().all(|(removed, added, swept)| {

@@ -15,6 +15,7 @@ use std::{io, thread};
 use lsm_tree::compaction::filter::{CompactionFilter, Context, Factory, ItemAccessor, Verdict};
 use lsm_tree::{SequenceNumberCounter, Tree};
 
+use super::table;
 use crate::yielding::Turns;
 
 const SYNC_STEP_BYTES: usize = 512 << 10;
@@ -64,7 +65,7 @@ pub struct Pacer {
 impl Pacer {
     pub fn new(tree: &Tree, slack: &Slack) -> Self {
         Self {
-            folder: tree.config.path.join("tables"),
+            folder: tree.config.path.join(table::FOLDER),
             next_table: tree.table_id_counter.clone(),
             synced: BTreeMap::new(),
             unsynced_bytes: 0,
@@ -167,10 +168,9 @@ fn shrink_if_deleted(file: &File, deadline: Instant) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use lsm_tree::{AbstractTree, Slice};
-
     use super::*;
-    use crate::database::tables::{Caches, DROP_OLD_VERSIONS, TableSpan, add_tables};
+    use crate::database::lsm::tests::{WHOLE, new_tree};
+    use crate::database::lsm::{Caches, Slice, TableSpan};
 
     #[test]
     fn only_tables_without_a_name_are_shrunk() {
@@ -189,17 +189,16 @@ mod tests {
 
     /// Adds a table that is being written. It is `/dev/null`, which refuses syncs, so each sync shows as an error.
     fn add_unfinished_table(tree: &Tree) {
-        let path = Pacer::new(tree, &Slack::default()).folder.join(tree.table_id_counter.next().to_string());
+        let path = table::path(&tree.config.path, tree.table_id_counter.next());
         std::os::unix::fs::symlink("/dev/null", path).expect("a link");
     }
 
     #[test]
     fn a_new_table_is_synced_after_a_step_and_not_again_unless_it_grows() {
-        let dir = tempfile::tempdir().expect("a directory");
-        let tree = Caches::default().create(dir.path()).expect("a tree");
-        let mut pacer = Pacer::new(&tree, &Slack::default());
-        let _deleted = tree.table_id_counter.next();
-        add_unfinished_table(&tree);
+        let (_dir, tree) = new_tree();
+        let mut pacer = Pacer::new(&tree.inner, &Slack::default());
+        let _deleted = tree.inner.table_id_counter.next();
+        add_unfinished_table(&tree.inner);
 
         assert!(pacer.before_entry(SYNC_STEP_BYTES - 1).is_ok());
         assert!(pacer.before_entry(1).is_err());
@@ -208,32 +207,32 @@ mod tests {
 
     #[test]
     fn flushes_and_merges_ask_for_slack_after_each_step() {
-        let (dir, caches) = (tempfile::tempdir().expect("a directory"), Caches::default());
+        let dir = tempfile::tempdir().expect("a directory");
+        let caches = Caches::default();
         let tree = caches.create(dir.path()).expect("a tree");
         let (asked, questions) = std::sync::mpsc::channel();
         caches.slack.set_check(move || asked.send(()).is_ok());
         for sequence in 1..=2 {
             let value = Slice::from(vec![7; SYNC_STEP_BYTES / 2]);
             let entries = (0..6).map(|key| Ok((Slice::from([key]), sequence, Some(value.clone()))));
-            add_tables(&tree, TableSpan::Any, &caches.slack, entries).expect("flushed");
+            tree.add(TableSpan::Any, entries).expect("flushed");
             assert_eq!(questions.try_iter().count(), 3);
         }
-        tree.major_compact(u64::MAX, DROP_OLD_VERSIONS).expect("merged");
+        tree.merge(WHOLE).expect("merged");
         assert_eq!(questions.try_iter().count(), 3);
     }
 
     #[test]
     fn flushes_and_merges_fail_if_one_of_their_syncs_fails() {
-        let dir = tempfile::tempdir().expect("a directory");
-        let tree = Caches::default().create(dir.path()).expect("a tree");
+        let (_dir, tree) = new_tree();
         let flush = |sequence| {
             let entry = (Slice::from("key"), sequence, Some(Slice::from(vec![7; SYNC_STEP_BYTES])));
-            add_tables(&tree, TableSpan::Any, &Slack::default(), std::iter::once(Ok(entry)))
+            tree.add(TableSpan::Any, std::iter::once(Ok(entry)))
         };
         assert!(flush(1).is_ok() && flush(2).is_ok());
-        add_unfinished_table(&tree);
+        add_unfinished_table(&tree.inner);
 
         assert!(flush(3).is_err());
-        assert!(tree.major_compact(u64::MAX, DROP_OLD_VERSIONS).is_err());
+        assert!(tree.merge(WHOLE).is_err());
     }
 }

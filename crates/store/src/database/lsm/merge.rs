@@ -1,0 +1,94 @@
+//! Makes `lsm-tree` run the merges that the store needs. The library has no strategy for most of them, so they are extreme
+//! settings of its usual one.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use lsm_tree::AbstractTree;
+use lsm_tree::compaction::{Leveled, PullDown};
+
+use super::pacing::ReplacedTables;
+use super::{DROP_OLD_VERSIONS, EngineError, Slice, TableSpan, Tree};
+use crate::sync::lock;
+
+/// `lsm-tree` merges tables with at most this many tables of the next level.
+pub const MERGED_TABLES_MAX: u64 = 50;
+/// A division makes about this many tables.
+pub const PARTS: u8 = 64;
+
+#[derive(Clone, Copy)]
+pub enum Merge {
+    /// The library chooses the merge. It lets the tables of `flushes` flushes collect first.
+    Usual { table_bytes: u64, flushes: u8 },
+    /// The library chooses a merge as long as there is more than one table above the last level.
+    Downward { table_bytes: u64 },
+    /// All tables go into the last level at once.
+    Whole { table_bytes: u64 },
+    /// All tables of two levels go into the lower one.
+    Join { upper: u8, lower: u8 },
+    /// The new tables go into the next level with tables, whose `bytes` are divided. [`Tree::prepare_division`] returns this.
+    Division { bytes: u64 },
+}
+
+impl Merge {
+    fn run(self, tree: &lsm_tree::Tree) -> lsm_tree::Result<()> {
+        let leveled =
+            |bytes, tables| Leveled::default().with_table_target_size(bytes).with_l0_threshold(tables);
+        let strategy = match self {
+            Self::Usual { table_bytes, flushes } => leveled(table_bytes, flushes),
+            Self::Downward { table_bytes } => leveled(table_bytes, 1).with_level_ratio_policy(vec![0.0]),
+            Self::Whole { table_bytes } => return tree.major_compact(table_bytes, DROP_OLD_VERSIONS),
+            Self::Join { upper, lower } => {
+                return tree.compact(Arc::new(PullDown(upper, lower)), DROP_OLD_VERSIONS);
+            }
+            Self::Division { bytes } => {
+                leveled(bytes / u64::from(PARTS) + 1, PARTS).with_level_ratio_policy(vec![f32::MAX])
+            }
+        };
+        tree.compact(Arc::new(strategy), DROP_OLD_VERSIONS)
+    }
+}
+
+impl Tree {
+    /// Returns `None` if there was nothing to merge.
+    pub fn merge(&self, merge: Merge) -> Result<Option<ReplacedTables>, EngineError> {
+        let before = self.inner.current_version();
+        let first = self.next_table_number();
+        self.change_list(|tree| merge.run(tree)).inspect_err(|_| {
+            let numbers = first..self.next_table_number();
+            lock(&self.leftovers).push(numbers);
+        })?;
+        let now = self.inner.current_version();
+        let kept: BTreeSet<u64> = now.iter_tables().map(|table| table.id()).collect();
+        let replaced = before.iter_tables().filter(|table| !kept.contains(&table.id()));
+        Ok((now.id() != before.id())
+            .then(|| ReplacedTables::open(replaced.map(|table| table.path.as_path()))))
+    }
+
+    /// The first level has the tables of the flushes that are not merged yet.
+    pub fn level_bytes(&self) -> Vec<u64> {
+        self.inner.current_version().iter_levels().map(|level| level.size()).collect()
+    }
+
+    /// Returns the maximum number of bytes that the next merge writes. This merge combines either all new
+    /// tables with the whole first level below them, or a few tables of one level with the overlapping tables of the
+    /// next one. The latter have at most the size of [`MERGED_TABLES_MAX`] tables.
+    pub fn merge_bytes(&self, table_bytes: u64, flushes: u8) -> u64 {
+        let mut levels = self.level_bytes().into_iter();
+        let new = levels.next().unwrap_or(0);
+        let first = levels.find(|size| *size > 0).unwrap_or(0);
+        let below: u64 = first + levels.sum::<u64>();
+        // Usually, the first level has at most `flushes` tables.
+        (new + first.min(2 * u64::from(flushes) * table_bytes))
+            .max(MERGED_TABLES_MAX * table_bytes)
+            .min(new + below)
+    }
+
+    /// `lsm-tree` only divides a level again if it merges new tables into it. So this adds a table for each part, with the
+    /// delete of a key that never exists, because all keys are longer.
+    pub fn prepare_division(&self, bytes: u64) -> Result<Merge, EngineError> {
+        let sequence = self.last_sequence().unwrap_or(0);
+        let deletes = (0..PARTS).map(|part| Ok((Slice::from([part << 2 | 2]), sequence, None)));
+        self.add(TableSpan::Narrow, deletes).map(|()| Merge::Division { bytes })
+    }
+}

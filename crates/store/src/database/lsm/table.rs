@@ -1,0 +1,97 @@
+//! Describes and checks the file of one table.
+
+use std::fs::{DirEntry, File};
+use std::io::{self, Read};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use lsm_tree::Checksum;
+use xxhash_rust::xxh3::Xxh3Default;
+
+use super::damaged::Versions;
+use super::{EngineError, Entry, from_internal};
+use crate::file_system::{DIRECT_IO, is_unreadable};
+
+pub const FOLDER: &str = "tables";
+
+/// The file stays on the disk as long as this value exists.
+pub struct Table(pub(super) lsm_tree::Table);
+
+impl Table {
+    pub fn number(&self) -> u64 {
+        self.0.id()
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.0.path
+    }
+
+    pub fn value_count(&self) -> u64 {
+        self.0.metadata.item_count - self.removal_count()
+    }
+
+    pub fn removal_count(&self) -> u64 {
+        self.0.tombstone_count()
+    }
+
+    /// Reads all entries without the index and the cache.
+    pub fn scan(&self) -> impl Iterator<Item = Result<Entry, EngineError>> + use<> {
+        let entries: Versions = match self.0.scan() {
+            Ok(entries) => Box::new(entries),
+            Err(error) => Box::new(std::iter::once(Err(error))),
+        };
+        entries.map(|entry| Ok(from_internal(entry?)))
+    }
+
+    /// Compares a table with its checksum. `goes_on` gets the number of bytes of each step, and can end the check early.
+    ///
+    /// The page cache is bypassed if possible: it may hide damage, and holds what clients need.
+    pub fn check(&self, goes_on: impl FnMut(u64) -> bool) -> Result<(), EngineError> {
+        check_file(self.path(), self.0.checksum(), goes_on)
+    }
+}
+
+pub fn path(tree: &Path, number: u64) -> PathBuf {
+    tree.join(FOLDER).join(number.to_string())
+}
+
+/// Returns `None` for a file or directory that is no table.
+pub fn number(entry: &DirEntry) -> Option<u64> {
+    let name = entry.file_name().into_string().ok()?;
+    name.parse().ok().filter(|number: &u64| number.to_string() == name && !entry.path().is_dir())
+}
+
+pub fn check_file(
+    path: &Path,
+    checksum: Checksum,
+    mut goes_on: impl FnMut(u64) -> bool,
+) -> Result<(), EngineError> {
+    const STEP_BYTES: usize = 256 << 10;
+    const ALIGNMENT: usize = 4_096;
+    let direct = File::options().read(true).custom_flags(DIRECT_IO).open(path);
+    let mut file = direct.or_else(|_| File::open(path)).map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound => EngineError::damaged(path, "it is gone"),
+        _ => error.into(),
+    })?;
+    let mut hash = Xxh3Default::new();
+    let mut memory = vec![0; STEP_BYTES + ALIGNMENT];
+    let mut left = file.metadata()?.len();
+    let start = memory.as_ptr().align_offset(ALIGNMENT);
+    let buffer = &mut memory[start..start + STEP_BYTES];
+    while left > 0 {
+        let read = match file.read(buffer) {
+            Ok(0) => break,
+            Err(error) if is_unreadable(&error) => return Err(EngineError::damaged(path, error)),
+            read => read?,
+        };
+        hash.update(&buffer[..read]);
+        left = left.saturating_sub(read as u64);
+        if !goes_on(read as u64) {
+            return Ok(());
+        }
+    }
+    match hash.digest128() == checksum.into_u128() {
+        true => Ok(()),
+        false => Err(EngineError::damaged(path, "it is not what was written")),
+    }
+}

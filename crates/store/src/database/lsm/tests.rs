@@ -1,0 +1,144 @@
+//! Tests what this module adds to the library.
+
+use std::ops::Bound;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use tempfile::TempDir;
+
+use super::*;
+use crate::testing::memory_directory;
+
+pub const WHOLE: Merge = Merge::Whole { table_bytes: u64::MAX };
+const KEYS_PER_TABLE: usize = 200;
+
+pub fn new_tree() -> (TempDir, Tree) {
+    let dir = memory_directory();
+    let tree = Caches::default().create(dir.path()).expect("a tree");
+    (dir, tree)
+}
+
+/// Adds one table in which all `keys` have the same batch and value. A value of 4 KiB fills a block.
+pub fn add<K: Into<Slice>>(tree: &Tree, keys: impl IntoIterator<Item = K>, batch: u64, value: Option<&[u8]>) {
+    let entries = keys.into_iter().map(|key| Ok((key.into(), batch, value.map(Slice::from))));
+    tree.add(TableSpan::Any, entries).expect("written");
+}
+
+pub fn patch(file: &Path, change: impl FnOnce(&mut Vec<u8>)) {
+    let mut bytes = fs::read(file).expect("readable");
+    change(&mut bytes);
+    fs::write(file, bytes).expect("written");
+}
+
+#[test]
+fn bounds_may_be_longer_than_a_key() {
+    let (_dir, tree) = new_tree();
+    add(&tree, [vec![1], vec![2; KEY_BYTES_MAX], vec![3]], 1, Some(b""));
+    let tables = tree.snapshot();
+    let long = || Bound::Included(vec![2; KEY_BYTES_MAX + 1]);
+    let first_bytes = |range| tables.range(range).map(|it| it.expect("readable").0[0]).collect::<Vec<_>>();
+    assert_eq!(first_bytes((long(), Bound::Unbounded)), [3]);
+    assert_eq!(first_bytes((Bound::Unbounded, long())), [1, 2]);
+    assert_eq!(first_bytes((long(), long())), [0; 0]);
+    assert_eq!(tables.get(&vec![2; KEY_BYTES_MAX + 1]).expect("readable"), None);
+}
+
+#[test]
+fn files_of_other_programs_are_no_damage() {
+    let (dir, tree) = new_tree();
+    add(&tree, [[1]], 1, Some(b""));
+    let folder = dir.path().join("tables");
+    for name in [".nfs000001", "0.swp", "00"] {
+        fs::write(folder.join(name), "x").expect("written");
+    }
+    fs::create_dir(folder.join("7")).expect("created");
+    let tree = Caches::default().open(dir.path()).expect("opened");
+    assert!(tree.snapshot().get(&[1]).expect("readable").is_some());
+    assert_eq!(fs::read_dir(folder).expect("listed").count(), 5, "nothing is deleted");
+}
+
+#[test]
+fn a_change_that_fails_after_it_has_named_its_list_leaves_the_old_one_in_force() {
+    let (dir, tree) = new_tree();
+    add(&tree, [[1]], 1, Some(b""));
+    let (name, used) = list::current(dir.path()).expect("readable");
+    let before = fs::read(&name).expect("readable");
+    let failed = tree.change_list(|_| {
+        fs::write(&name, [&(used + 1).to_le_bytes()[..], &[0; 17]].concat())?;
+        Err(io::Error::from(io::ErrorKind::StorageFull).into())
+    });
+    assert!(matches!(failed, Err(EngineError::NoRoom)));
+    assert_eq!(fs::read(&name).expect("readable"), before);
+}
+
+#[test]
+fn narrow_tables_hold_keys_of_one_part_each() {
+    for (span, tables) in [(TableSpan::Any, 1), (TableSpan::Narrow, 64)] {
+        let (_dir, tree) = new_tree();
+        let entries = (0..=u8::MAX).map(|first| Ok((Slice::from([first, 7]), 1, Some(Slice::from([first])))));
+        tree.add(span, entries).expect("written");
+        assert_eq!(tree.tables().len(), tables, "{span:?}");
+        let found = tree.snapshot().range((Bound::Unbounded, Bound::Unbounded));
+        assert_eq!(found.filter(Result::is_ok).count(), 256, "{span:?}");
+    }
+}
+
+fn files(path: &Path) -> Vec<(PathBuf, Vec<u8>)> {
+    let Ok(entries) = fs::read_dir(path) else { return vec![(path.into(), fs::read(path).expect("a file"))] };
+    let mut all = Vec::from_iter(entries.flat_map(|entry| files(&entry.expect("listed").path())));
+    all.sort();
+    all
+}
+
+#[test]
+fn a_read_only_opening_changes_no_byte() {
+    for damaged in ["v77", "tables/0", "current"] {
+        let (dir, tree) = new_tree();
+        add(&tree, ["a", "b"], 1, Some(b""));
+        for name in ["tables/77", "tables/notes", "v77"] {
+            fs::write(dir.path().join(name), "new").expect("written");
+        }
+        patch(&dir.path().join(damaged), |bytes| bytes[0] ^= 1);
+        let before = files(dir.path());
+        let checked = CheckedTree::open(dir.path()).map(|tree| tree.values(Vec::new()).count());
+        assert_eq!(checked.ok(), (damaged == "v77").then_some(2));
+        let readable = DamagedTree::open(dir.path()).values(Vec::new()).count();
+        assert_eq!(readable, if damaged == "tables/0" { 0 } else { 2 });
+        assert_eq!(files(dir.path()), before);
+    }
+}
+
+/// Writes two tables whose keys alternate, and damages one. It returns the numbers of readable keys and of gaps.
+fn read_after(damage: impl Fn(&mut [u8])) -> (usize, u64) {
+    let (dir, tree) = new_tree();
+    for table in 0..2 {
+        let keys = (0..KEYS_PER_TABLE).map(|n| ((2 * n + table) as u128 * (1 << 100)).to_be_bytes());
+        add(&tree, keys, 1, Some(&[7; 4_096]));
+    }
+    patch(&table::path(dir.path(), 1), |bytes| damage(bytes));
+    let damaged = DamagedTree::open(dir.path());
+    let read: Result<Vec<_>, _> = damaged.values(Vec::new()).collect();
+    (read.expect("no error").len(), damaged.gaps())
+}
+
+#[test]
+fn damaged_blocks_cost_only_their_own_keys() {
+    let damage = |bytes: &mut [u8]| [10_000, 200_000, 700_000].into_iter().for_each(|at| bytes[at] ^= 1);
+    assert_eq!(read_after(damage), (2 * KEYS_PER_TABLE - 3, 3));
+}
+
+#[test]
+fn a_damaged_index_costs_no_key() {
+    let last_value = |bytes: &[u8]| bytes.windows(64).rposition(|it| it == [7; 64]).expect("a value");
+    assert_eq!(read_after(|bytes| bytes[last_value(bytes) + 300] ^= 1), (2 * KEYS_PER_TABLE, 0));
+}
+
+#[test]
+fn a_table_that_cannot_be_opened_is_a_gap() {
+    assert_eq!(read_after(|bytes| bytes.fill(0)), (KEYS_PER_TABLE, 1));
+}
+
+#[test]
+fn a_table_without_its_end_keeps_its_first_blocks() {
+    assert_eq!(read_after(|bytes| bytes[45_000..].fill(0)), (KEYS_PER_TABLE + 10, 1));
+}

@@ -1,0 +1,238 @@
+//! Opens a tree, and adds tables to it.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+use std::{fs, io};
+
+use lsm_tree::config::{
+    BloomConstructionPolicy, CompressionPolicy, FilterPolicy, FilterPolicyEntry, PinningPolicy,
+    RestartIntervalPolicy,
+};
+use lsm_tree::{
+    AbstractTree, AnyTree, Cache, CompressionType, Config, DescriptorTable, InternalValue,
+    SequenceNumberCounter,
+};
+
+use super::pacing::{PacedMerges, Pacer};
+use super::{EngineError, Entry, Slack, Table, list, table, to_internal};
+use crate::file_system::sync_directory;
+use crate::sync::lock;
+
+/// The size of the block cache for all keyspaces.
+const CACHE_BYTES: u64 = 32 << 20;
+const FILES_MAX: usize = 256;
+/// `lsm-tree` ignores files among its tables whose names begin with this.
+const IGNORED_PREFIX: &str = "._";
+
+/// The caches that the trees of all keyspaces share.
+pub struct Caches {
+    pub(super) cache: Arc<Cache>,
+    pub(super) files: Arc<DescriptorTable>,
+    pub slack: Slack,
+}
+
+impl Default for Caches {
+    fn default() -> Self {
+        Self {
+            cache: Arc::new(Cache::with_capacity_bytes(CACHE_BYTES)),
+            files: Arc::new(DescriptorTable::new(FILES_MAX)),
+            slack: Slack::default(),
+        }
+    }
+}
+
+impl Caches {
+    /// Returns an error if a part of the tree is missing, so that it is not treated as an empty tree.
+    pub fn open(&self, path: &Path) -> Result<Tree, EngineError> {
+        let mut files = list::read(path)?.into_iter().map(|listed| table::path(path, listed.number));
+        if let Some(file) = files.find(|file| file.try_exists().is_ok_and(|exists| !exists)) {
+            return Err(EngineError::damaged(&file, "it is gone"));
+        }
+        // The previous process may have been killed before it has made this list durable. From now on, the journal and the tables that
+        // the list replaces are deleted.
+        sync_directory(path)
+            .map_err(|error| EngineError::Journal(format!("cannot sync {}: {error}", path.display())))?;
+        hide_stray_files(&path.join(table::FOLDER))?;
+        self.create(path)
+    }
+
+    /// Creates an empty tree, or opens an existing one without a check.
+    pub fn create(&self, path: &Path) -> Result<Tree, EngineError> {
+        let merges = Arc::new(PacedMerges::default());
+        let config = config(path)
+            .use_cache(self.cache.clone())
+            .use_descriptor_table(Some(self.files.clone()))
+            .with_compaction_filter_factory(Some(merges.clone()));
+        let opened = config.open().map_err(|error| match error {
+            lsm_tree::Error::Io(error) if !EngineError::is_io_damage(&error) => error.into(),
+            error => {
+                EngineError::damaged(path, format!("a table is cut short, or its end is damaged ({error:?})"))
+            }
+        });
+        let AnyTree::Standard(inner) = opened? else {
+            return Err(EngineError::damaged(path, "it has values in files of their own"));
+        };
+        merges.0.get_or_init(|| Pacer::new(&inner, &self.slack));
+        Ok(Tree { inner, slack: self.slack.clone(), leftovers: Mutex::default() })
+    }
+}
+
+/// Renames what other programs have left among the tables. `lsm-tree` would refuse to open them, or panic.
+fn hide_stray_files(folder: &Path) -> Result<(), EngineError> {
+    for entry in fs::read_dir(folder).into_iter().flatten() {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if table::number(&entry).is_some() || name.starts_with(IGNORED_PREFIX) || name == ".DS_Store" {
+            continue;
+        }
+        let mut names = (1_u32..).map(|number| folder.join(format!("{IGNORED_PREFIX}stray-{number}")));
+        let hidden = names.find(|name| name.symlink_metadata().is_err()).unwrap_or_default();
+        let path = entry.path();
+        fs::rename(&path, &hidden).map_err(|error| {
+            io::Error::other(format!(
+                "{} is no table, and cannot be renamed ({error}); remove it",
+                path.display()
+            ))
+        })?;
+        tracing::warn!(path = %path.display(), now = %hidden.display(), "a file among the tables is none; it can be deleted");
+    }
+    Ok(())
+}
+
+/// Returns the settings that fjall uses, because the tables can come from fjall. But indexes and filters are always divided into
+/// small blocks. The cache refuses large ones, so each lookup would read them again.
+fn config(path: &Path) -> Config {
+    let rate = BloomConstructionPolicy::FalsePositiveRate(0.0001);
+    let per_key = BloomConstructionPolicy::BitsPerKey(10.0);
+    Config::new(path, SequenceNumberCounter::default(), SequenceNumberCounter::default())
+        .data_block_restart_interval_policy(RestartIntervalPolicy::new([10, 16]))
+        .data_block_compression_policy(CompressionPolicy::new([
+            CompressionType::None,
+            CompressionType::None,
+            CompressionType::Lz4,
+        ]))
+        .index_block_partitioning_policy(PinningPolicy::all(true))
+        .filter_block_partitioning_policy(PinningPolicy::all(true))
+        .filter_policy(FilterPolicy::new([FilterPolicyEntry::Bloom(rate), FilterPolicyEntry::Bloom(per_key)]))
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TableSpan {
+    /// A table ends when it is full.
+    Any,
+    /// A table also ends when the first six bits of the key change. With such tables, a few deletes that are spread
+    /// over all keys can be merged with one part of the older tables after the other. Otherwise, they could only be
+    /// merged with all older tables at once, for which a full disk has no space.
+    Narrow,
+}
+
+impl TableSpan {
+    fn part(self, key: &[u8]) -> u8 {
+        match self {
+            Self::Any => 0,
+            Self::Narrow => key.first().map_or(0, |first| first >> 2),
+        }
+    }
+}
+
+/// A tree has the tables of one keyspace.
+pub struct Tree {
+    pub(super) inner: lsm_tree::Tree,
+    slack: Slack,
+    /// Failed flushes and merges may have left files with these numbers behind. A flush holds this lock while it creates tables
+    /// that are in no list yet.
+    pub(super) leftovers: Mutex<Vec<Range<u64>>>,
+}
+
+impl Tree {
+    pub(super) fn path(&self) -> &Path {
+        &self.inner.tree_config().path
+    }
+
+    pub fn tables(&self) -> Vec<Table> {
+        self.inner.current_version().iter_tables().cloned().map(Table).collect()
+    }
+
+    pub fn bytes(&self) -> u64 {
+        self.inner.disk_space()
+    }
+
+    /// Returns the last batch that the tables have.
+    pub fn last_sequence(&self) -> Option<u64> {
+        self.inner.get_highest_persisted_seqno()
+    }
+
+    pub fn next_table_number(&self) -> u64 {
+        self.inner.next_table_id()
+    }
+
+    /// Writes `entries`, which must be in the order of their keys, to new tables. They are durable when this returns.
+    pub fn add(
+        &self,
+        span: TableSpan,
+        entries: impl Iterator<Item = Result<Entry, EngineError>>,
+    ) -> Result<(), EngineError> {
+        let mut leftovers = lock(&self.leftovers);
+        let first = self.next_table_number();
+        self.write(span, entries).inspect_err(|_| leftovers.push(first..self.next_table_number()))
+    }
+
+    fn write(
+        &self,
+        span: TableSpan,
+        entries: impl Iterator<Item = Result<Entry, EngineError>>,
+    ) -> Result<(), EngineError> {
+        let mut pacer = Pacer::new(&self.inner, &self.slack);
+        let mut failure = None;
+        let mut values = entries
+            .map(|entry| {
+                let entry = entry.map_err(|error| {
+                    failure = Some(error);
+                    lsm_tree::Error::Unrecoverable
+                })?;
+                let internal = to_internal(entry);
+                pacer.before_entry(internal.key.user_key.len() + internal.value.len())?;
+                Ok(internal)
+            })
+            .peekable();
+        let part = |value: &lsm_tree::Result<InternalValue>| {
+            value.as_ref().map_or(0, |value| span.part(&value.key.user_key))
+        };
+        let mut tables = Vec::new();
+        let written = loop {
+            let Some(next) = values.peek().map(part) else { break Ok(()) };
+            let of_part = std::iter::from_fn(|| values.next_if(|value| part(value) == next));
+            match self.inner.flush_to_tables(of_part) {
+                Ok(written) => tables.extend(written.into_iter().flat_map(|(tables, _)| tables)),
+                Err(error) => break Err(error),
+            }
+        };
+        drop(values);
+        if let Some(failure) = failure {
+            return Err(failure);
+        }
+        written?;
+        if tables.is_empty() { Ok(()) } else { self.register(&tables) }
+    }
+
+    /// Deletes the table files that failed flushes and merges have left behind. The disk may be full, and needs the
+    /// space. No merge may be running, because its new tables are in no list either.
+    pub fn remove_leftovers(&self) {
+        let mut leftovers = lock(&self.leftovers);
+        let version = self.inner.current_version();
+        for numbers in leftovers.drain(..) {
+            // The current list of tables may have been written although the write was reported as failed. Then its
+            // tables are still needed.
+            if !list::current(self.path()).is_ok_and(|(_, number)| number == version.id()) {
+                continue;
+            }
+            let known: BTreeSet<u64> = version.iter_tables().map(|table| table.id()).collect();
+            for number in numbers.filter(|number| !known.contains(number)) {
+                // The file may never have been created.
+                drop(fs::remove_file(table::path(self.path(), number)));
+            }
+        }
+    }
+}
