@@ -151,23 +151,21 @@ mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
-    use tempfile::TempDir;
-
     use super::*;
     use crate::open::Store;
+    use crate::testing::{directory, open};
 
     #[test]
     fn a_running_backup_ends_with_its_store_and_keeps_the_directory_in_its_place_until_then() {
-        let (parent, backups) = (TempDir::new().expect("a directory"), TempDir::new().expect("a directory"));
+        let parent = directory();
         let dir = parent.path().join("data");
-        let identity = Identity { cluster: "shop".into(), node: "alpha".into() };
-        let opened = Store::open(&dir, &identity).expect("a fresh directory");
+        let opened = open(&dir);
         let engine_of_backup = Arc::clone(&opened.engine);
         opened.start(8, |_| ()).expect("threads").close().expect("a clean stop");
 
         let refused = Store::set_aside_within(&dir, Duration::ZERO);
         assert!(refused.is_err() && dir.is_dir(), "{refused:?}");
-        let to = backups.path().join("monday");
+        let to = parent.path().join("monday");
         let copied = engine_of_backup.copy_via(&with_suffix(&to, PARTIAL), &to);
         assert!(matches!(copied, Err(BackupError::Closed)), "{copied:?}");
         drop(engine_of_backup);

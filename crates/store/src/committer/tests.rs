@@ -7,16 +7,10 @@ use cartwheel_core::replica::Write;
 use cartwheel_core::storage::{StorageError, StorageOp, StorageRequest};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Expiry, Policy, Value};
-use tempfile::TempDir;
 
 use super::*;
-use crate::identity::Identity;
-use crate::open::{OpenedStore, Store};
-
-fn open_store(dir: &TempDir) -> OpenedStore {
-    let identity = Identity { cluster: "shop".into(), node: "alpha".into() };
-    Store::open(dir.path(), &identity).expect("a fresh directory")
-}
+use crate::open::OpenedStore;
+use crate::testing::{directory, new_store};
 
 fn key(name: &str) -> Key {
     Key::new(b"carts", name.as_bytes())
@@ -76,8 +70,7 @@ fn failed(ticket: u64) -> StorageCompletion {
 
 #[test]
 fn updates_of_one_key_in_one_batch_see_each_other() {
-    let dir = TempDir::new().expect("a directory");
-    let opened = open_store(&dir);
+    let (_dir, opened) = new_store(directory());
     let cart = key("alice");
     let home = NodeId(9);
     let updates = [put(1, b"milk"), put(2, b"bread"), Update::Owe { home }];
@@ -102,8 +95,7 @@ fn updates_of_one_key_in_one_batch_see_each_other() {
 
 #[test]
 fn a_long_queue_is_cut_into_batches_with_rising_watermarks() {
-    let dir = TempDir::new().expect("a directory");
-    let opened = open_store(&dir);
+    let (_dir, opened) = new_store(directory());
     let many = u64::try_from(2 * BATCH_UPDATES_MAX + 1).expect("the number fits");
     let updates = (1..=many).map(|n| (key(&n.to_string()), put(n, b"milk"))).collect();
     assert_eq!(watermarks(&run_committer(&opened, updates)), [512, 1_024, 1_025]);
@@ -116,8 +108,7 @@ fn a_long_queue_is_cut_into_batches_with_rising_watermarks() {
 /// limit.
 #[test]
 fn a_batch_writes_one_large_record_and_then_only_updates_of_it() {
-    let dir = TempDir::new().expect("a directory");
-    let opened = open_store(&dir);
+    let (_dir, opened) = new_store(directory());
     let large = vec![0; BATCH_BYTES_MAX];
     run_committer(&opened, [1, 2].map(|n| (key(&n.to_string()), put(n, &large))).into());
     let names = ["1", "1", "2", "small", "small", "1"];
@@ -133,8 +124,7 @@ fn a_batch_writes_one_large_record_and_then_only_updates_of_it() {
 
 #[test]
 fn a_repeated_request_changes_nothing_and_is_durable_without_another_commit() {
-    let dir = TempDir::new().expect("a directory");
-    let opened = open_store(&dir);
+    let (_dir, opened) = new_store(directory());
     run_committer(&opened, vec![(key("alice"), put(1, b"milk"))]);
     let again = run_committer(&opened, vec![(key("alice"), put(1, b"milk"))]);
     assert_eq!(watermarks(&again), [1]);
@@ -144,8 +134,7 @@ fn a_repeated_request_changes_nothing_and_is_durable_without_another_commit() {
 /// Confirms that a home has a state durably. The confirmation must cover everything that was applied before.
 #[test]
 fn a_confirmation_is_durable_after_what_came_before_it() {
-    let dir = TempDir::new().expect("a directory");
-    let opened = open_store(&dir);
+    let (_dir, opened) = new_store(directory());
     let updates = vec![(key("alice"), put(1, b"milk")), (key("alice"), Update::Confirm)];
     assert_eq!(watermarks(&run_committer(&opened, updates)), [2], "in one batch");
     assert_eq!(
@@ -163,8 +152,7 @@ fn a_confirmation_is_durable_after_what_came_before_it() {
 
 #[test]
 fn a_merge_that_changes_nothing_is_durable_without_another_commit() {
-    let dir = TempDir::new().expect("a directory");
-    let opened = open_store(&dir);
+    let (_dir, opened) = new_store(directory());
     run_committer(&opened, vec![(key("alice"), put(1, b"milk"))]);
     let siblings = opened.engine.read(&key("alice")).expect("readable").expect("stored").siblings;
     let merge = Update::Merge { siblings, owed: None, policy: Policy::KeepSiblings };
@@ -174,8 +162,7 @@ fn a_merge_that_changes_nothing_is_durable_without_another_commit() {
 
 #[test]
 fn a_refused_update_awaits_no_sync() {
-    let dir = TempDir::new().expect("a directory");
-    let opened = open_store(&dir);
+    let (_dir, opened) = new_store(directory());
     let done = run_committer(&opened, vec![(key("nobody"), Update::Owe { home: NodeId(2) })]);
     let refused = Ok(Err(cartwheel_core::replica::UpdateError::NotFound));
     assert_eq!(done, [StorageCompletion::Applied { ticket: Ticket(1), result: refused }]);
@@ -183,8 +170,7 @@ fn a_refused_update_awaits_no_sync() {
 
 #[test]
 fn after_a_failed_sync_everything_is_refused() {
-    let dir = TempDir::new().expect("a directory");
-    let opened = open_store(&dir);
+    let (_dir, opened) = new_store(directory());
     opened.faults().fail_syncs();
     let done = run_committer(&opened, vec![(key("alice"), put(1, b"milk"))]);
     assert!(matches!(done[0], StorageCompletion::Applied { result: Ok(Ok(_)), .. }));
@@ -196,8 +182,7 @@ fn after_a_failed_sync_everything_is_refused() {
 
 #[test]
 fn a_failed_commit_leaves_its_batch_in_doubt_and_fails_all_that_follow() {
-    let dir = TempDir::new().expect("a directory");
-    let opened = open_store(&dir);
+    let (_dir, opened) = new_store(directory());
     opened.faults().fail_commits();
     let done = run_committer(&opened, vec![(key("alice"), put(1, b"milk")), (key("bob"), put(2, b"bread"))]);
     assert!(done[..2].iter().all(|it| matches!(it, StorageCompletion::Applied { result: Ok(Ok(_)), .. })));
@@ -207,11 +192,10 @@ fn a_failed_commit_leaves_its_batch_in_doubt_and_fails_all_that_follow() {
 
 #[test]
 fn an_update_is_either_cancelled_or_applied() {
-    let dir = TempDir::new().expect("a directory");
+    let (_dir, opened) = new_store(directory());
     let seen = Arc::new(Mutex::new(Vec::new()));
     let sink = Arc::clone(&seen);
-    let (store, workers) =
-        open_store(&dir).start_stepped(8, move |new| sink.lock().unwrap().extend(new), || ());
+    let (store, workers) = opened.start_stepped(8, move |new| sink.lock().unwrap().extend(new), || ());
     seen.lock().unwrap().clear();
     for n in [1, 2] {
         let op = StorageOp::Apply { key: key("alice"), update: put(n, b"milk") };
@@ -230,8 +214,7 @@ fn an_update_is_either_cancelled_or_applied() {
 
 #[test]
 fn an_update_that_makes_a_record_unreadable_is_refused_alone() {
-    let dir = TempDir::new().expect("a directory");
-    let opened = open_store(&dir);
+    let (_dir, opened) = new_store(directory());
     let too_large = vec![0; cartwheel_wire::limits::RECORD_BYTES_MAX];
     let long = Key::new(b"carts", &vec![b'k'; cartwheel_wire::limits::KEY_BYTES_MAX]);
     let updates = vec![

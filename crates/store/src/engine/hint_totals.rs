@@ -105,17 +105,15 @@ fn decode(stored: &[u8]) -> Totals {
 
 #[cfg(test)]
 mod tests {
-    use tempfile::TempDir;
 
     use super::*;
-    use crate::engine::tests::{commit, identity, key, record};
-    use crate::open::Store;
+    use crate::engine::tests::{commit, key, record};
+    use crate::testing::{memory_directory, new_store};
 
     cartwheel_laws::laws! {
         /// Each commit changes one of a few keys: it writes another value or other hints, or removes the record.
         fn stored_totals_equal_counted_totals(commits: Vec<(u8, Option<(u8, u8)>)>) -> bool {
-            let dir = TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).expect("a directory");
-            let opened = Store::open(dir.path(), &identity()).expect("a fresh directory");
+            let (_dir, opened) = new_store(memory_directory());
             for (name, now) in commits {
                 let now = now.map(|(value, homes)| {
                     let hints = (0..3).filter(|home| homes >> home & 1 == 1).map(NodeId).collect();

@@ -155,41 +155,16 @@ fn copy_record(record: &Record, encoded: &Bytes) -> Option<Record> {
 
 #[cfg(test)]
 mod tests {
-    use cartwheel_core::id::{NodeId, StoreId};
-    use cartwheel_core::version::{Actor, Dot, Expiry, VersionVector};
+    use cartwheel_core::id::NodeId;
 
     use super::*;
-    use crate::record::encode_with_checksum;
-
-    fn record(counter: u64, data: &Bytes) -> Record {
-        let actor = Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 1 };
-        let dot = Dot { actor, counter };
-        let version = Version {
-            dot,
-            past: VersionVector::default(),
-            request: cartwheel_core::id::RequestId(u128::from(counter)),
-            written_at: cartwheel_core::time::WallTime(0),
-            value: Value::Data(data.clone()),
-            expiry: Expiry::NEVER,
-        };
-        Record { siblings: Siblings::from_versions(vec![version]), ..Record::default() }
-    }
+    use crate::engine::tests::{change, record_with as record};
 
     /// Notes a commit that replaces a record with `now`. It returns the encoded form of `now`.
     fn note_replaced(recent: &RecentRecords, key: &Key, now: Option<&Record>) -> Option<Bytes> {
-        let encoded = now.map(|now| {
-            Bytes::from(encode_with_checksum(b"k", now).expect("the record is within the size limit"))
-        });
-        let before = Some(record(0, &Bytes::new()));
-        let change = RecordChange {
-            key: key.clone(),
-            before,
-            is_damaged: false,
-            now: now.cloned(),
-            encoded: encoded.clone(),
-        };
-        recent.note_commit([change].iter());
-        encoded
+        let change = change(key, Some(record(0, &Bytes::new())), now.cloned());
+        recent.note_commit([&change].into_iter());
+        change.encoded
     }
 
     #[test]
@@ -209,16 +184,7 @@ mod tests {
     fn a_new_record_is_cached_by_its_first_read() {
         let (recent, key) = (RecentRecords::default(), Key::new(b"b", b"k"));
         let new = record(1, &Bytes::from_static(b"value"));
-        let encoded =
-            Some(encode_with_checksum(b"k", &new).expect("the record is within the size limit").into());
-        let change = RecordChange {
-            key: key.clone(),
-            before: None,
-            is_damaged: false,
-            now: Some(new.clone()),
-            encoded,
-        };
-        recent.note_commit([change].iter());
+        recent.note_commit([change(&key, None, Some(new.clone()))].iter());
         assert_eq!(recent.get(&key), None);
         recent.note_read(recent.moment(), &key, &new);
         assert_eq!(recent.get(&key), Some(new));

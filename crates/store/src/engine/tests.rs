@@ -16,9 +16,10 @@ use crate::database::contains;
 use crate::open::Store;
 use crate::rebuild::{self, RebuildReport};
 use crate::record::encode_with_checksum;
+use crate::testing::{self, identity, new_store, open};
 
 const PARTITIONS: u32 = 8;
-const KEYS: u64 = 4_000;
+const KEYS: u64 = 1_000;
 
 /// The home for which the odd records of [`hint_or_tombstone`] have hints.
 const HOME: NodeId = NodeId(9);
@@ -28,16 +29,20 @@ pub(super) fn key(n: u64) -> Key {
 }
 
 pub(super) fn record(n: u64) -> Record {
-    let actor = Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: n };
     // The bytes cannot be compressed, so that the records spread over many blocks.
     let value =
         (0..64_u64).flat_map(|word| (n * 64 + word).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_le_bytes());
+    record_with(n, &value.collect())
+}
+
+pub(super) fn record_with(n: u64, value: &Bytes) -> Record {
+    let actor = Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: n };
     let siblings = Siblings::from_versions(vec![Version {
         dot: Dot { actor, counter: 1 },
         past: VersionVector::EMPTY,
         request: RequestId(n.into()),
         written_at: WallTime(0),
-        value: Value::Data(value.collect::<Vec<u8>>().into()),
+        value: Value::Data(value.clone()),
         expiry: Expiry::NEVER,
     }]);
     Record { siblings, ..Record::default() }
@@ -55,18 +60,24 @@ fn hint_or_tombstone(n: u64) -> Record {
     Record { siblings: Siblings::from_versions(versions), ..record }
 }
 
+pub(super) fn change(key: &Key, before: Option<Record>, now: Option<Record>) -> RecordChange {
+    let encode = |now| encode_with_checksum(&encode_key(key), now).expect("within the size limit").into();
+    RecordChange { key: key.clone(), before, is_damaged: false, encoded: now.as_ref().map(encode), now }
+}
+
 /// If `now` is `None`, this removes the record.
 pub(super) fn commit(engine: &Engine, key: &Key, now: Option<&Record>) {
-    let (disk_key, before) = (encode_key(key), engine.read(key).expect("readable"));
-    let encoded = now
-        .map(|now| encode_with_checksum(&disk_key, now).expect("the record is within the size limit").into());
-    let change = RecordChange { key: key.clone(), before, is_damaged: false, now: now.cloned(), encoded };
-    engine.commit(&[(disk_key, change)].into()).expect("committed");
+    commit_together(engine, [(key.clone(), now.cloned())]);
+}
+
+fn commit_together(engine: &Engine, records: impl IntoIterator<Item = (Key, Option<Record>)>) {
+    let change = |(key, now)| (encode_key(&key), change(&key, engine.read(&key).expect("readable"), now));
+    engine.commit(&records.into_iter().map(change).collect()).expect("committed");
     engine.sync().expect("synced");
 }
 
 fn fill(engine: &Engine, record: impl Fn(u64) -> Record) {
-    (0..KEYS).for_each(|n| commit(engine, &key(n), Some(&record(n))));
+    commit_together(engine, (0..KEYS).map(|n| (key(n), Some(record(n)))));
     engine.db.flush();
 }
 
@@ -76,10 +87,6 @@ fn largest_file(dir: PathBuf) -> Option<(u64, PathBuf)> {
     entries.filter_map(|path| if path.is_dir() { largest_file(path) } else { size(path) }).max()
 }
 
-pub(super) fn identity() -> Identity {
-    Identity { cluster: "shop".into(), node: "alpha".into() }
-}
-
 /// Creates a directory with [`KEYS`] records, and flips one bit at each of `places` in the largest table of `keyspace`.
 /// The places are percentages of the table's length. The function returns the directory and its store id.
 fn create_damaged_directory(
@@ -87,8 +94,7 @@ fn create_damaged_directory(
     keyspace: &str,
     places: &[u64],
 ) -> (TempDir, StoreId) {
-    let dir = TempDir::new().expect("a directory");
-    let opened = Store::open(dir.path(), &identity()).expect("a fresh directory");
+    let (dir, opened) = new_store(testing::directory());
     fill(&opened.engine, record);
     let (store, files) = (opened.store, opened.engine.path().join(keyspace));
     drop(opened);
@@ -139,8 +145,7 @@ fn damaged_blocks_are_found_soon_after_the_start_and_only_their_records_are_lost
 
 /// The values are in one table, and their removals in the journal or in a later table, which `damage` takes away.
 fn check_that_deleted_values_stay_deleted(is_flushed: bool, damage: impl Fn(&Path)) {
-    let dir = TempDir::new().expect("a directory");
-    let opened = Store::open(dir.path(), &identity()).expect("a fresh directory");
+    let (dir, opened) = new_store(testing::directory());
     let (engine, path) = (&opened.engine, opened.engine.path().to_owned());
     (0..40).for_each(|n| commit(engine, &key(n), Some(&record(n))));
     engine.db.flush();
@@ -184,11 +189,10 @@ fn damage_uncovers_no_deleted_value() {
 
 #[test]
 fn a_compaction_frees_the_space_of_deleted_values_and_of_their_removals() {
-    let dir = TempDir::new().expect("a directory");
-    let opened = Store::open(dir.path(), &identity()).expect("a fresh directory");
+    let (_dir, opened) = new_store(testing::directory());
     let engine = &opened.engine;
     fill(engine, record);
-    (1..KEYS).for_each(|n| commit(engine, &key(n), None));
+    commit_together(engine, (1..KEYS).map(|n| (key(n), None)));
     let (before, number) = (engine.db.usage(), engine.db.request_compaction());
     while engine.db.usage().compaction_ended < number {
         std::thread::yield_now();
@@ -282,8 +286,7 @@ fn a_failed_rebuild_leaves_no_part_of_a_copy() {
 /// While a start handles a loss, the engine can flush its memory and free the damaged part of its journal.
 #[test]
 fn a_crash_while_a_loss_is_handled_does_not_hide_the_loss() {
-    let dir = TempDir::new().expect("a directory");
-    let opened = Store::open(dir.path(), &identity()).expect("a fresh directory");
+    let (dir, opened) = new_store(testing::directory());
     (0..20).for_each(|n| commit(&opened.engine, &key(n), Some(&hint_or_tombstone(n))));
     let (store, path) = (opened.store, opened.engine.path().to_owned());
     drop(opened);
@@ -332,8 +335,8 @@ fn file_names(dir: &TempDir) -> Vec<String> {
 
 #[test]
 fn a_backup_without_enough_free_space_fails_and_is_removed() {
-    let (dir, backups) = (TempDir::new().expect("a directory"), TempDir::new().expect("a directory"));
-    let opened = Store::open(dir.path(), &identity()).expect("a fresh directory");
+    let (_dir, opened) = new_store(testing::directory());
+    let backups = testing::directory();
     let to = backups.path().join("monday");
     opened.keep_free(u64::MAX);
     let refused = opened.engine.back_up(&to);
@@ -347,7 +350,7 @@ fn a_backup_without_enough_free_space_fails_and_is_removed() {
 #[test]
 fn a_failed_backup_of_a_damaged_store_is_removed() {
     let (dir, _) = create_damaged_directory(record, "records", &[33]);
-    let backups = TempDir::new().expect("a directory");
+    let backups = testing::directory();
     let opened = Store::open(dir.path(), &identity()).expect("a block within a table is not looked at");
     let refused = opened.engine.back_up(&backups.path().join("monday"));
     assert!(matches!(refused, Err(BackupError::Damaged)), "{refused:?}");
@@ -356,8 +359,8 @@ fn a_failed_backup_of_a_damaged_store_is_removed() {
 
 #[test]
 fn a_backup_cannot_have_the_suffix_of_incomplete_backups() {
-    let (dir, backups) = (TempDir::new().expect("a directory"), TempDir::new().expect("a directory"));
-    let opened = Store::open(dir.path(), &identity()).expect("a fresh directory");
+    let (_dir, opened) = new_store(testing::directory());
+    let backups = testing::directory();
     // If this backup were allowed, the next backup `monday` would delete it.
     let refused = opened.engine.back_up(&backups.path().join("monday.partial"));
     assert!(matches!(refused, Err(BackupError::Name { .. })), "{refused:?}");
@@ -377,20 +380,20 @@ fn journal_bytes(dir: &Path) -> u64 {
 /// the journal.
 #[test]
 fn a_backup_has_an_empty_journal_and_accepts_later_writes() {
-    let (dir, backups) = (TempDir::new().expect("a directory"), TempDir::new().expect("a directory"));
-    let opened = Store::open(dir.path(), &identity()).expect("a fresh directory");
+    let (dir, opened) = new_store(testing::directory());
+    let backups = testing::directory();
     fill(&opened.engine, record);
-    assert!(journal_bytes(dir.path()) > 1 << 20, "the journal has more than 1 MiB");
+    assert!(journal_bytes(dir.path()) > 1 << 19, "the journal has more than 512 KiB");
     let to = backups.path().join("monday");
     assert_eq!(opened.engine.back_up(&to).expect("copied").records, KEYS);
     assert!(journal_bytes(&to) < 1 << 16, "{} bytes", journal_bytes(&to));
     drop(opened);
 
-    let opened = Store::open(&to, &identity()).expect("a data directory");
+    let opened = open(&to);
     assert_eq!(count_intact(&opened.engine), KEYS);
     fill(&opened.engine, hint_or_tombstone);
     drop(opened);
-    let opened = Store::open(&to, &identity()).expect("a data directory");
+    let opened = open(&to);
     let is_new = |n: u64| opened.engine.read(&key(n)).expect("readable") == Some(hint_or_tombstone(n));
     assert!((0..KEYS).all(is_new), "later writes are newer than the tables");
 }

@@ -1,18 +1,13 @@
 use std::path::Path;
 use std::thread;
 
-use tempfile::TempDir;
-
 use super::*;
 use crate::database::{Batch, Keyspace};
 use crate::handle::StoreHandle;
-use crate::open::{OpenedStore, Store};
+use crate::open::OpenedStore;
+use crate::testing::{directory, open};
 
 const LARGE_BYTES: usize = 1 << 20;
-
-fn open(dir: &Path) -> OpenedStore {
-    Store::open(dir, &Identity { cluster: "shop".into(), node: "alpha".into() }).expect("opened")
-}
 
 /// Returns the progress of the scrub as soon as `is_reached` accepts it.
 fn scrub_until(store: &StoreHandle, is_reached: impl Fn(&ScrubProgress) -> bool) -> ScrubProgress {
@@ -47,7 +42,7 @@ fn interrupt_scrub(dir: &Path) -> (u64, u64) {
 
 #[test]
 fn a_scrub_goes_on_after_a_restart_and_the_next_one_reads_everything() {
-    let dir = TempDir::new().expect("a directory");
+    let dir = directory();
     let (records, all) = interrupt_scrub(dir.path());
     let store = start(open(dir.path()), Duration::from_millis(1), 8 << 10);
     assert_eq!(scrub_until(&store, |progress| progress.bytes > 0).bytes, records);
@@ -59,7 +54,7 @@ fn a_scrub_goes_on_after_a_restart_and_the_next_one_reads_everything() {
 
 #[test]
 fn a_requested_scrub_reads_everything() {
-    let dir = TempDir::new().expect("a directory");
+    let dir = directory();
     let (_, all) = interrupt_scrub(dir.path());
     let opened = open(dir.path());
     let engine = opened.engine.path().to_owned();

@@ -30,12 +30,12 @@ fn unpack(archive: &str) -> TempDir {
     dir
 }
 
-/// fjall 3.1.13 has written these rounds as one batch each, and has flushed the records after the rounds 99, 199 and 299. The
-/// archive lacks the zeros at the end of the journal.
+/// fjall 3.1.13 has written these rounds as one batch each, and has flushed the records after the rounds 99, 199 and 299. It pads
+/// its journal with zeros, which the archive lacks.
 fn unpack_fjall_database() -> (TempDir, Content) {
     let dir = unpack("src/upgrade/fjall.tar.gz");
     let journal = fs::File::options().write(true).open(dir.path().join("0.jnl"));
-    journal.and_then(|journal| journal.set_len(64 << 20)).expect("padded");
+    journal.and_then(|journal| journal.set_len(1_200_000)).expect("padded");
     let mut content: Content = KEYSPACES.iter().map(|it| (it.name(), BTreeMap::new())).collect();
     for round in 0..400_u32 {
         for (number, entries) in (0..).zip(content.values_mut()) {

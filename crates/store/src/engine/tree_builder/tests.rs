@@ -2,12 +2,11 @@ use std::thread;
 
 use cartwheel_core::anti_entropy::{TreeHash, TreeNode};
 use cartwheel_wire::encode_key;
-use tempfile::TempDir;
 
 use super::*;
 use crate::database::EngineError;
-use crate::engine::tests::{commit, identity, key, record};
-use crate::open::Store;
+use crate::engine::tests::{commit, key, record};
+use crate::testing::{memory_directory, new_store, open};
 
 const PARTITIONS: u32 = 4;
 
@@ -32,8 +31,7 @@ cartwheel_laws::laws! {
     /// The result must not depend on the commits between two steps, nor on the trees that are discarded in the
     /// meantime.
     fn trees_built_in_the_background_equal_trees_built_at_once(earlier: Vec<Commit>, later: Vec<Commit>, discarded: Vec<u8>) -> bool {
-        let dir = TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).expect("a directory");
-        let opened = Store::open(dir.path(), &identity()).expect("a fresh directory");
+        let (_dir, opened) = new_store(memory_directory());
         let engine = &opened.engine;
         commit_all(engine, &earlier, |_| ());
         engine.create_trees(PARTITIONS);
@@ -55,8 +53,7 @@ cartwheel_laws::laws! {
     }
 
     fn the_same_partitions_are_occupied_before_and_after_their_trees_are_built(commits: Vec<Commit>, steps: u8) -> bool {
-        let dir = TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).expect("a directory");
-        let opened = Store::open(dir.path(), &identity()).expect("a fresh directory");
+        let (_dir, opened) = new_store(memory_directory());
         let (engine, commits) = (&opened.engine, &commits[..commits.len().min(8)]);
         engine.create_trees(PARTITIONS);
         let mut builder = TreeBuilder::default();
@@ -74,8 +71,7 @@ cartwheel_laws::laws! {
 /// The commit becomes visible after the snapshot was taken, and before the builder goes on.
 #[test]
 fn a_commit_right_after_the_snapshot_is_in_the_tree() {
-    let dir = TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).expect("a directory");
-    let opened = Store::open(dir.path(), &identity()).expect("a fresh directory");
+    let (_dir, opened) = new_store(memory_directory());
     let engine = &opened.engine;
     engine.create_trees(PARTITIONS);
     let trees = engine.trees.get().expect("just created");
@@ -104,13 +100,12 @@ fn a_commit_right_after_the_snapshot_is_in_the_tree() {
 
 #[test]
 fn the_records_of_an_earlier_start_are_found_while_the_filter_of_tokens_is_filled_and_afterwards() {
-    let dir = TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).expect("a directory");
-    let opened = Store::open(dir.path(), &identity()).expect("a fresh directory");
+    let (dir, opened) = new_store(memory_directory());
     (0..10).for_each(|n| commit(&opened.engine, &key(n), Some(&record(n))));
     opened.engine.db.flush();
     (10..20).for_each(|n| commit(&opened.engine, &key(n), Some(&record(n))));
     drop(opened);
-    let engine = Store::open(dir.path(), &identity()).expect("opened").engine;
+    let engine = open(dir.path()).engine;
     engine.create_trees(PARTITIONS);
     let is_found = |n| matches!(engine.db.get(Keyspace::Records, &encode_key(&key(n))), Ok(Some(_)));
     let mut builder = TreeBuilder::default();
