@@ -7,7 +7,7 @@ use std::path::Path;
 use cartwheel_store::CloseError;
 use tempfile::TempDir;
 
-use crate::support::{TestStore, identity, key, open, put, start};
+use crate::support::{TestStore, copy, identity, key, new_store, open, put, start};
 
 /// Opens the store, and drops it like a crash. It returns the store id, the boot number, and `continuous_since`.
 fn boot(dir: &Path) -> (u64, u64, u64) {
@@ -20,19 +20,6 @@ fn boot_and_close(dir: &Path) -> (u64, u64, u64) {
     let seen = (opened.store.0, opened.number, opened.continuous_since);
     TestStore::start(opened).close();
     seen
-}
-
-fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).expect("created");
-    for entry in fs::read_dir(from).expect("listed") {
-        let entry = entry.expect("listed");
-        let target = to.join(entry.file_name());
-        if entry.path().is_dir() {
-            copy(&entry.path(), &target);
-        } else {
-            fs::copy(entry.path(), target).expect("copied");
-        }
-    }
 }
 
 #[test]
@@ -48,9 +35,8 @@ fn clean_stops_are_continuous_and_a_crash_is_not() {
 
 #[test]
 fn a_running_store_that_is_dropped_has_crashed() {
-    let dir = TempDir::new().expect("a directory");
-    let store = start(dir.path());
-    store.apply(&key("alice"), put(1, "milk")).expect("stored").expect("applied");
+    let (dir, store) = new_store();
+    store.write(&key("alice"), put(1, "milk"));
     drop(store);
     let (_, number, since) = boot(dir.path());
     assert_eq!((number, since), (2, 2));
@@ -118,7 +104,7 @@ fn a_store_whose_engine_lost_durable_commits_gets_a_new_id() {
     let old = TempDir::new().expect("a directory");
     copy(&dir.path().join("engine"), old.path());
     let running = start(dir.path());
-    running.apply(&key("alice"), put(1, "milk")).expect("stored").expect("applied");
+    running.write(&key("alice"), put(1, "milk"));
     running.close();
     assert_eq!(boot(dir.path()).0, store, "the undamaged store keeps its id");
 

@@ -2,16 +2,13 @@
 
 use std::path::Path;
 
-use cartwheel_core::id::NodeId;
 use cartwheel_core::replica::Update;
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::Policy;
 use cartwheel_wire::encode_key;
 use tempfile::TempDir;
 
-use crate::support::{key, open, put, put_with_hint, start, values};
-
-const HOME: NodeId = NodeId(9);
+use crate::support::{HOME, key, new_store, open, put, put_with_hint, start, values};
 
 /// Calls `change` with the stored records of alice and bob, to change alice's.
 fn tamper(dir: &Path, change: impl FnOnce(&mut Vec<u8>, &Vec<u8>)) {
@@ -23,10 +20,9 @@ fn tamper(dir: &Path, change: impl FnOnce(&mut Vec<u8>, &Vec<u8>)) {
 
 /// Creates a directory with two records, which both have a hint for [`HOME`].
 fn create_two_records() -> TempDir {
-    let dir = TempDir::new().expect("a directory");
-    let store = start(dir.path());
-    store.apply(&key("alice"), put_with_hint(1, "milk", Some(HOME))).expect("stored").expect("applied");
-    store.apply(&key("bob"), put_with_hint(2, "bread", Some(HOME))).expect("stored").expect("applied");
+    let (dir, store) = new_store();
+    store.write(&key("alice"), put_with_hint(1, "milk", Some(HOME)));
+    store.write(&key("bob"), put_with_hint(2, "bread", Some(HOME)));
     store.close();
     dir
 }
@@ -59,10 +55,10 @@ fn a_corrupt_record_is_replaced_only_by_the_state_of_the_other_homes() {
         let store = start(dir.path());
         let siblings = found.map(|value| {
             let elsewhere = start(TempDir::new().expect("a directory").path());
-            elsewhere.apply(&key("alice"), put(7, value)).expect("stored").expect("applied").siblings
+            elsewhere.write(&key("alice"), put(7, value)).siblings
         });
         let update = Update::Salvage { siblings: siblings.unwrap_or_default(), policy: Policy::KeepSiblings };
-        store.apply(&key("alice"), update).expect("stored").expect("applied");
+        store.write(&key("alice"), update);
         let held = store.read(&key("alice")).expect("readable again");
         assert_eq!(values(&held), found.into_iter().collect::<Vec<_>>());
         assert_eq!(store.keys_with_hint_for(HOME), [key("bob")], "its hint went with it");

@@ -13,7 +13,7 @@ use std::process::Command;
 use tempfile::TempDir;
 
 use self::recording::{Image, Recording};
-use crate::support::open;
+use crate::support::{open, temporary_directory};
 use crate::writer::Promises;
 
 /// The default number of images. `just ci-full` tries 2,000.
@@ -34,11 +34,6 @@ impl RandomSource {
     }
 }
 
-/// Creates a directory, in memory if possible, because a sync takes no time there.
-fn temporary_directory() -> TempDir {
-    TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).expect("a directory")
-}
-
 fn require_strace() {
     assert!(Command::new("strace").arg("-V").output().is_ok(), "this test needs strace; install it");
 }
@@ -50,6 +45,7 @@ fn write_image(image: &Image) -> TempDir {
 }
 
 #[test]
+#[ignore = "second tier: needs strace"]
 fn synced_updates_survive_a_power_cut() {
     // There are enough tickets for some flushes and merges.
     try_images(2_500, 50, |_| None);
@@ -57,6 +53,7 @@ fn synced_updates_survive_a_power_cut() {
 
 /// After an error, the store goes on or must be opened again. Both must be safe.
 #[test]
+#[ignore = "second tier: needs strace"]
 fn synced_updates_survive_a_power_cut_after_errors_of_the_disk() {
     // An error has an effect only if it comes at the right moment, so there are many short recordings.
     try_images(250, 15, |random| {
@@ -120,6 +117,7 @@ fn try_images(
 /// A keyspace gets a new list of tables, but its directory cannot be synced. The next process reads the new list, and deletes
 /// everything that is not in it.
 #[test]
+#[ignore = "second tier: needs strace"]
 fn a_list_of_tables_is_durable_before_older_ones_are_deleted() {
     require_strace();
     // At these syncs, the thread that writes tables has just replaced the list of one of the keyspaces. Sometimes the end of a

@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use cartwheel_core::Key;
 use cartwheel_core::bucket::Bucket;
-use cartwheel_core::id::NodeId;
 use cartwheel_core::listing::{Query, Scan, Span};
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp};
@@ -18,16 +17,13 @@ use cartwheel_store::{OpenError, Store};
 use tempfile::TempDir;
 
 use crate::kept::{cluster, save};
-use crate::support::{PARTITIONS, TestStore, delete, identity, key, open, put, put_with_hint};
+use crate::support::{
+    HOME, PARTITIONS, TestStore, copy, delete, files, identity, key, open, put, put_with_hint,
+    temporary_directory,
+};
 
 const KEYS: u64 = 90;
-const HOME: NodeId = NodeId(9);
 const PAGE: usize = 4096;
-
-/// Creates a directory in memory, where syncs take no time.
-pub fn temporary_directory() -> TempDir {
-    TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).expect("a directory")
-}
 
 /// Fills a directory so that tables and journal both hold records. The function returns it with its store id and the
 /// records.
@@ -45,33 +41,12 @@ fn create_filled_directory() -> (TempDir, u64, BTreeMap<Key, Siblings>) {
                 1 => put_with_hint(n, &value, Some(HOME)),
                 _ => put(n, &value),
             };
-            held.insert(key.clone(), store.apply(&key, update).unwrap().unwrap().siblings);
+            held.insert(key.clone(), store.write(&key, update).siblings);
         }
         store.save_cluster(save(cluster(3))).expect("the cluster's state is saved");
     }
     let store = open(dir.path()).store.0;
     (dir, store, held)
-}
-
-fn copy(from: &Path, to: &Path) {
-    for entry in fs::read_dir(from).expect("a directory") {
-        let entry = entry.expect("an entry");
-        let to = to.join(entry.file_name());
-        if entry.path().is_dir() {
-            fs::create_dir(&to).expect("created");
-            copy(&entry.path(), &to);
-        } else {
-            fs::copy(entry.path(), to).expect("copied");
-        }
-    }
-}
-
-/// Adds the paths of all files in `dir`, relative to `dir`, to `files`.
-fn files(dir: &Path, within: &Path, files: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(dir.join(within)).expect("a directory") {
-        let path = within.join(entry.expect("an entry").file_name());
-        if dir.join(&path).is_dir() { self::files(dir, &path, files) } else { files.push(path) }
-    }
 }
 
 /// Starts a node as `cartwheel serve` does: it tries again after a failure, and rebuilds a damaged engine.
@@ -151,12 +126,10 @@ fn print_damage(damage: &str) {
 /// Damages one file after the other in many ways, in copies of the same directory.
 fn damage_each_file(name: &str, damages: impl Fn(&[u8]) -> Vec<Vec<u8>>) {
     let (original, store, held) = create_filled_directory();
-    let mut all = Vec::new();
-    files(original.path(), Path::new(""), &mut all);
-    all.retain(|path| !path.ends_with("LOCK"));
-    assert!(all.len() > 20, "tables of all keyspaces, lists of them, a journal, and files beside: {all:?}");
-    for path in all {
-        let whole = fs::read(original.path().join(&path)).expect("readable");
+    let mut all = files(original.path());
+    all.retain(|path, _| !path.ends_with("LOCK"));
+    assert!(all.len() > 20, "tables of all keyspaces, lists of them, a journal, and files beside");
+    for (path, whole) in all {
         for (number, damaged) in damages(&whole).iter().enumerate() {
             let dir = temporary_directory();
             copy(original.path(), dir.path());
@@ -182,6 +155,7 @@ fn damage_each_file(name: &str, damages: impl Fn(&[u8]) -> Vec<Vec<u8>>) {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_flipped_bit_is_reported_or_harmless() {
     // In a small file the test flips a bit of every third byte, so it hits each field. `just ci-full` flips more in large ones.
     let flips: usize =
@@ -198,6 +172,7 @@ fn a_flipped_bit_is_reported_or_harmless() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_page_of_zeros_is_reported_or_harmless() {
     damage_each_file("page", |whole| {
         let zeroed = |at: usize| {
@@ -211,6 +186,7 @@ fn a_page_of_zeros_is_reported_or_harmless() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_truncated_file_is_reported_or_harmless() {
     damage_each_file("end", |whole| [0, 1, 2].map(|part| whole[..whole.len() * part / 3].to_vec()).into());
 }

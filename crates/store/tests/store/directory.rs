@@ -6,7 +6,7 @@ use std::path::Path;
 use cartwheel_store::{Identity, OpenError, Store};
 use tempfile::TempDir;
 
-use crate::support::{TestStore, identity, open, start};
+use crate::support::{TestStore, identity, new_store, open, start};
 
 fn open_error(dir: &Path, identity: &Identity) -> OpenError {
     match Store::open(dir, identity) {
@@ -74,8 +74,7 @@ fn the_engine_of_another_node_is_refused() {
 
 #[test]
 fn a_directory_in_use_is_refused_until_it_is_released() {
-    let dir = TempDir::new().expect("a directory");
-    let store = start(dir.path());
+    let (dir, store) = new_store();
     let error = open_error(dir.path(), &identity());
     assert!(matches!(&error, OpenError::InUse { path } if path == dir.path()), "{error}");
     store.close();

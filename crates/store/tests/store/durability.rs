@@ -7,19 +7,17 @@ use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{
     Actor, Dot, Expiry, Policy, SIBLINGS_MAX, Siblings, Value, Version, VersionVector,
 };
-use tempfile::TempDir;
 
-use crate::support::{key, put, start, values};
+use crate::support::{key, new_store, put, start, values};
 
 #[test]
 fn a_write_survives_clean_and_unclean_stops() {
-    let dir = TempDir::new().expect("a directory");
-    let store = start(dir.path());
-    store.apply(&key("alice"), put(1, "milk")).expect("stored").expect("applied");
+    let (dir, store) = new_store();
+    store.write(&key("alice"), put(1, "milk"));
     store.close();
     let store = start(dir.path());
     assert_eq!(values(&store.read(&key("alice")).expect("readable")), ["milk"]);
-    store.apply(&key("alice"), put(2, "bread")).expect("stored").expect("applied");
+    store.write(&key("alice"), put(2, "bread"));
     drop(store);
     let store = start(dir.path());
     assert_eq!(values(&store.read(&key("alice")).expect("readable")), ["bread", "milk"]);
@@ -29,8 +27,7 @@ fn a_write_survives_clean_and_unclean_stops() {
 /// Checks point 1 of the storage contract. The test needs many rounds, because the threads race.
 #[test]
 fn a_read_sees_every_completed_update() {
-    let dir = TempDir::new().expect("a directory");
-    let store = start(dir.path());
+    let (_dir, store) = new_store();
     for n in 1..=200 {
         let (cart, before) = (key("alice"), usize::try_from(n).expect("the number fits"));
         let ticket = store.submit(StorageOp::Apply { key: cart.clone(), update: put(n, &n.to_string()) });
@@ -55,8 +52,7 @@ fn a_read_sees_every_completed_update() {
 /// Checks points 2 and 3 of the storage contract.
 #[test]
 fn each_update_completes_once_and_synced_tickets_rise_to_the_last() {
-    let dir = TempDir::new().expect("a directory");
-    let store = start(dir.path());
+    let (_dir, store) = new_store();
     let last = (1..=2_000)
         .map(|n| store.submit(StorageOp::Apply { key: key(&(n % 300).to_string()), update: put(n, "milk") }))
         .last();
@@ -82,8 +78,7 @@ fn each_update_completes_once_and_synced_tickets_rise_to_the_last() {
 
 #[test]
 fn a_clean_stop_executes_all_queued_updates() {
-    let dir = TempDir::new().expect("a directory");
-    let store = start(dir.path());
+    let (dir, store) = new_store();
     for n in 1..=1_000 {
         store.submit(StorageOp::Apply { key: key(&n.to_string()), update: put(n, "milk") });
     }
@@ -109,9 +104,9 @@ fn siblings_of(node: u64) -> Siblings {
 
 /// If a home could not store the siblings that other homes have accepted, these homes would never agree.
 #[test]
+#[ignore = "second tier: slow"]
 fn the_siblings_of_many_coordinators_fit_into_one_record() {
-    let dir = TempDir::new().expect("a directory");
-    let store = start(dir.path());
+    let (dir, store) = new_store();
     for node in 1..=10 {
         let (siblings, owed, policy) = (siblings_of(node), None, Policy::KeepSiblings);
         store

@@ -10,8 +10,7 @@ use cartwheel_core::replica::Update;
 use cartwheel_core::storage::{StorageCompletion, StorageError};
 use cartwheel_core::version::Policy;
 
-use crate::damage::temporary_directory;
-use crate::support::{PARTITIONS, TestStore, delete, key, open, put, start};
+use crate::support::{PARTITIONS, TestStore, delete, key, open, put, start, temporary_directory};
 
 const KEYS: u64 = 3_000;
 /// The limit for the memory of new writes, and for the size of a table, in bytes.
@@ -38,6 +37,7 @@ fn start_on_full_disk(dir: &Path) -> TestStore {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_full_disk_accepts_deletes_which_free_space() {
     let dir = temporary_directory();
     let opened = open(dir.path());
@@ -48,7 +48,7 @@ fn a_full_disk_accepts_deletes_which_free_space() {
         let value: String = (n * 256..(n + 1) * 256)
             .map(|word| format!("{:016x}", (word + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15)))
             .collect();
-        store.apply(&key(&n.to_string()), put(n, &value)).expect("there is enough space").expect("applied");
+        store.write(&key(&n.to_string()), put(n, &value));
     }
     store.close();
     let tables = dir.path().join("engine/records");
@@ -59,7 +59,7 @@ fn a_full_disk_accepts_deletes_which_free_space() {
     for n in 0..KEYS {
         let key = key(&n.to_string());
         let seen = store.read(&key).expect("readable");
-        store.apply(&key, delete(KEYS + n, &seen, None)).expect("the delete is accepted").expect("applied");
+        store.write(&key, delete(KEYS + n, &seen, None));
     }
     let began = Instant::now();
     while bytes_in(&tables) > before / 4 {
@@ -77,8 +77,7 @@ fn the_last_write_before_a_start_on_a_full_disk_does_not_count_as_durable() {
     let opened = open(dir.path());
     let id = opened.store;
     let store = TestStore::start(opened);
-    let written =
-        store.apply(&key("alice"), put(1, "milk")).expect("there is enough space").expect("applied").siblings;
+    let written = store.write(&key("alice"), put(1, "milk")).siblings;
     drop(store);
     let (engine, merge) = (
         dir.path().join("engine"),
@@ -109,5 +108,5 @@ fn the_last_write_before_a_start_on_a_full_disk_does_not_count_as_durable() {
     assert_eq!(opened.store, id, "nothing is lost that was durable");
     let store = TestStore::start(opened);
     assert!(!store.read(&key("alice")).expect("readable").is_found());
-    store.apply(&key("alice"), merge).expect("there is enough space").expect("applied");
+    store.write(&key("alice"), merge);
 }

@@ -6,7 +6,7 @@ use cartwheel_core::storage::HINT_PAGE_BYTES_MAX;
 use cartwheel_core::version::{Policy, Siblings};
 use tempfile::TempDir;
 
-use crate::support::{key, put, put_with_hint, start, values};
+use crate::support::{key, new_store, put, put_with_hint, start, values};
 
 const HOME: NodeId = NodeId(0x0aff_ffff_ffff_ffff);
 const OTHER: NodeId = NodeId(0x0b00_0000_0000_0000);
@@ -20,7 +20,7 @@ fn a_hint_survives_restarts_until_it_is_deleted() {
     let dir = TempDir::new().expect("a directory");
     let cart = key("alice");
     let store = start(dir.path());
-    store.apply(&cart, put_with_hint(1, "milk", Some(HOME))).expect("stored").expect("applied");
+    store.write(&cart, put_with_hint(1, "milk", Some(HOME)));
     drop(store);
 
     let store = start(dir.path());
@@ -30,18 +30,12 @@ fn a_hint_survives_restarts_until_it_is_deleted() {
     assert_eq!((hinted_key, values(siblings)), (&cart, vec!["milk".to_string()]));
 
     // After another write, the record is no longer in the delivered state, so the hint stays.
-    store.apply(&cart, put(2, "bread")).expect("stored").expect("applied");
-    store
-        .apply(&cart, delete_hint(HOME, siblings, LastHintAction::DropRecord))
-        .expect("stored")
-        .expect("applied");
+    store.write(&cart, put(2, "bread"));
+    store.write(&cart, delete_hint(HOME, siblings, LastHintAction::DropRecord));
     assert_eq!(store.keys_with_hint_for(HOME), std::slice::from_ref(&cart));
 
     let now = store.read(&cart).expect("readable");
-    store
-        .apply(&cart, delete_hint(HOME, &now, LastHintAction::DropRecord))
-        .expect("stored")
-        .expect("applied");
+    store.write(&cart, delete_hint(HOME, &now, LastHintAction::DropRecord));
     assert!(store.keys_with_hint_for(HOME).is_empty());
     assert!(store.read(&cart).expect("readable").is_empty(), "this node was only a fallback");
     store.close();
@@ -53,41 +47,32 @@ fn a_record_with_two_hints_stays_until_both_are_deleted() {
     let dir = TempDir::new().expect("a directory");
     let cart = key("alice");
     let store = start(dir.path());
-    let written =
-        store.apply(&cart, put_with_hint(1, "milk", Some(HOME))).expect("stored").expect("applied").siblings;
+    let written = store.write(&cart, put_with_hint(1, "milk", Some(HOME))).siblings;
     store.apply(&cart, Update::Owe { home: OTHER }).expect("stored").expect("applied");
-    store
-        .apply(&cart, delete_hint(HOME, &written, LastHintAction::DropRecord))
-        .expect("stored")
-        .expect("applied");
+    store.write(&cart, delete_hint(HOME, &written, LastHintAction::DropRecord));
     assert!(store.keys_with_hint_for(HOME).is_empty());
     assert_eq!(store.keys_with_hint_for(OTHER), std::slice::from_ref(&cart));
     assert!(store.read(&cart).expect("readable").is_found());
-    store
-        .apply(&cart, delete_hint(OTHER, &written, LastHintAction::KeepRecord))
-        .expect("stored")
-        .expect("applied");
+    store.write(&cart, delete_hint(OTHER, &written, LastHintAction::KeepRecord));
     assert!(store.keys_with_hint_for(OTHER).is_empty());
     assert!(store.read(&cart).expect("readable").is_found(), "this node is a home itself");
 }
 
 #[test]
 fn a_merge_can_add_a_hint() {
-    let dir = TempDir::new().expect("a directory");
-    let store = start(dir.path());
-    let siblings = store.apply(&key("alice"), put(1, "milk")).expect("stored").expect("applied").siblings;
+    let (_dir, store) = new_store();
+    let siblings = store.write(&key("alice"), put(1, "milk")).siblings;
     let merge = Update::Merge { siblings, owed: Some(HOME), policy: Policy::KeepSiblings };
-    store.apply(&key("bob"), merge).expect("stored").expect("applied");
+    store.write(&key("bob"), merge);
     assert_eq!(store.keys_with_hint_for(HOME), [key("bob")]);
 }
 
 #[test]
 fn a_scan_returns_the_hints_of_one_home_in_key_order() {
-    let dir = TempDir::new().expect("a directory");
-    let store = start(dir.path());
+    let (_dir, store) = new_store();
     let mut keys: Vec<_> = (0..25).map(|n| key(&n.to_string())).collect();
     for (n, key) in (1..).zip(&keys) {
-        store.apply(key, put_with_hint(n, "milk", Some(HOME))).expect("stored").expect("applied");
+        store.write(key, put_with_hint(n, "milk", Some(HOME)));
         store.apply(key, Update::Owe { home: OTHER }).expect("stored").expect("applied");
     }
     keys.sort();
@@ -107,14 +92,10 @@ fn a_scan_returns_the_hints_of_one_home_in_key_order() {
 /// Hint delivery sends at most `HINT_PAGE_BYTES_MAX` bytes at once, and would read the rest again.
 #[test]
 fn a_scan_ends_when_it_has_read_enough_bytes() {
-    let dir = TempDir::new().expect("a directory");
-    let store = start(dir.path());
+    let (_dir, store) = new_store();
     let value = "m".repeat(usize::try_from(HINT_PAGE_BYTES_MAX / 2).expect("the number fits"));
     for n in 1..=5 {
-        store
-            .apply(&key(&n.to_string()), put_with_hint(n, &value, Some(HOME)))
-            .expect("stored")
-            .expect("applied");
+        store.write(&key(&n.to_string()), put_with_hint(n, &value, Some(HOME)));
     }
     let (mut last, mut pages) = (None, Vec::new());
     loop {
@@ -128,8 +109,7 @@ fn a_scan_ends_when_it_has_read_enough_bytes() {
 
 #[test]
 fn a_missing_record_gets_no_hint() {
-    let dir = TempDir::new().expect("a directory");
-    let store = start(dir.path());
+    let (_dir, store) = new_store();
     let nothing = store.read(&key("alice")).expect("readable");
     assert_eq!(store.apply(&key("alice"), Update::Owe { home: HOME }), Ok(Err(UpdateError::NotFound)));
     let deletion = delete_hint(HOME, &nothing, LastHintAction::DropRecord);

@@ -246,8 +246,8 @@ fn a_rebuilt_record_has_exactly_its_new_index_entries() {
     let store = start(dir.path());
     let key = typed("b", "1");
     let mut records = BTreeMap::new();
-    store.apply(&key, put(1, "f=1 f=2")).unwrap().unwrap();
-    let other = store.apply(&typed("b", "2"), put(2, "f=1")).unwrap().unwrap().siblings;
+    store.write(&key, put(1, "f=1 f=2"));
+    let other = store.write(&typed("b", "2"), put(2, "f=1")).siblings;
     store.close();
     open_with(dir.path(), indexing(1)).tamper("records", |records| {
         let sealed = records.get_mut(&cartwheel_wire::encode_key(&key)[..]).expect("the key exists");
@@ -256,22 +256,23 @@ fn a_rebuilt_record_has_exactly_its_new_index_entries() {
     let store = start(dir.path());
     assert!(store.read(&key).is_err());
     let elsewhere = TempDir::new().expect("a directory");
-    let copy = start(elsewhere.path()).apply(&key, put(3, "f=2 f=3")).unwrap().unwrap().siblings;
+    let copy = start(elsewhere.path()).write(&key, put(3, "f=2 f=3")).siblings;
     let rebuild =
         Update::Salvage { siblings: copy.clone(), policy: cartwheel_core::version::Policy::KeepSiblings };
-    store.apply(&key, rebuild).unwrap().unwrap();
+    store.write(&key, rebuild);
     records.extend([(key, copy), (typed("b", "2"), other)]);
     check_index(&store, &records);
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_scan_of_few_partitions_among_many_keys_is_complete() {
     let dir = TempDir::new().expect("a directory");
     let store = start(dir.path());
     let mut records = BTreeMap::new();
     for number in 0..2_000_u64 {
         let key = typed("b", &format!("{number:05}"));
-        let change = store.apply(&key, put(1 + number, "f=1")).unwrap().unwrap();
+        let change = store.write(&key, put(1 + number, "f=1"));
         records.insert(key, change.siblings);
     }
     for partition in (0..PARTITIONS).map(Partition) {

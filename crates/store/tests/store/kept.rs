@@ -8,7 +8,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp};
-use cartwheel_store::{OpenError, OpenedStore, Store};
+use cartwheel_store::{OpenError, Store};
 use tempfile::TempDir;
 
 use crate::support::{PARTITIONS, TestStore, identity, key, open, put, start};
@@ -39,6 +39,7 @@ fn the_last_saved_state_is_there_at_the_next_start() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_damaged_state_is_replaced_by_its_copy() {
     let dir = TempDir::new().expect("a directory");
     start(dir.path()).save_cluster(save(cluster(3))).expect("the cluster's state is saved");
@@ -141,21 +142,18 @@ fn a_renamed_directory_keeps_its_data_and_the_next_start_is_a_first_one() {
     for number in 1..=2 {
         let store = start(&dir);
         assert!(!store.read(&key("alice")).expect("readable").is_found());
-        store.apply(&key("alice"), put(1, "milk")).unwrap().unwrap();
+        store.write(&key("alice"), put(1, "milk"));
         store.close();
         let aside = Store::set_aside(&dir).expect("renamed");
         assert_eq!(aside, parent.path().join(format!("data.old-{number}")));
         let old = open(&aside);
         stores.push(old.store);
-        assert_eq!((old.number, has_record_after_restart(old, &aside)), (2, true));
+        assert_eq!(old.number, 2);
+        drop(old);
+        assert!(start(&aside).read(&key("alice")).expect("readable").is_found());
     }
     stores.dedup();
     assert_eq!(stores.len(), 2, "each is a store of its own");
-}
-
-fn has_record_after_restart(opened: OpenedStore, dir: &Path) -> bool {
-    drop(opened);
-    TestStore::start(open(dir)).read(&key("alice")).expect("readable").is_found()
 }
 
 #[test]

@@ -11,8 +11,19 @@ use crate::writer::{Promises, program};
 
 #[test]
 fn synced_updates_survive_kill_9() {
-    let (dir, mut promises) = (TempDir::new().expect("a directory"), Promises::default());
-    for (round, kill_after) in [1, 60, 1_500, 25, 350].into_iter().enumerate() {
+    kill_after_each(&[1, 350, 25]);
+}
+
+#[test]
+#[ignore = "second tier: slow"]
+fn synced_updates_survive_kill_9_after_many_flushes() {
+    kill_after_each(&[1, 60, 1_500, 25, 350]);
+}
+
+fn kill_after_each(tickets: &[u64]) {
+    let dir = TempDir::new().expect("a directory");
+    let mut promises = Promises::default();
+    for (round, &kill_after) in tickets.iter().enumerate() {
         // In each round, the program opens the store once, and this test opens it once more.
         let boot = 2 * round as u64 + 1;
         run(dir.path(), kill_after, &mut promises);

@@ -3,21 +3,18 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use cartwheel_core::id::NodeId;
 use cartwheel_core::replica::Update;
 use cartwheel_core::version::Siblings;
 use cartwheel_store::Store;
 
-use crate::damage::temporary_directory;
-use crate::support::{TestStore, add, delete, elements, key, open, start};
+use crate::support::{HOME, TestStore, add, delete, elements, key, open, start, temporary_directory};
 
-const HOME: NodeId = NodeId(9);
 const ELEMENTS: usize = 5_000;
 const LATER: usize = 120;
 
 fn fill(store: &TestStore) -> Siblings {
     let fill = add(1, (0..ELEMENTS).map(|number| format!("first {number}")));
-    store.apply(&key("set"), fill).unwrap().unwrap().siblings
+    store.write(&key("set"), fill).siblings
 }
 
 fn add_later(store: &TestStore, number: u64) -> Siblings {
@@ -83,7 +80,7 @@ fn scans_and_tables_have_the_whole_set() {
     store.close();
     let store = start(dir.path());
     assert!(store.hints_for(HOME, None, 10) == [(key("set"), last.clone())]);
-    store.apply(&key("set"), delete(99, &last, None)).unwrap().unwrap();
+    store.write(&key("set"), delete(99, &last, None));
     assert!(!store.read(&key("set")).expect("readable").is_found());
 }
 
@@ -116,6 +113,7 @@ fn elements_after_damage(choose: impl Fn(&Path) -> Vec<(PathBuf, usize)>) -> usi
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn one_damaged_batch_costs_no_later_change() {
     for copy in 0..3 {
         let left = elements_after_damage(|dir| vec![find_in_journal(dir, "first 2500").remove(copy)]);

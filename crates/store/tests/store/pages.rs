@@ -1,15 +1,13 @@
 //! Tests scans of a partition, in which the node finds records that belong to other nodes.
 
 use cartwheel_core::Key;
-use cartwheel_core::id::NodeId;
 use cartwheel_core::replica::Update;
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::{RecordSummary, StorageCompletion, StorageError, StorageOp};
+use cartwheel_store::PartitionStats;
 use tempfile::TempDir;
 
-use crate::support::{PARTITIONS, TestStore, key, put, put_with_hint, start};
-
-const HOME: NodeId = NodeId(9);
+use crate::support::{HOME, PARTITIONS, TestStore, key, new_store, put, put_with_hint, start};
 
 fn keys(count: u64) -> Vec<Key> {
     (0..count).map(|n| key(&n.to_string())).collect()
@@ -18,7 +16,7 @@ fn keys(count: u64) -> Vec<Key> {
 fn start_with_records(dir: &TempDir, value: &str) -> TestStore {
     let store = start(dir.path());
     for (n, key) in (1..).zip(keys(40)) {
-        store.apply(&key, put(n, value)).unwrap().unwrap();
+        store.write(&key, put(n, value));
     }
     store
 }
@@ -45,19 +43,15 @@ fn the_pages_of_all_partitions_contain_all_records_in_key_order() {
 
 #[test]
 fn partitions_with_records_are_listed() {
-    let dir = TempDir::new().expect("a directory");
-    let store = start(dir.path());
-    let occupied = || {
-        store.submit(StorageOp::Occupied);
-        match &store.receive()[..] {
-            [StorageCompletion::Occupied { result, .. }] => result.clone(),
-            other => panic!("{other:?}"),
-        }
+    let (_dir, store) = new_store();
+    let occupied = || match store.execute(StorageOp::Occupied) {
+        StorageCompletion::Occupied { result, .. } => result,
+        other => panic!("{other:?}"),
     };
     assert_eq!(occupied(), Ok(vec![]));
     let mut expected: Vec<Partition> = Vec::new();
     for (n, key) in (1..).zip(keys(5)) {
-        store.apply(&key, put(n, "milk")).unwrap().unwrap();
+        store.write(&key, put(n, "milk"));
         expected.push(key.token().partition(PARTITIONS));
         expected.sort_unstable();
         expected.dedup();
@@ -75,20 +69,18 @@ fn a_page_is_limited_in_bytes_but_has_at_least_one_record() {
         assert!((1..=2).contains(&page.records.len()), "{} of 700 KiB", page.records.len());
     }
     drop(store);
-    let dir = TempDir::new().expect("a directory");
-    let store = start(dir.path());
+    let (_dir, store) = new_store();
     let large = key("large");
-    store.apply(&large, put(1, &"x".repeat(3 << 20))).unwrap().unwrap();
+    store.write(&large, put(1, &"x".repeat(3 << 20)));
     let page = store.page(scan(large.token().partition(PARTITIONS).0)(None, 100));
     assert_eq!((page.records.len(), page.next), (1, None));
 }
 
 #[test]
 fn records_with_hints_are_in_no_page() {
-    let dir = TempDir::new().expect("a directory");
-    let store = start(dir.path());
+    let (_dir, store) = new_store();
     let hinted = key("hinted");
-    store.apply(&hinted, put_with_hint(1, "milk", Some(HOME))).unwrap().unwrap();
+    store.write(&hinted, put_with_hint(1, "milk", Some(HOME)));
     let partition = hinted.token().partition(PARTITIONS).0;
     assert_eq!(store.read_pages(10, scan(partition)), (vec![], 1));
     store.apply(&hinted, Update::Redirect { home: HOME, to: vec![] }).unwrap().unwrap();
@@ -97,10 +89,9 @@ fn records_with_hints_are_in_no_page() {
 
 #[test]
 fn a_record_that_all_homes_hold_is_dropped_durably() {
-    let dir = TempDir::new().expect("a directory");
-    let store = start(dir.path());
+    let (dir, store) = new_store();
     let stray = key("stray");
-    let held = store.apply(&stray, put(1, "milk")).unwrap().unwrap().siblings.digest();
+    let held = store.write(&stray, put(1, "milk")).siblings.digest();
     store.apply(&stray, Update::Drop { held }).unwrap().unwrap();
     drop(store);
     let store = start(dir.path());
@@ -109,8 +100,7 @@ fn a_record_that_all_homes_hold_is_dropped_durably() {
 
 #[test]
 fn a_partition_that_the_ring_does_not_have_is_an_error() {
-    let dir = TempDir::new().expect("a directory");
-    let store = start(dir.path());
+    let (_dir, store) = new_store();
     let answer = store.execute(scan(PARTITIONS)(None, 1));
     assert!(
         matches!(answer, StorageCompletion::Page { result: Err(StorageError::Failed), .. }),
@@ -120,11 +110,9 @@ fn a_partition_that_the_ring_does_not_have_is_an_error() {
 
 #[test]
 fn names_contain_the_digest_and_whether_there_are_hints() {
-    let dir = TempDir::new().expect("a directory");
-    let store = start(dir.path());
-    let held = store.apply(&key("held"), put(1, "milk")).unwrap().unwrap().siblings.digest();
-    let hinted =
-        store.apply(&key("hinted"), put_with_hint(2, "milk", Some(HOME))).unwrap().unwrap().siblings.digest();
+    let (_dir, store) = new_store();
+    let held = store.write(&key("held"), put(1, "milk")).siblings.digest();
+    let hinted = store.write(&key("hinted"), put_with_hint(2, "milk", Some(HOME))).siblings.digest();
     let keys = vec![key("hinted"), key("nothing"), key("held")];
     let StorageCompletion::Names { result, .. } = store.execute(StorageOp::Names { keys }) else {
         panic!("no names")
@@ -137,19 +125,13 @@ fn names_contain_the_digest_and_whether_there_are_hints() {
 fn partition_stats_count_the_records_of_each_partition() {
     let dir = TempDir::new().expect("a directory");
     let store = start_with_records(&dir, "milk");
-    store.apply(&key("hinted"), put_with_hint(99, "milk", Some(HOME))).unwrap().unwrap();
+    store.write(&key("hinted"), put_with_hint(99, "milk", Some(HOME)));
     let handle = store.into_handle();
     let inspector = handle.inspector();
     let partition_stats = inspector.partition_stats().expect("readable");
     assert_eq!(partition_stats.len(), PARTITIONS as usize);
-    assert_eq!(
-        partition_stats.iter().map(|it| (it.records, it.hinted, it.bytes)).fold((0, 0, 0), |a, b| (
-            a.0 + b.0,
-            a.1 + b.1,
-            a.2 + b.2
-        )),
-        (41, 1, 164)
-    );
+    let total = |of: fn(&PartitionStats) -> u64| partition_stats.iter().map(of).sum::<u64>();
+    assert_eq!([total(|it| it.records), total(|it| it.hinted), total(|it| it.bytes)], [41, 1, 164]);
     handle.close().expect("a clean stop");
     assert_eq!(
         inspector.partition_stats(),

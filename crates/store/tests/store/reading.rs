@@ -1,26 +1,17 @@
 //! Tests the functions that only read a directory.
 
 use std::fs;
-use std::path::{Path, PathBuf};
 
 use cartwheel_core::version::Policy;
 use cartwheel_store::{Novelty, OpenError, Store};
 use tempfile::TempDir;
 
-use crate::support::{identity, key, put, start};
-
-fn files(path: &Path) -> Vec<(PathBuf, Vec<u8>)> {
-    let Ok(entries) = fs::read_dir(path) else { return vec![(path.into(), fs::read(path).expect("a file"))] };
-    let mut all = Vec::from_iter(entries.flat_map(|entry| files(&entry.expect("listed").path())));
-    all.sort();
-    all
-}
+use crate::support::{files, identity, key, new_store, put, start};
 
 fn store_with(names: &[&str]) -> TempDir {
-    let dir = TempDir::new().expect("a directory");
-    let store = start(dir.path());
+    let (dir, store) = new_store();
     for name in names {
-        store.apply(&key(name), put(1, name)).expect("stored").expect("accepted");
+        store.write(&key(name), put(1, name));
     }
     store.close();
     dir

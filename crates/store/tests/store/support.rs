@@ -1,8 +1,9 @@
 //! Provides a small driver, which submits requests and waits for their completions.
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
-use std::path::Path;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
@@ -15,11 +16,45 @@ use cartwheel_core::storage::{Page, StorageCompletion, StorageError, StorageOp, 
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value};
 use cartwheel_store::{Identity, OpenedStore, Store, StoreHandle};
+use tempfile::TempDir;
 
 /// A working store needs far less time than this.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub const PARTITIONS: u32 = 8;
+pub const HOME: NodeId = NodeId(9);
+
+/// Creates a directory in memory, where syncs take no time.
+pub fn temporary_directory() -> TempDir {
+    TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).expect("a directory")
+}
+
+/// Returns the content of all files below `dir`, by their relative paths.
+pub fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let mut all = BTreeMap::new();
+    for entry in fs::read_dir(dir).expect("a directory").map(|entry| entry.expect("listed")) {
+        let name = PathBuf::from(entry.file_name());
+        if entry.path().is_dir() {
+            all.extend(files(&entry.path()).into_iter().map(|(path, bytes)| (name.join(path), bytes)));
+        } else {
+            all.insert(name, fs::read(entry.path()).expect("a file"));
+        }
+    }
+    all
+}
+
+pub fn copy(from: &Path, to: &Path) {
+    fs::create_dir_all(to).expect("created");
+    for entry in fs::read_dir(from).expect("listed") {
+        let entry = entry.expect("listed");
+        let target = to.join(entry.file_name());
+        if entry.path().is_dir() {
+            copy(&entry.path(), &target);
+        } else {
+            fs::copy(entry.path(), target).expect("copied");
+        }
+    }
+}
 
 pub fn identity() -> Identity {
     Identity { cluster: "shop".into(), node: "alpha".into() }
@@ -113,6 +148,12 @@ pub fn start(dir: &Path) -> TestStore {
     TestStore::start(open(dir))
 }
 
+pub fn new_store() -> (TempDir, TestStore) {
+    let dir = TempDir::new().expect("a directory");
+    let store = start(dir.path());
+    (dir, store)
+}
+
 impl TestStore {
     pub fn start(opened: OpenedStore) -> Self {
         let (sender, completions) = mpsc::channel();
@@ -156,6 +197,12 @@ impl TestStore {
                 return outcome.expect("just matched");
             }
         }
+    }
+
+    /// The store must accept the update.
+    #[track_caller]
+    pub fn write(&self, key: &Key, update: Update) -> Change {
+        self.apply(key, update).expect("stored").expect("applied")
     }
 
     pub fn read(&self, key: &Key) -> Result<Siblings, StorageError> {

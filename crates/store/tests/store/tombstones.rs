@@ -3,31 +3,27 @@
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::replica::{LastHintAction, Update};
-use tempfile::TempDir;
 
-use crate::support::{TestStore, delete, key, open, put, start};
-
-const HOME: NodeId = NodeId(9);
+use crate::support::{HOME, TestStore, delete, key, new_store, open, put, start};
 
 fn write_and_delete(store: &TestStore, key: &Key, request: u64, hint_home: Option<NodeId>) {
-    let seen = store.apply(key, put(request, "milk")).unwrap().unwrap().siblings;
-    store.apply(key, delete(request + 1, &seen, hint_home)).unwrap().unwrap();
+    let seen = store.write(key, put(request, "milk")).siblings;
+    store.write(key, delete(request + 1, &seen, hint_home));
 }
 
 #[test]
 fn the_scan_finds_exactly_the_tombstones() {
-    let dir = TempDir::new().expect("a directory");
-    let store = start(dir.path());
+    let (dir, store) = new_store();
     let mut deleted: Vec<Key> = (0..10).map(|n| key(&n.to_string())).collect();
     for (n, key_to_delete) in (0..).zip(&deleted) {
         write_and_delete(&store, key_to_delete, 1 + 2 * n, None);
     }
     deleted.sort();
-    store.apply(&key("alive"), put(100, "milk")).unwrap().unwrap();
+    store.write(&key("alive"), put(100, "milk"));
     assert_eq!(store.tombstones(), deleted);
 
     // This client had not seen the delete.
-    store.apply(&deleted[0], put(101, "bread")).unwrap().unwrap();
+    store.write(&deleted[0], put(101, "bread"));
     assert_eq!(store.tombstones(), deleted[1..]);
     let held = store.read(&deleted[1]).expect("readable").digest();
     store.apply(&deleted[1], Update::Drop { held }).unwrap().unwrap();
@@ -38,13 +34,12 @@ fn the_scan_finds_exactly_the_tombstones() {
 
 #[test]
 fn a_tombstone_with_a_hint_is_left_out_until_the_hint_is_settled() {
-    let dir = TempDir::new().expect("a directory");
-    let store = start(dir.path());
+    let (_dir, store) = new_store();
     write_and_delete(&store, &key("alice"), 1, Some(HOME));
     assert_eq!(store.tombstones(), []);
     let delivered = store.read(&key("alice")).expect("readable").digest();
     let deletion = Update::Settle { home: HOME, delivered, settled: LastHintAction::KeepRecord };
-    store.apply(&key("alice"), deletion).unwrap().unwrap();
+    store.write(&key("alice"), deletion);
     assert_eq!(store.tombstones(), [key("alice")]);
     store.apply(&key("alice"), Update::Owe { home: HOME }).unwrap().unwrap();
     assert_eq!(store.tombstones(), []);
@@ -52,11 +47,10 @@ fn a_tombstone_with_a_hint_is_left_out_until_the_hint_is_settled() {
 
 #[test]
 fn a_directory_of_a_release_without_the_index_gets_one() {
-    let dir = TempDir::new().expect("a directory");
-    let store = start(dir.path());
+    let (dir, store) = new_store();
     write_and_delete(&store, &key("alice"), 1, None);
     write_and_delete(&store, &key("bob"), 3, Some(HOME));
-    store.apply(&key("carol"), put(5, "milk")).unwrap().unwrap();
+    store.write(&key("carol"), put(5, "milk"));
     store.close();
 
     let opened = open(dir.path());

@@ -2,16 +2,13 @@
 
 use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::{Leaf, MerkleTree, TreeHash, TreeNode};
-use cartwheel_core::id::NodeId;
 use cartwheel_core::replica::{LastHintAction, Update};
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp};
 use cartwheel_core::version::{Digest, Siblings};
 use tempfile::TempDir;
 
-use crate::support::{PARTITIONS, TestStore, key, put, put_with_hint, start};
-
-const HOME: NodeId = NodeId(9);
+use crate::support::{HOME, PARTITIONS, TestStore, key, new_store, put, put_with_hint, start};
 
 impl TestStore {
     /// Returns the root of a tree. It repeats the request until the tree is complete.
@@ -60,8 +57,8 @@ fn keys() -> Vec<Key> {
 fn start_with_records(dir: &TempDir) -> TestStore {
     let store = start(dir.path());
     for (n, key) in (0..).zip(keys()) {
-        store.apply(&key, put(2 * n, "milk")).unwrap().unwrap();
-        store.apply(&key, put(2 * n + 1, "bread")).unwrap().unwrap();
+        store.write(&key, put(2 * n, "milk"));
+        store.write(&key, put(2 * n + 1, "bread"));
     }
     store
 }
@@ -103,14 +100,13 @@ fn trees_match_the_records_even_after_a_crash() {
 
 #[test]
 fn a_dropped_record_is_removed_from_its_tree() {
-    let dir = TempDir::new().expect("a directory");
-    let store = start(dir.path());
+    let (_dir, store) = new_store();
     let empty = store.roots();
-    let change = store.apply(&key("alice"), put_with_hint(1, "milk", Some(HOME))).unwrap().unwrap();
+    let change = store.write(&key("alice"), put_with_hint(1, "milk", Some(HOME)));
     assert_ne!(store.roots(), empty);
     let delivered = change.siblings.digest();
     let deletion = Update::Settle { home: HOME, delivered, settled: LastHintAction::DropRecord };
-    store.apply(&key("alice"), deletion).unwrap().unwrap();
+    store.write(&key("alice"), deletion);
     assert_eq!(store.roots(), empty);
 }
 
@@ -122,7 +118,7 @@ fn the_first_and_the_last_leaf_of_the_ring_are_scanned() {
         ends.each_ref().map(|key| (key.token().partition(PARTITIONS), Leaf::of(key.token(), PARTITIONS)));
     assert_eq!(places, [(Partition(0), Leaf(0)), (Partition(PARTITIONS - 1), Leaf(u16::MAX))]);
     let store = start(dir.path());
-    ends.iter().zip(1..).for_each(|(key, n)| drop(store.apply(key, put(n, "milk")).unwrap().unwrap()));
+    ends.iter().zip(1..).for_each(|(key, n)| drop(store.write(key, put(n, "milk"))));
     drop(store);
     let store = start(dir.path());
     assert_eq!(store.roots(), store.expected(&ends));
