@@ -1,5 +1,7 @@
 # The commands for contributors. CI calls the same scripts.
 
+optimized := "ci/test.sh --exclude cartwheel --profile optimized"
+
 _default:
     @{{just_executable()}} --list
 
@@ -12,9 +14,17 @@ check:
 api *action:
     ci/api.sh {{action}}
 
-# Run all tests.
+# Run the tests that need only Rust and a C compiler.
 test:
     ci/test.sh
+
+# Run the tests that need other tools or minutes. `just second-tier rust` runs only those in Rust.
+second-tier *part:
+    ci/second-tier.sh {{part}}
+
+# Install the tools that the second tier and the lints need.
+tools:
+    ci/tools.sh install
 
 # Check and test everything in Python and JavaScript.
 scripts:
@@ -75,10 +85,10 @@ ci-full $CARGO_INCREMENTAL="0":
     ci/madsim.sh
     ci/bench.sh
     ci/pairs.sh 1500..20000
-    TEST_TIME_LIMIT=1h CARTWHEEL_DAMAGE_TRIALS=0..100 ci/test.sh --test real damage_trials
-    TEST_TIME_LIMIT=1h CARTWHEEL_CRASH_IMAGES=2000 CARTWHEEL_FLIPS_PER_FILE=40 ci/test.sh --test store -- crash_images a_flipped_bit
+    TEST_TIME_LIMIT=1h CARTWHEEL_DAMAGE_TRIALS=0..100 CARTWHEEL_BINARY=$PWD/target/release/cartwheel ci/test.sh --test real -- --include-ignored damage_trials
+    TEST_TIME_LIMIT=1h CARTWHEEL_CRASH_IMAGES=2000 CARTWHEEL_FLIPS_PER_FILE=40 {{optimized}} --test store -- --include-ignored crash_images a_flipped_bit
     ci/one-fault.sh
-    TEST_TIME_LIMIT=1h CARTWHEEL_DEVIATIONS=3 ci/test.sh --test stories schedules::
+    TEST_TIME_LIMIT=1h CARTWHEEL_DEVIATIONS=3 {{optimized}} --test stories -- --include-ignored schedules::
     ci/wasm.sh
     ci/prometheus.sh
     conformance/run.sh
@@ -97,7 +107,7 @@ digests:
 exemptions:
     sums=$(cargo run --release -- fuzz --seeds 0..500 --digests 2>&1 > ci/digests.txt) && echo "$sums" | grep '^exemption ' > ci/exemptions.txt
 
-# Generate the Rust code of crates/wire/proto again.
+# Generate the Rust code of the .proto files again.
 protos:
     cargo run --locked --manifest-path ci/protos/Cargo.toml
 

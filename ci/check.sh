@@ -21,7 +21,8 @@ fi
 # The core must not use clocks, I/O, threads or randomness of the operating system.
 ci/core-is-pure.sh
 
-command -v cargo-deny >/dev/null || { echo "cargo-deny is missing: cargo install cargo-deny --locked"; exit 1; }
+PATH=$PATH:$(realpath -m "${CARGO_TARGET_DIR:-target}")/script-tools/conda/bin
+command -v cargo-deny >/dev/null || { echo "cargo-deny is missing: ci/tools.sh install"; exit 1; }
 # The dependency graph contains crates for other platforms, which the builds on this machine have not downloaded.
 for workspace in . bench madsim; do
   (cd "$workspace" && cargo fetch --quiet --locked && cargo deny --offline check bans licenses sources)

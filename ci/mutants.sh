@@ -82,7 +82,7 @@ else
   # These tests are slow, and are about other code.
   slow=(ring::claim membership:: bucket:: anti_entropy::tree coordinator::listings deferred_removes over_all_its_starts)
   pass unit cartwheel-core --lib "$unoptimised" -- -- "${slow[@]/#/--skip=}"
-  pass stories cartwheel-core --test=stories "$unoptimised" -- -- --skip=schedules::
+  pass stories cartwheel-core --test=stories "$unoptimised" -- -- --include-ignored --skip=schedules::
 fi
 pass smoke cartwheel-sim --test=sim -- -- smoke::
 

@@ -1,17 +1,14 @@
 #!/usr/bin/env bash
 # Checks everything in Python and JavaScript: lints, types, the wheel, the tests with it, and the pages in a browser. Also lints the workflows for GitHub.
 #
-#   ci/scripts.sh [ray]      `ray` also compares a sweep on a local Ray with one in a single process
+#   ci/scripts.sh [ray]      `ray` installs Ray below target/, and also compares a sweep on a local Ray with one in a single process
 set -euo pipefail
 shopt -s globstar
 cd "$(dirname "$0")/.."
 tools=$(realpath -m "${CARGO_TARGET_DIR:-target}")/script-tools
 
-[ -x "$tools/bin/pip" ] || python3 -m venv "$tools"
-PATH=$tools/bin:$PWD/ci/node_modules/.bin:$PATH
-pip install --quiet maturin mypy ruff h11 time-machine urllib3 -r python/requirements-test.txt
-command -v actionlint >/dev/null || { micromamba create -y -q -p "$tools/conda" -c conda-forge actionlint >/dev/null && PATH=$PATH:$tools/conda/bin; }
-npm install --silent --no-package-lock --prefix ci
+ci/tools.sh
+PATH=$tools/bin:$PWD/ci/node_modules/.bin:$PATH:$tools/conda/bin
 
 ruff check --no-cache
 ruff format --no-cache --check

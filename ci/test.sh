@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the README's test command. A test program that hangs is ended after 15 minutes; by then it has named the test.
+# Runs the README's test command, which is the first tier of the tests. A test program that hangs is ended after 15 minutes; by then it has named the test.
 # `TEST_TIME_LIMIT=1h` gives a long campaign more.
 set -euo pipefail
 cd "$(dirname "$0")/.."

@@ -88,3 +88,29 @@ def test_the_last_node_that_can_be_reached_gets_the_whole_timeout() -> None:
     world = Script(cartwheel.Unreachable)
     world.client.get("b", "k", timeout=60)
     assert world.last_timeout == 60
+
+
+@pytest.mark.parametrize(
+    ("code", "body", "kind", "may_be_done"),
+    [
+        ("timeout", b"overloaded; nothing was done", cartwheel.TimedOut, True),
+        ("overloaded", b"request timed out", cartwheel.Overloaded, False),
+        ("undecodable", b"", cartwheel.Refused, True),
+        ("of_a_later_release", b"overloaded; nothing was done", cartwheel.UnexpectedResponse, True),
+        (None, b"request timed out", cartwheel.TimedOut, True),
+        (None, b"degraded: the store failed; ask another node", cartwheel.Overloaded, False),
+    ],
+)
+def test_the_code_of_an_error_outranks_its_text(
+    code: str | None, body: bytes, kind: type[cartwheel.Error], may_be_done: bool
+) -> None:
+    class Failing(RealWorld):
+        def __init__(self) -> None:
+            pass
+
+        def send(self, node: int, request: Request, timeout: float) -> Response:
+            return Response(503, {"x-cartwheel-error-code": code} if code else {}, body)
+
+    with pytest.raises(kind) as caught:
+        cartwheel.Client(["n1"], attempts=1, _world=Failing()).put("b", "k", "v")
+    assert caught.value.may_be_done == may_be_done

@@ -42,6 +42,7 @@ fn of_type(datatype: &str) -> Props {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_store_is_not_blamed_for_any_kind_of_request() {
     let app = App::new(|| ())
         .bucket_type("sets", &of_type("set"))
@@ -84,6 +85,7 @@ fn the_store_is_not_blamed_for_any_kind_of_request() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_wall_clock_is_named_with_the_first_request_that_differs() {
     let app = App::new(|| ()).visit("stamp", async |v, ()| {
         v.client().bucket("b").get("k").await?;
@@ -127,6 +129,7 @@ fn a_visit_that_expects_no_siblings_fails() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_failure_that_needs_a_fault_keeps_it() {
     let app = App::new(|| ()).visit("read", async |v, ()| {
         let began = v.now();
@@ -154,6 +157,7 @@ fn timers_and_tasks_of_tokio_run_in_simulated_time() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_visit_that_waits_for_the_outside_is_told_so() {
     let connects = App::new(|| ()).visit("connect", async |_, ()| {
         _ = tokio::net::TcpListener::bind("127.0.0.1:0").await;

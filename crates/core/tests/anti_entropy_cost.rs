@@ -280,6 +280,7 @@ fn expected_hashes() -> f64 {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_cost_of_a_hundred_differences_matches_the_theory_and_equal_trees_cost_their_roots() {
     let mut pair = Pair::new();
     // Wait until both nodes take part. No key differs yet.

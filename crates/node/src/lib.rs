@@ -39,7 +39,7 @@ pub use admin::report::{
     BackgroundReport, BackupReport, BackupRequest, HintReport, NodeInfo, PartitionReport, PeerReport, Report,
 };
 pub use admin::types::{TypeReport, TypeRequest};
-pub use cartwheel_store::{Novelty, VerifiedBackup, create_private_directory};
+pub use cartwheel_store::{LOG_FILTER, Novelty, VerifiedBackup, create_private_directory};
 pub use config::endpoint::Endpoint;
 pub use config::{
     ClientTls, ConfigFile, FlightValues, LogFormat, Member, PeerTls, QuorumSetting, ReadPolicySetting,

@@ -43,7 +43,7 @@ use self::files::Directory;
 pub use self::gaps::{ALL_TOKENS, Gaps, Tokens, contains, token_of};
 pub use self::inspection::DiskUsage;
 use self::lsm::{Caches, Entry, Slack, TableSpan, Tree};
-pub use self::lsm::{KeyRange, Slice};
+pub use self::lsm::{KeyRange, LOG_FILTER, Slice};
 use self::memory::{ActiveSnapshots, Garbage, Generation};
 pub use self::reading::Remains;
 use self::removals::{Header, Removal, Removals};

@@ -63,7 +63,7 @@ mod yielding;
 
 pub use backup::{Backup, BackupError};
 pub use committer::{BATCH_BYTES_MAX, BATCH_UPDATES_MAX};
-pub use database::{DiskUsage, EngineError};
+pub use database::{DiskUsage, EngineError, LOG_FILTER};
 pub use engine::{Indexing, PartitionStats};
 pub use error::{CloseError, OpenError};
 #[doc(hidden)]

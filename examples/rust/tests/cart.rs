@@ -103,11 +103,13 @@ fn shop<C: Carts>() -> App<RefCell<Cart>> {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_union_brings_removed_items_back() {
     expect_story(shop::<ByUnion>(), "removed items are back");
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_set_keeps_removed_items_out() {
     shop::<AsSet>().fuzz(SCENARIO, 0..2);
 }

@@ -71,11 +71,13 @@ fn blog<L: Likes>() -> App<Tally> {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn reading_and_writing_loses_likes() {
     expect_story(blog::<ByReadAndWrite>(), "likes instead of");
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_counter_counts_each_like_once() {
     blog::<AsCounter>().fuzz(SCENARIO, 0..2);
 }

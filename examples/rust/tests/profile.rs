@@ -45,11 +45,13 @@ fn site(merge: Merge) -> App<RefCell<Profile>> {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_first_sibling_loses_edits() {
     expect_story(site(first_sibling), "is lost");
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_merge_by_field_keeps_all_edits() {
     site(latest_of_each_field).fuzz(SCENARIO, 0..2);
 }

@@ -150,6 +150,7 @@ fn a_bucket_with_fewer_homes_converges_without_anti_entropy() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn planted_bugs_are_faults_of_the_store() {
     let expiring = || {
         App::new(|| ()).visit("go", async |v, ()| {

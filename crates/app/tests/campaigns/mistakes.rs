@@ -17,6 +17,7 @@ fn writer() -> App<()> {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_panic_of_a_task_fails_the_run_even_after_the_last_visit() {
     for seconds in [0, 2] {
         let app = writer().finally(async move |_, ()| {
@@ -35,6 +36,7 @@ fn the_panic_of_a_task_fails_the_run_even_after_the_last_visit() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_task_that_writes_for_ever_lets_the_run_end() {
     let app = writer().finally(async |v, ()| put(v).await).setup(async |v, ()| {
         let bucket = v.client().bucket("b");
@@ -63,6 +65,7 @@ async fn invalid_request(v: &Visit, number: usize) -> Result<(), Error> {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn an_invalid_request_fails_with_its_place_even_if_its_error_is_swallowed() {
     for (number, words) in
         ["no such bucket type", "`counter`", "n_val 9", "properties", "with the context of b/"]
@@ -90,6 +93,7 @@ fn an_invalid_request_that_ends_the_setup_is_named() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_limits_are_those_of_a_real_node_unless_the_scenario_names_others() {
     let app = |accepted: usize| {
         writer().setup(async move |v, ()| {
@@ -133,6 +137,7 @@ fn a_test_that_tests_nothing_fails() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_crash_finds_an_update_of_two_keys_that_is_half_done() {
     let app = |first: &'static str, second: &'static str| {
         App::new(RefCell::<Vec<String>>::default)

@@ -23,6 +23,7 @@ fn table() -> Value {
 }
 
 #[tokio::test]
+#[ignore = "second tier: slow"]
 async fn real_nodes_give_the_answers_of_the_table() {
     let cluster = TestCluster::start(3).await.unwrap();
     for (name, of_type) in fields(&table()["types"]) {
@@ -32,6 +33,7 @@ async fn real_nodes_give_the_answers_of_the_table() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_simulator_gives_the_answers_of_the_table() {
     let failures = tempfile::tempdir().unwrap();
     let mut app = App::new(|| ()).allow_invalid_requests().visit("table", async |v, ()| {

@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::process::ExitCode;
 
 use cartwheel_node::degraded::{self, Retries};
-use cartwheel_node::{LogFormat, RunError, Settings, StartError};
+use cartwheel_node::{LOG_FILTER, LogFormat, RunError, Settings, StartError};
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::runtime::Builder;
 use tracing_appender::non_blocking::{NonBlockingBuilder, WorkerGuard};
@@ -196,8 +196,8 @@ fn stop(with_input: bool) -> std::io::Result<impl Future<Output = ()>> {
 /// reader that stalls cannot stop the node. The remaining lines are written when the result is dropped.
 fn start_log(format: LogFormat) -> WorkerGuard {
     const WAITING_LINES_MAX: usize = 10_000;
-    let filter = EnvFilter::try_from_default_env()
-        .unwrap_or_else(|_| EnvFilter::new("info,lsm_tree=warn,lsm_tree::table::block=off,sfa=warn"));
+    let filter =
+        EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(format!("info,{LOG_FILTER}")));
     let writer = NonBlockingBuilder::default().buffered_lines_limit(WAITING_LINES_MAX).thread_name("log");
     let (writer, guard) = writer.finish(std::io::stderr());
     // A line that cannot be written, for example because the disk is full, is lost. Reporting the error on standard error too would panic.

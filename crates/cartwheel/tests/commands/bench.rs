@@ -10,7 +10,7 @@ use cartwheel_riak::pb::message::{RpbErrorResp, RpbPutResp};
 use cartwheel_riak::pb::{code, frame};
 
 fn bench(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_cartwheel")).arg("bench").args(args).output().unwrap()
+    Command::new(crate::binary()).arg("bench").args(args).output().unwrap()
 }
 
 /// Starts a mock node that accepts all puts and refuses all gets.

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::{Command, Output};
 
 fn cartwheel(directory: &Path, args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_cartwheel")).args(args).current_dir(directory).output().unwrap()
+    Command::new(crate::binary()).args(args).current_dir(directory).output().unwrap()
 }
 
 fn run_successfully(directory: &Path, args: &[&str]) -> String {
@@ -64,7 +64,7 @@ fn no_output_replaces_the_scenario() {
 #[test]
 fn a_result_that_cannot_be_written_is_an_error() {
     let full_disk = std::fs::File::create("/dev/full").unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_cartwheel"));
+    let mut command = Command::new(crate::binary());
     let output = command.args(["sim", "list"]).stdout(full_disk).output().unwrap();
     let error = String::from_utf8(output.stderr).unwrap();
     assert_eq!((output.status.code(), error.lines().count()), (Some(2), 1), "{error}");

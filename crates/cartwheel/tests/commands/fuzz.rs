@@ -26,14 +26,14 @@ fn directory() -> tempfile::TempDir {
 }
 
 fn cartwheel(directory: &Path, args: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_cartwheel"));
+    let mut command = Command::new(crate::binary());
     command.args(args).current_dir(directory).env_remove("GITHUB_ACTIONS").output().unwrap()
 }
 
 /// Runs a printed command in a shell, and returns its exit status.
 fn paste(directory: &Path, command: &Value) -> Option<i32> {
     let arguments = command.as_str().unwrap().strip_prefix("cartwheel ").unwrap();
-    let command = format!("{} {arguments}", env!("CARGO_BIN_EXE_cartwheel"));
+    let command = format!("{} {arguments}", crate::binary());
     Command::new("sh").args(["-c", &command]).current_dir(directory).output().unwrap().status.code()
 }
 
@@ -147,6 +147,7 @@ fn the_summary_names_the_build_the_cases_and_the_faults_that_never_struck() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn scenarios_with_seeds_above_the_integers_of_toml_can_be_used_again() {
     let directory = directory();
     let dir = directory.path();
@@ -175,6 +176,7 @@ fn an_event_that_did_not_happen_is_given_as_the_cause() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_seed_of_the_swarm_of_data_types_can_be_shrunk() {
     let directory = directory();
     let bug = ["--seed", "3", "--flaw", "retry-new-coordinator", "--budget", "1s"];

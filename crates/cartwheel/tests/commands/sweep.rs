@@ -19,7 +19,7 @@ fn directory() -> tempfile::TempDir {
 }
 
 fn sweep(directory: &Path, args: &[&str]) -> Output {
-    let binary = env!("CARGO_BIN_EXE_cartwheel");
+    let binary = crate::binary();
     Command::new(binary).arg("sweep").args(args).current_dir(directory).output().unwrap()
 }
 

@@ -11,6 +11,7 @@ const ROUNDS: usize = 3;
 const ACKED_PER_ROUND: usize = 150;
 
 #[test]
+#[ignore = "second tier: slow"]
 fn no_acknowledged_write_is_lost_when_all_nodes_are_killed_under_load() {
     let mut cluster = Cluster::of_three();
     let nodes = cluster.nodes.iter().map(|node| node.http).collect();

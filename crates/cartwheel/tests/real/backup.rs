@@ -83,6 +83,7 @@ fn a_whole_cluster_can_be_restored_from_its_backups() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_backup_that_is_restored_on_one_node_only_is_merged() {
     let mut cluster = Cluster::of_three();
     write_all(&cluster, "before");
@@ -109,6 +110,7 @@ fn a_backup_that_is_restored_on_one_node_only_is_merged() {
 
 /// The copy has a wrong configuration: one of its nodes connects to a node of the original cluster.
 #[test]
+#[ignore = "second tier: slow"]
 fn a_backup_can_become_a_new_cluster_that_the_original_rejects() {
     let original = Cluster::of_three();
     write_all(&original, "kept");
@@ -172,6 +174,7 @@ fn a_backup_can_become_a_new_cluster_that_the_original_rejects() {
 /// The copy of each node has the same configuration as the original, except for its own address. So it connects to the peers of the
 /// original.
 #[test]
+#[ignore = "second tier: slow"]
 fn a_copy_of_a_running_cluster_does_not_affect_it() {
     let original = Cluster::of_three();
     write_all(&original, "before");
@@ -219,6 +222,7 @@ fn a_backup_to_a_read_only_folder_names_the_setting() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_backup_that_was_copied_badly_is_refused_with_the_name_of_its_damage() {
     let mut cluster = Cluster::of_three();
     write_all(&cluster, "kept");

@@ -242,6 +242,7 @@ fn run_trial(seed: u64) -> [usize; 4] {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 #[expect(clippy::print_stdout, reason = "a long series shows its progress")]
 fn each_write_with_a_readable_copy_survives_and_no_deleted_key_returns() {
     let seeds = std::env::var("CARTWHEEL_DAMAGE_TRIALS").unwrap_or_else(|_| "0..2".into());

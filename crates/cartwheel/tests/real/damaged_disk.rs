@@ -46,6 +46,7 @@ pub fn wait_until_whole(node: &Node) {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_scrub_finds_a_flipped_bit_and_the_node_fetches_only_that_block() {
     let mut cluster = Cluster::of_three_with(&["scrub_interval_ms = 200"]);
     write(&cluster, KEYS, 3);
@@ -71,6 +72,7 @@ fn the_scrub_finds_a_flipped_bit_and_the_node_fetches_only_that_block() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn two_nodes_with_the_only_copies_fill_each_others_gaps_and_serve_their_other_keys() {
     let mut cluster = Cluster::of_three_with(&["scrub_interval_ms = 0"]);
     cluster.nodes[2].kill();
@@ -95,6 +97,7 @@ fn two_nodes_with_the_only_copies_fill_each_others_gaps_and_serve_their_other_ke
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn security_stays_on_whichever_files_with_the_clusters_state_are_lost() {
     let mut cluster = Cluster::of_three();
     let url = format!("http://{}", cluster.http(0));
@@ -152,6 +155,7 @@ fn a_compaction_on_command_leaves_no_deleted_value_in_the_engine() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn writes_are_read_back_from_a_directory_that_was_put_aside() {
     let mut cluster = Cluster::of_three();
     write(&cluster, 0..20, 3);

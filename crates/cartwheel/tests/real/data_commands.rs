@@ -126,6 +126,7 @@ fn bytes_and_data_types_come_back_as_they_are() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_bucket_of_several_pages_is_listed_counted_and_deleted() {
     let cluster = Cluster::of_three();
     let node = &cluster.nodes[0];
@@ -151,6 +152,7 @@ fn a_bucket_of_several_pages_is_listed_counted_and_deleted() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn one_command_backs_up_all_members_and_names_the_one_that_is_missing() {
     let mut cluster = Cluster::of_three();
     run(&cluster.nodes[0], &["put", "carts", "alice", "milk", "-w", "all"], 0);
@@ -210,6 +212,7 @@ fn a_bucket_is_found_by_its_printed_name_and_an_unknown_one_replaces_no_export()
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_printed_name_is_accepted_unless_the_literal_one_exists() {
     let cluster = Cluster::of_size(1, |_| String::new());
     let node = &cluster.nodes[0];

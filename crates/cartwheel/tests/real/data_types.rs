@@ -57,6 +57,7 @@ pub fn json(response: &Response) -> Value {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn retried_increments_count_once_even_if_nodes_die() {
     let mut cluster = cluster();
     let path = "/types/counters/buckets/b/datatypes/visits";
@@ -141,6 +142,7 @@ fn a_concurrently_added_element_survives_a_remove() {
 
 /// Each node coordinates changes while the others do, so the bases of their connections and journals differ.
 #[test]
+#[ignore = "second tier: slow"]
 fn large_sets_and_maps_keep_concurrent_changes_through_kills() {
     const FIRST: usize = 2_000;
     const ROUNDS: usize = 4;

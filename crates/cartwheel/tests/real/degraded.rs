@@ -23,6 +23,7 @@ fn write_all(cluster: &Cluster, nodes: &[usize], value: &str) {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_node_whose_store_fails_reports_it_and_recovers_by_itself() {
     let mut cluster = Cluster::of_three();
     write_all(&cluster, &[0, 1, 2], "before");

@@ -261,6 +261,7 @@ fn a_second_cluster_needs_ports_of_its_own() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_node_can_be_added_with_the_printed_commands_and_stays_a_member() {
     let dir = tempfile::tempdir().expect("a directory");
     let data = dir.path().join("dev").display().to_string();

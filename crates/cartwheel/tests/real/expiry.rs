@@ -6,6 +6,7 @@ use crate::http::{get, put, send};
 const JSON: &[(&str, &str)] = &[("Content-Type", "application/json")];
 
 #[test]
+#[ignore = "second tier: slow"]
 fn expired_values_leave_gets_listings_indexes_and_disks_and_all_others_stay() {
     let mut cluster = Cluster::of_three_with(&["request_timeout_ms = 2000", "reap_after_ms = 2000"]);
     let (first, last) = (cluster.http(0), cluster.http(2));

@@ -113,6 +113,7 @@ fn wait_until_homes_agree(cluster: &Cluster) {
 
 /// `CARTWHEEL_EXPORT_KEYS` sets the number of keys.
 #[test]
+#[ignore = "second tier: slow"]
 fn an_exported_cluster_is_imported_into_another_and_equal() {
     const GROWTH_KIB_MAX: u64 = 16 << 10;
     let count = std::env::var("CARTWHEEL_EXPORT_KEYS").map_or(600, |count| count.parse().expect("a number"));
@@ -145,6 +146,7 @@ fn an_exported_cluster_is_imported_into_another_and_equal() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn an_imported_value_keeps_its_time_to_live() {
     let (source, target) = (Cluster::of_three(), Cluster::of_three());
     let file = path_in(&source, "sessions.jsonl");
@@ -158,6 +160,7 @@ fn an_imported_value_keeps_its_time_to_live() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn an_import_names_a_bad_line_and_can_be_repeated() {
     let (source, target) = (Cluster::of_three(), Cluster::of_three());
     let (file, node) = (path_in(&source, "export"), &target.nodes[0]);
@@ -231,6 +234,7 @@ fn an_import_keeps_later_writes_and_deletes_unless_it_is_told_to_undelete() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn an_import_gives_new_dots_while_an_absent_home_may_have_a_tombstone() {
     let source = Cluster::of_size(1, |_| String::new());
     let mut target = Cluster::of_three_with(&["reap_after_ms = 2000", "request_timeout_ms = 2000"]);

@@ -8,6 +8,7 @@ use crate::data_commands::{create_type, run, run_json, set_props};
 use crate::http;
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_filled_get_says_so_and_decides_about_no_delete() {
     let pb = free_address();
     let lines = |index| {

@@ -73,6 +73,7 @@ fn run_incident(cluster: &mut Cluster) {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn replayed_recordings_of_killed_nodes_give_the_same_outputs() {
     let mut cluster = Cluster::of_three();
     run_incident(&mut cluster);
@@ -118,6 +119,7 @@ pub fn events_of(page: &str) -> String {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn recordings_with_hashes_can_be_replayed_and_contain_no_values() {
     let mut cluster = Cluster::of_three_with(&["flight_values = \"hashes\""]);
     run_incident(&mut cluster);

@@ -1,6 +1,6 @@
 //! Tests that this version can open the data, the backups and the exports of earlier releases, and show recordings.
-//! `formats/make.sh` has written the folder `1` with the binary of 3bf0cfc, `2` with that of 91872ac, and `a55af26b` with
-//! the first one that can export.
+//! `formats/make.sh` has written the folder `1` with the binary of 3bf0cfc, `2` with that of 91872ac, `a55af26b` with
+//! the first one that can export, and `0.1.1` with the first one of format 3.
 
 use std::path::Path;
 use std::process::Command;
@@ -73,11 +73,27 @@ fn the_data_and_the_backup_of_a55af26b_open_completely() {
 }
 
 #[test]
-fn the_export_of_a55af26b_is_imported_completely() {
+fn format_3_opens_completely() {
+    let check = |node: &Node| {
+        assert_is_complete(node);
+        assert_has_data_types_and_expiry(node);
+        let large = run_json(node, &["get", "-r", "1", "-t", "sets", "b", "large"], 0);
+        assert_eq!(large["value"].as_array().map(Vec::len), Some(204));
+    };
+    open_data("0.1.1", check);
+    restore_backup("0.1.1", check);
+}
+
+#[test]
+fn the_exports_of_all_releases_are_imported_completely() {
+    ["a55af26b", "0.1.1"].into_iter().for_each(import);
+}
+
+fn import(release: &str) {
     let cluster = Cluster::of_size(1, |_| String::new());
     let node = &cluster.nodes[0];
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/real/formats/a55af26b/export.jsonl");
-    let counts = run_json(node, &["import", file], 0);
+    let file = format!("{}/tests/real/formats/{release}/export.jsonl", env!("CARGO_MANIFEST_DIR"));
+    let counts = run_json(node, &["import", &file], 0);
     assert_eq!([&counts["imported"], &counts["expired"], &counts["props_set"]], [8, 2, 6], "{counts}");
     assert_has_data_types_and_expiry(node);
     let read = |path| get(node.http, path).expect("answered");

@@ -37,6 +37,7 @@ fn wait_for_status(cluster: &Cluster, name: &str, status: &str) {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn one_node_becomes_three_with_three_copies_and_then_five_under_load() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = Vec::from(["n1", "n2", "n3", "n4", "n5"].map(|name| Node::new(&dir, name)));
@@ -79,6 +80,7 @@ fn one_node_becomes_three_with_three_copies_and_then_five_under_load() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_join_that_cannot_end_is_refused_or_cancelled_and_the_name_joins_again() {
     let mut cluster = Cluster::of_three();
     write_keys(&cluster.nodes[0]);
@@ -117,6 +119,7 @@ fn a_join_that_cannot_end_is_refused_or_cancelled_and_the_name_joins_again() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_only_home_is_not_removed_by_mistake_while_n_is_raised() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = Vec::from(["n1", "n2", "n3"].map(|name| Node::new(&dir, name)));
@@ -138,6 +141,7 @@ fn the_only_home_is_not_removed_by_mistake_while_n_is_raised() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_founder_that_has_left_joins_again() {
     let mut cluster = Cluster::of_three();
     write_keys(&cluster.nodes[0]);
@@ -153,6 +157,7 @@ fn a_founder_that_has_left_joins_again() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn configurations_and_commands_keep_the_name_of_a_lone_founder_that_has_joined_again() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = Vec::from(["n2", "n1", "n3"].map(|name| Node::new(&dir, name)));

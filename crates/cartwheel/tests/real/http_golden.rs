@@ -54,6 +54,7 @@ fn replay(recording: &Recording) {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn keys_are_read_written_and_deleted_as_in_riak() {
     replay(&recordings::OBJECTS);
 }
@@ -64,6 +65,7 @@ fn siblings_have_the_same_format_as_in_riak() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn keys_are_listed_and_indexes_are_queried_as_in_riak() {
     replay(&recordings::LISTINGS);
 }
@@ -74,6 +76,7 @@ fn data_types_are_updated_and_returned_as_in_riak() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn properties_are_set_returned_and_reset_as_in_riak() {
     replay(&recordings::PROPS);
 }

@@ -85,6 +85,7 @@ fn cluster_behind(gate: &Arc<Gate>) -> Cluster {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_put_that_arrives_late_does_not_undo_a_later_one() {
     let gate = Arc::new(Gate::default());
     let cluster = cluster_behind(&gate);

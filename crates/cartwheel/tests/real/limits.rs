@@ -30,6 +30,7 @@ fn send_bytes(node: &Node, bytes: &[u8]) -> String {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn thousands_of_half_open_connections_do_not_stop_clients_and_need_little_memory() {
     let dir = tempfile::tempdir().expect("a directory");
     // The timeout is so long that the node must close these connections for another reason.
@@ -79,6 +80,7 @@ fn thousands_of_half_open_connections_do_not_stop_clients_and_need_little_memory
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn slow_oversized_and_invalid_requests_are_refused() {
     let dir = tempfile::tempdir().expect("a directory");
     let node = single_node(&dir, CONFIG);
@@ -159,6 +161,7 @@ fn the_memory_for_values_in_a_json_body_is_reserved_before_they_are_decoded() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_client_that_does_not_read_its_response_is_disconnected() {
     let dir = tempfile::tempdir().expect("a directory");
     let node = single_node(&dir, "body_timeout_ms = 1000");

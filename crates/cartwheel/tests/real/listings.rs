@@ -102,6 +102,7 @@ fn list_keys(bucket: &'static str) -> RpbListKeysReq {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn thousands_of_keys_are_listed_by_every_node_even_if_others_are_down() {
     let (mut cluster, pb) = three_nodes();
     write_all(pb[0], (0..KEYS).map(put_with_index_entries));
@@ -175,6 +176,7 @@ fn query(index: &'static str, min: &'static str, max: &'static str) -> RpbIndexR
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn indexes_are_queried_by_term_by_range_in_pages_and_as_a_stream() {
     let (cluster, pb) = three_nodes();
     write_all(pb[0], (0..1_200).map(put_with_index_entries));
@@ -267,6 +269,7 @@ fn index_entries_are_removed_with_their_value() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_request_during_a_stream_is_refused() {
     let dir = tempfile::tempdir().expect("a directory");
     let (_node, pb) = single_node(&dir, "");
@@ -290,6 +293,7 @@ fn a_request_during_a_stream_is_refused() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn listings_and_index_queries_need_permissions() {
     let dir = tempfile::tempdir().expect("a directory");
     let authority = Authority::new(&dir.path().join("ca"));

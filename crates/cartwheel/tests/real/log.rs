@@ -5,6 +5,7 @@ use crate::cluster::{Cluster, cartwheel, wait_until};
 use crate::http::{connect, get};
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_node_goes_on_while_nobody_reads_its_log() {
     const PIPE_BYTES: usize = 1 << 16;
     let mut cluster = Cluster::of_three();

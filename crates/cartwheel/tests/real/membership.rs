@@ -94,6 +94,7 @@ pub fn check_placement(cluster: &Cluster, keys: usize) -> Result<(), String> {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn members_join_leave_and_are_replaced_under_load() {
     let mut cluster = Cluster::of_three();
     for key in 0..KEYS {

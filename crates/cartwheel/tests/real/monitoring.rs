@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use crate::cluster::{Cluster, Node, wait_until};
+use crate::cluster::{Cluster, Node, cartwheel, wait_until};
 use crate::http::{delete, get, put, send};
 
 /// Returns the samples of `/metrics`, by name with labels. It panics if the page is malformed.
@@ -21,6 +21,7 @@ fn metrics(cluster: &Cluster, node: usize) -> BTreeMap<String, f64> {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn requests_are_counted_in_the_metrics_of_prometheus_and_of_riak() {
     let mut cluster = Cluster::of_three();
     let path = "/buckets/b/keys/k";
@@ -33,6 +34,13 @@ fn requests_are_counted_in_the_metrics_of_prometheus_and_of_riak() {
     assert_eq!(delete(cluster.http(0), path, current.vclock()).expect("answered").status, 204);
     assert_eq!(get(cluster.http(0), "/buckets/b/keys?keys=true").expect("answered").status, 200);
     let measured = metrics(&cluster, 0);
+    let printed = cartwheel().arg("--version").output().expect("the binary").stdout;
+    let build = String::from_utf8_lossy(&printed).replace(['(', ')'], "");
+    let commit = build.split_whitespace().nth(2).unwrap_or("unknown");
+    let version = env!("CARGO_PKG_VERSION");
+    assert!(
+        measured.contains_key(&format!("cartwheel_build_info{{version=\"{version}\",commit=\"{commit}\"}}"))
+    );
     let sample = |name: &str| *measured.get(name).unwrap_or_else(|| panic!("no {name} in {measured:#?}"));
     for (name, value) in [
         (r#"cartwheel_requests_total{operation="get",outcome="not_found"}"#, 1.0),
@@ -83,6 +91,7 @@ fn requests_are_counted_in_the_metrics_of_prometheus_and_of_riak() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn health_and_ready_distinguish_a_running_node_from_a_serving_one() {
     let cluster = Cluster::of_three();
     let probe = |page: &str| get(cluster.http(0), page).expect("answered");

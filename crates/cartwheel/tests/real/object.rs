@@ -38,6 +38,7 @@ fn cluster_without_repairs() -> Cluster {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_replica_that_is_behind_is_named_and_stays_behind() {
     let mut cluster = cluster_without_repairs();
     assert_eq!(of_replicas(&cluster.nodes[0], "state"), json!(["empty", "empty", "empty"]));
@@ -76,6 +77,7 @@ fn a_replica_that_is_behind_is_named_and_stays_behind() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_slow_request_is_logged_with_the_node_that_it_waited_for() {
     let cluster = Cluster::of_three_with(&["slow_request_ms = 50"]);
     cluster.nodes[2].signal(Signal::STOP);

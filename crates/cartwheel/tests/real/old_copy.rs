@@ -10,6 +10,7 @@ const BRIEF_RETENTION: &[&str] =
 
 /// An old copy can contain keys that were deleted since, and whose tombstones all nodes have removed.
 #[test]
+#[ignore = "second tier: slow"]
 fn an_old_copy_of_a_disk_is_set_aside_and_deleted_keys_do_not_return() {
     let mut cluster = Cluster::of_three_with(BRIEF_RETENTION);
     for path in [DELETED, KEPT] {
@@ -54,6 +55,7 @@ fn an_old_copy_of_a_disk_is_set_aside_and_deleted_keys_do_not_return() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn writes_that_only_an_old_copy_holds_reach_the_other_nodes_before_it_is_set_aside() {
     let mut cluster = Cluster::of_three_with(BRIEF_RETENTION);
     assert!(cluster.nodes[2].terminate().success());
@@ -79,6 +81,7 @@ fn writes_that_only_an_old_copy_holds_reach_the_other_nodes_before_it_is_set_asi
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn young_copies_keep_their_new_writes_and_bring_no_deleted_key_back() {
     let mut cluster = Cluster::of_three();
     assert_eq!(

@@ -54,6 +54,7 @@ fn a_killed_node_receives_the_writes_that_it_missed() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn an_unmet_quorum_is_an_error_with_the_number_of_replicas() {
     let mut cluster = Cluster::of_three();
     cluster.nodes[1].kill();
@@ -78,6 +79,7 @@ fn a_cleanly_stopped_node_continues_with_its_old_state() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_node_that_lost_its_disk_recovers_all_keys_without_any_read() {
     let mut cluster = Cluster::of_three();
     for key in 0..KEYS {
@@ -101,6 +103,7 @@ fn a_node_that_lost_its_disk_recovers_all_keys_without_any_read() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_delete_without_a_context_needs_no_read_quorum() {
     let mut cluster = Cluster::of_three();
     assert_eq!(
@@ -119,6 +122,7 @@ fn a_delete_without_a_context_needs_no_read_quorum() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_node_is_ok_to_stop_only_while_the_others_hold_everything() {
     let mut cluster = Cluster::of_three();
     let ask = |cluster: &Cluster, words: &[&str]| {

@@ -75,6 +75,7 @@ fn the_numbers_of_one_node_are_not_shown_as_those_of_another() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn changes_can_be_staged_before_they_are_possible_and_only_the_current_plan_is_committed() {
     let cluster = Cluster::of_three();
     let node = &cluster.nodes[0];
@@ -113,6 +114,7 @@ fn changes_can_be_staged_before_they_are_possible_and_only_the_current_plan_is_c
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn every_status_command_prints_text_and_json() {
     let cluster = Cluster::of_three();
     let node = &cluster.nodes[0];

@@ -29,6 +29,7 @@ fn hang_up(stream: &TcpStream) {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn after_a_pause_only_writes_whose_clients_still_wait_are_done() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut node = Node::new(&dir, "n1");

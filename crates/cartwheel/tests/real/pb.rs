@@ -189,6 +189,7 @@ fn a_client_reads_writes_and_deletes_the_same_data_as_over_http() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_preflist_contains_the_available_homes_of_a_key() {
     let (mut cluster, pb) = three_nodes();
     let mut client = Client::connect(pb[0]);

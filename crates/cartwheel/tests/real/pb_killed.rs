@@ -24,6 +24,7 @@ fn send_all(client: &mut Client) {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn pipelined_requests_are_answered_in_order() {
     let dir = tempfile::tempdir().expect("a directory");
     let (mut node, pb) = single_node(&dir, "");
@@ -56,6 +57,7 @@ fn pipelined_requests_are_answered_in_order() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_killed_node_is_replaced_by_fallbacks() {
     let (mut cluster, pb) = three_nodes();
     let mut client = Client::connect(pb[0]);

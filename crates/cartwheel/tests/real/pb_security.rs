@@ -48,6 +48,7 @@ fn log_in(client: &mut Client, user: &str, password: &str) -> Result<u8, String>
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn clients_need_tls_then_authentication_then_permissions() {
     let dir = tempfile::tempdir().expect("a directory");
     let authority = Authority::new(&dir.path().join("ca"));
@@ -89,6 +90,7 @@ fn clients_need_tls_then_authentication_then_permissions() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn wrong_passwords_and_early_requests_end_the_connection() {
     let dir = tempfile::tempdir().expect("a directory");
     let authority = Authority::new(&dir.path().join("ca"));
@@ -136,6 +138,7 @@ fn without_security_starttls_and_authentication_are_refused() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_connection_ends_when_the_password_of_its_user_changes() {
     let dir = tempfile::tempdir().expect("a directory");
     let authority = Authority::new(&dir.path().join("ca"));

@@ -85,6 +85,7 @@ fn an_address_in_use_is_named() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn data_in_use_is_not_opened_twice() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut node = single_node(&dir);

@@ -32,6 +32,7 @@ impl Cluster {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn keys_with_few_replicas_are_found_after_a_member_has_left_and_after_n_val_was_raised() {
     let mut cluster = Cluster::of_three();
     cluster.start_new_node("n4");

@@ -31,6 +31,7 @@ fn rows(path: &Path) -> BTreeSet<Vec<String>> {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_same_requests_fail_on_real_nodes_and_in_the_simulator() {
     let dir = tempfile::tempdir().expect("a directory");
     std::fs::write(dir.path().join("two-down.toml"), TWO_DOWN).expect("written");

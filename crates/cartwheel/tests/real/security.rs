@@ -73,6 +73,7 @@ pub fn node_with_users_and_grants(dir: &TempDir, authority: &Authority, grants: 
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn users_can_only_do_what_they_have_permissions_for() {
     let dir = tempfile::tempdir().expect("a directory");
     let authority = Authority::new(&dir.path().join("ca"));
@@ -142,6 +143,7 @@ fn users_can_only_do_what_they_have_permissions_for() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn operators_authenticate_with_a_password_and_grants_can_change_at_runtime() {
     let dir = tempfile::tempdir().expect("a directory");
     let authority = Authority::new(&dir.path().join("ca"));

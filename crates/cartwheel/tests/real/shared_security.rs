@@ -66,6 +66,7 @@ fn add_users(n1: &Node) {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn users_are_shared_by_all_nodes_survive_restarts_and_operators_are_warned_before_a_lockout() {
     let dir = tempfile::tempdir().expect("a directory");
     let authority = Authority::new(&dir.path().join("ca"));

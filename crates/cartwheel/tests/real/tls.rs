@@ -35,6 +35,7 @@ fn configure_node(dir: &TempDir, cluster: &str, name: &str, node: &Node, tables:
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_cluster_with_tls_rejects_unknown_peers_and_both_sides_log_the_reason() {
     let dir = tempfile::tempdir().expect("a directory");
     let [ours, theirs] = ["ours", "theirs"].map(|name| Authority::new(&dir.path().join(name)));
@@ -101,6 +102,7 @@ fn has_logged(node: &Node, what: &str) -> bool {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn certificates_are_replaced_while_the_node_runs() {
     let dir = tempfile::tempdir().expect("a directory");
     let [old, new] = ["old", "new"].map(|name| Authority::new(&dir.path().join(name)));

@@ -26,6 +26,7 @@ impl Node {
 const KEY: &str = "/types/carts/buckets/b/keys/k";
 
 #[test]
+#[ignore = "second tier: slow"]
 fn bucket_types_survive_restarts_and_reach_all_nodes_including_new_ones() {
     let mut cluster = Cluster::of_three();
     let [n1, n2, n3] = cluster.nodes.as_slice() else { panic!("the cluster has three nodes") };
@@ -83,6 +84,7 @@ fn bucket_types_survive_restarts_and_reach_all_nodes_including_new_ones() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn with_riaks_defaults_only_buckets_with_a_type_return_siblings() {
     let cluster = Cluster::of_three_with(&["riak_defaults = true"]);
     let n1 = &cluster.nodes[0];
@@ -104,6 +106,7 @@ fn with_riaks_defaults_only_buckets_with_a_type_return_siblings() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn commands_print_the_same_output_as_in_riak() {
     let cluster = Cluster::of_three();
     let n1 = &cluster.nodes[0];

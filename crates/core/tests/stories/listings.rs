@@ -127,6 +127,7 @@ fn other_homes_replace_a_node_that_stops_answering_during_a_listing() {
 /// During the listing, each node that has sent a page to n1 fails before the next one. It is back when another node has
 /// taken its place.
 #[test]
+#[ignore = "second tier: slow"]
 fn homes_that_fail_one_after_the_other_do_not_end_a_listing() {
     let mut cluster = TestCluster::new(5);
     fill(&mut cluster, 24_000);

@@ -75,36 +75,43 @@ fn concurrent_puts_are_all_kept() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_node_that_returns_loses_no_write() {
     check(RETURN, None);
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_deleted_value_stays_deleted() {
     check(DELETE, None);
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_repeated_delete_spares_a_later_put() {
     check(LATE_DELETE, None);
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_forwarded_put_stays_deleted() {
     check(FORWARD, None);
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_reaped_key_stays_deleted() {
     check(REAPING, None);
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn only_a_later_attempt_outlives_a_delete() {
     check(RETRY, Some(Exemption::LaterAttempt));
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn an_increment_counts_once() {
     check(COUNTER, None);
 }
@@ -115,16 +122,19 @@ fn only_a_repeated_increment_outlives_a_delete() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn only_a_repeated_add_outlives_a_remove() {
     check(SET, Some(Exemption::RepeatedChange));
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_concurrent_add_and_remove_both_take_effect() {
     check(SET_RACE, None);
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn values_expire_on_time() {
     check(EXPIRY, None);
 }

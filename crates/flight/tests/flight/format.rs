@@ -83,6 +83,7 @@ fn written_inputs_can_be_read() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn every_prefix_of_a_file_reads_as_a_prefix_of_the_inputs() {
     fn holds(inputs: Vec<AnyRecordedInput>) -> bool {
         let inputs = &inputs[..inputs.len().min(12)];
@@ -103,6 +104,7 @@ fn every_prefix_of_a_file_reads_as_a_prefix_of_the_inputs() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_changed_byte_is_detected_and_damages_only_its_frame() {
     fn holds(inputs: Vec<AnyRecordedInput>, at: usize, by: u8) -> bool {
         let (mut file, all) = (segment(&inputs), number_inputs(&inputs));

@@ -40,16 +40,19 @@ fn check_all_boots(values: Values) {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn every_boot_of_a_swarm_re_executes_with_equal_outputs() {
     check_all_boots(Values::Whole);
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn every_boot_re_executes_with_equal_outputs_if_only_hashes_are_recorded() {
     check_all_boots(Values::Hashes);
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn boots_with_large_data_types_re_execute() {
     for (seed, values) in [(0, Values::Whole), (1, Values::Whole), (2, Values::Hashes)] {
         let run = record_file(&swarm::large_data_types_file(seed), seed, values, UNLIMITED, &mut |_, _| None);
@@ -78,6 +81,7 @@ fn each_segment_has_the_bases_of_its_differences() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_recording_of_hashes_contains_no_values() {
     let mut written = Vec::new();
     let run = record_simulation(&swarm::scenario(2), 2, Values::Hashes, UNLIMITED, &mut |_, input| {
@@ -122,6 +126,7 @@ cartwheel_laws::laws! {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_changed_input_is_found_and_named() {
     // One put is recorded as a get.
     let (mut changed, mut count) = (None, 0);
@@ -164,6 +169,7 @@ fn a_changed_input_is_found_and_named() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn other_settings_cause_a_difference() {
     let run = record_simulation(&swarm::scenario(4), 4, Values::Whole, UNLIMITED, &mut |_, _| None);
     let mut boot = boots(&run).swap_remove(0);
@@ -178,6 +184,7 @@ fn other_settings_cause_a_difference() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_inputs_after_a_difference_are_executed() {
     let run = record_simulation(&swarm::scenario(4), 4, Values::Whole, UNLIMITED, &mut |_, _| None);
     let mut boot = boots(&run).swap_remove(0);
@@ -194,6 +201,7 @@ fn the_inputs_after_a_difference_are_executed() {
 
 /// The core panics at a storage completion that it has not asked for.
 #[test]
+#[ignore = "second tier: slow"]
 fn the_inputs_after_a_panic_are_read() {
     let unexpected = StorageCompletion::Saved { ticket: Ticket(u64::MAX), result: Ok(()) };
     let run = record_simulation(&swarm::scenario(1), 1, Values::Whole, UNLIMITED, &mut |number, _| {

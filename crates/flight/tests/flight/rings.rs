@@ -65,6 +65,7 @@ fn the_oldest_segments_are_deleted_and_the_others_can_still_be_read() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn inputs_after_a_missing_segment_are_read_but_not_executed() {
     let scenario = swarm::scenario(4);
     let run = record_simulation(
@@ -96,6 +97,7 @@ fn inputs_after_a_missing_segment_are_read_but_not_executed() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn segments_are_numbered_through_all_starts() {
     let run = record_simulation(&swarm::scenario(1), 1, Values::Whole, UNLIMITED, &mut |_, _| None);
     for node in files(run.dir.path()) {
@@ -109,6 +111,7 @@ fn segments_are_numbered_through_all_starts() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_recorder_leaves_the_reserved_disk_space_to_the_store() {
     let several = Limits { bytes_max: 1 << 20, free_min: 0 };
     let run = record_simulation(&swarm::scenario(4), 4, Values::Whole, several, &mut |_, _| None);
@@ -130,6 +133,7 @@ fn a_recorder_leaves_the_reserved_disk_space_to_the_store() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn boots_keep_their_order_if_the_clock_was_set_back() {
     let run = record_simulation(&swarm::scenario(1), 1, Values::Whole, UNLIMITED, &mut |_, _| None);
     let found = find(&[run.dir.path().to_owned()]).expect("a recording");

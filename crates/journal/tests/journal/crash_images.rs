@@ -10,6 +10,7 @@ const IMAGES: u64 = 5_000;
 const CUTS: usize = 4;
 
 #[test]
+#[ignore = "second tier: slow"]
 fn synced_batches_survive_every_power_cut() {
     for seed in 0..IMAGES {
         survives_cuts(seed, |_, _| ());
@@ -17,6 +18,7 @@ fn synced_batches_survive_every_power_cut() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn synced_batches_survive_failed_syncs_and_full_disks_before_a_power_cut() {
     for seed in 0..IMAGES {
         survives_cuts(seed, |directory, rng| match rng.below(3) {

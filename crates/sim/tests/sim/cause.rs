@@ -40,6 +40,7 @@ fn planted(name: &str) -> Scenario {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn each_chain_tells_the_mechanism_and_names_events_of_the_trace() {
     for (name, mechanism) in MECHANISMS {
         let scenario = planted(name);
@@ -193,6 +194,7 @@ pub fn failing(name: &str) -> (ScenarioFile, Report) {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_chain_names_the_faults_that_touched_its_write_or_request_and_no_others() {
     for (name, says, harmless) in FAILURES {
         let (scenario, report) = failing(name);
@@ -254,6 +256,7 @@ fn a_green_run_has_no_cause() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn listing_the_random_faults_does_not_change_a_run() {
     for seed in 0..12 {
         let scenario = swarm::scenario(seed);

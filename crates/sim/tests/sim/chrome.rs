@@ -23,6 +23,7 @@ fn position_of(event: &Value) -> (u64, u64, u64) {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn each_arrow_has_two_ends_and_both_are_in_slices() {
     let events = trace_run(3);
     let slices: BTreeMap<_, f64> =
@@ -45,6 +46,7 @@ fn each_arrow_has_two_ends_and_both_are_in_slices() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn slices_do_not_overlap() {
     let mut last: BTreeMap<(u64, u64), f64> = BTreeMap::new();
     for slice in events_of(&trace_run(3), "X") {
@@ -56,6 +58,7 @@ fn slices_do_not_overlap() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn spans_end_and_faults_are_instants() {
     let events = trace_run(3);
     let mut open: BTreeMap<String, Vec<&Value>> = BTreeMap::new();

@@ -19,6 +19,7 @@ fn equal_seeds_give_equal_reports_and_different_seeds_different_ones() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_number_of_threads_does_not_matter() {
     let digests = |threads| {
         let seen = std::sync::Mutex::new(Vec::new());
@@ -35,6 +36,7 @@ fn the_number_of_threads_does_not_matter() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_explicit_scenario_of_a_run_repeats_the_run() {
     for seed in 0..10 {
         let (report, explicit) = run_and_spell_out(&swarm::scenario(seed), seed);
@@ -47,6 +49,7 @@ fn the_explicit_scenario_of_a_run_repeats_the_run() {
 
 /// The scenarios cover all kinds of workloads, all ways to choose keys, and crashing clients.
 #[test]
+#[ignore = "second tier: slow"]
 fn explicit_scenarios_repeat_runs_of_all_workloads() {
     let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sim-scenarios/workloads");
     for entry in std::fs::read_dir(directory).unwrap() {

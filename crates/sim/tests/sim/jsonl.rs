@@ -6,6 +6,7 @@ use cartwheel_sim::trace::Format;
 use cartwheel_sim::{run, run_recorded, swarm};
 
 #[test]
+#[ignore = "second tier: slow"]
 fn recording_does_not_change_a_run() {
     for seed in 0..8 {
         let scenario = swarm::scenario(seed);

@@ -133,6 +133,7 @@ fn a_run_measures_bytes_detection_and_removals() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn forgetting_old_writes_changes_no_ruling() {
     let faults = "[nemesis]\nevery = '2s'\nlasts = '500ms'\ncrash = 1\npartition = 1";
     for setting in ["", "last_write_wins = true"] {

@@ -33,6 +33,7 @@ fn under_faults() -> ScenarioFile {
 
 /// `ci/fuzz.sh` runs 2,000 seeds.
 #[test]
+#[ignore = "second tier: slow"]
 fn histories_under_random_faults_are_linearizable_and_digests_repeat() {
     let (scenario, mut digests, mut counters) = (under_faults(), BTreeSet::new(), BTreeSet::new());
     for seed in 0..40 {

@@ -166,6 +166,7 @@ fn sizes_a_changing_rate_and_a_slow_disk_show_in_the_figures() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn each_row_of_a_file_is_one_request() {
     use RequestKind::{Delete, Get, Put};
     let listed =

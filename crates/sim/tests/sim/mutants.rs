@@ -5,6 +5,7 @@ use cartwheel_sim::streams::{Component, Streams};
 use cartwheel_sim::{run_and_spell_out, swarm};
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_mutated_scenario_is_valid_and_stays_within_the_fault_budget() {
     let spelled_out = |seed| run_and_spell_out(&swarm::scenario(seed), seed).1;
     let (base, donor) = (spelled_out(3), spelled_out(4));

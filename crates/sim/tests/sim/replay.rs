@@ -61,6 +61,7 @@ fn the_end_of_a_replay_is_the_end_of_the_run() {
 
 /// A few runs are enough to see every part of a situation.
 #[test]
+#[ignore = "second tier: slow"]
 fn the_state_shows_siblings_hints_suspicions_and_messages() {
     let mut found = [false; 6];
     let has_carts = |seed: &u64| matches!(swarm::scenario(*seed).workload.kind, KindSpec::Cart { .. });

@@ -35,6 +35,7 @@ fn check_file(scenario: &ScenarioFile, report: &Report) {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn any_scenario_has_the_same_digest_after_it_was_written_and_read() {
     static HAS_SHRUNK: AtomicBool = AtomicBool::new(false);
     fn law(seed: u64, fills_reads: Option<bool>, wait_ms: Option<u8>) {

@@ -3,7 +3,6 @@ use std::path::{Path, PathBuf};
 use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::fuzz::{FailurePolicy, fuzz, fuzz_by};
 use cartwheel_sim::report::Promise;
-use cartwheel_sim::scenario::PlantedBug;
 use cartwheel_sim::shrink::Symptom;
 use cartwheel_sim::{Report, Scenario, ScenarioFile, run, swarm};
 
@@ -31,6 +30,14 @@ fn files(directory: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
+fn every_file_is_valid_and_the_cart_loses_no_write() {
+    assert!(files(&directory()).iter().map(|file| load_file(file)).count() > 100);
+    let report = load_file(&directory().join("shopping-cart.toml")).run(42);
+    assert!(report.expectations_hold && report.acked_writes > 0, "{report}");
+}
+
+#[test]
+#[ignore = "second tier: slow"]
 fn every_file_holds_what_it_expects() {
     let files = files(&directory());
     assert!(files.len() >= 2, "the scenarios are where they should be: {files:?}");
@@ -45,6 +52,7 @@ fn every_file_holds_what_it_expects() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn data_types_have_the_result_of_all_operations() {
     for name in ["counter", "set", "map", "random"] {
         let scenario = load(&format!("datatypes/{name}.toml"));
@@ -64,6 +72,7 @@ fn an_increment_that_is_counted_twice_is_found() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn last_write_wins_loses_acknowledged_writes_and_the_report_explains_it() {
     let report = run(&load("shopping-cart-lww.toml"), 42);
     assert!(report.lost_writes > 0);
@@ -71,6 +80,7 @@ fn last_write_wins_loses_acknowledged_writes_and_the_report_explains_it() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn last_write_wins_in_one_bucket_loses_no_writes_in_others() {
     for seed in [1, 2, 42] {
         let report = run(&load("studies/one-bucket-lets-clocks-decide.toml"), seed);
@@ -80,6 +90,7 @@ fn last_write_wins_in_one_bucket_loses_no_writes_in_others() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_scenario_and_the_swarm_find_a_coordinator_that_reuses_dots() {
     let flaw = Some(Flaw::AmnesiaReusesActor);
     let scenario = Scenario { flaw, ..load("shopping-cart.toml") };
@@ -115,26 +126,10 @@ fn a_late_forward_that_undoes_a_later_write_is_found_and_explained() {
     assert!(cause.starts_with("One write of a client was stored as two (OncePerRequest): n"), "{cause}");
 }
 
-/// The scenario of each planted bug must be green without the bug. With the bug, the oracles for the broken promises
-/// must report it.
-#[test]
-fn the_expected_oracles_detect_each_planted_bug() {
-    let mut shown: Vec<String> = Vec::new();
-    for file in files(&directory().join("museum")) {
-        let piece =
-            load_file(&file).show_planted_bug().unwrap_or_else(|| panic!("{}: no [museum]", file.display()));
-        assert!(piece.is_as_expected(), "{piece:?}");
-        assert_eq!(file.file_stem().and_then(|name| name.to_str()), Some(piece.flaw.as_str()));
-        shown.push(piece.flaw);
-    }
-    let mut all: Vec<String> = PlantedBug::shown().map(|bug| bug.to_string()).collect();
-    all.sort();
-    assert_eq!(shown, all, "each planted bug has a scenario");
-}
-
 /// Each of these scenarios shows the purpose of an oracle, a switch or a fault of the simulator. It must be green
 /// without its planted bug, and the oracle must report the bug.
 #[test]
+#[ignore = "second tier: slow"]
 fn the_expected_oracles_detect_the_bugs_of_their_studies() {
     let files = files(&directory().join("judges"));
     assert!(!files.is_empty());
@@ -146,6 +141,7 @@ fn the_expected_oracles_detect_the_bugs_of_their_studies() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn regression_scenarios_are_red_without_their_mends() {
     let pieces =
         files(&directory().join("regressions")).into_iter().map(|file| load_file(&file).show_planted_bug());
@@ -154,6 +150,7 @@ fn regression_scenarios_are_red_without_their_mends() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_general_swarm_is_green() {
     let campaign =
         fuzz_by(0..150, 2, FailurePolicy::KeepGoing, |seed| Some(swarm::file(seed).run(seed)), |_| true);

@@ -32,6 +32,7 @@ fn beginning(step: &Value) -> String {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn shiviz_reads_valid_vector_clocks() {
     let (_, recording) = run_recorded(&swarm::scenario(3), 3);
     let [shiviz, json] = [Format::Shiviz, Format::JsonLines].map(|format| {

@@ -32,6 +32,7 @@ fn check_shrinking(flaw: Flaw, scenario: Scenario, seed: u64, runs_max: u64) {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_failing_seed_shrinks_to_a_small_file_that_needs_the_planted_bug() {
     let mut scenario = swarm::scenario(2);
     // This seed fails in the wanted way only without killed processes.
@@ -42,6 +43,7 @@ fn a_failing_seed_shrinks_to_a_small_file_that_needs_the_planted_bug() {
 /// The failure needs the coincidence of a lost record, a read, a delete and a late message. Many faults and visits
 /// that have nothing to do with it follow.
 #[test]
+#[ignore = "second tier: slow"]
 fn shrinking_keeps_a_rare_coincidence() {
     let file = concat!(
         env!("CARGO_MANIFEST_DIR"),
@@ -61,6 +63,7 @@ fn shrinking_keeps_a_rare_coincidence() {
 
 /// The failure needs a cluster in which all members are homes and one more node joins. So no member can go.
 #[test]
+#[ignore = "second tier: slow"]
 fn a_cluster_without_fallbacks_keeps_its_homes() {
     check_shrinking(Flaw::ClaimIgnoresWrap, swarm::scenario(34), 34, 600);
 }
@@ -72,6 +75,7 @@ fn a_green_run_is_not_shrunk() {
 
 /// Each of these has a smaller relative that fails for another reason, such as the only node that loses its disk.
 #[test]
+#[ignore = "second tier: slow"]
 fn a_shrunk_run_keeps_its_quorums_and_its_kind_of_cause() {
     for (name, says) in [
         ("lost-fallbacks", ["loses its disk", "cut off"]),

@@ -7,7 +7,7 @@
 use std::path::{Path, PathBuf};
 
 use cartwheel_sim::report::Counter;
-use cartwheel_sim::scenario::Span;
+use cartwheel_sim::scenario::{PlantedBug, Span};
 use cartwheel_sim::{Report, Scenario, ScenarioFile, run, swarm};
 
 fn scenarios(directory: &str) -> Vec<(PathBuf, ScenarioFile)> {
@@ -46,10 +46,16 @@ fn fixed_bugs_do_not_return() {
 
 #[test]
 fn scenarios_of_planted_bugs_are_red_only_with_the_bug() {
+    let mut shown = Vec::new();
     for (file, scenario) in scenarios("museum") {
         let piece = scenario.show_planted_bug().expect("the planted bug is in the museum");
         assert!(piece.is_as_expected(), "{}: {piece:?}", file.display());
+        assert_eq!(file.file_stem().and_then(|name| name.to_str()), Some(piece.flaw.as_str()));
+        shown.push(piece.flaw);
     }
+    let mut all: Vec<String> = PlantedBug::shown().map(|bug| bug.to_string()).collect();
+    all.sort();
+    assert_eq!(shown, all, "each planted bug has a scenario");
 }
 
 /// The counters that the seeds below must reach together. A green run without any hints, for example, proves nothing

@@ -41,6 +41,9 @@ use super::EngineError;
 
 pub const KEY_BYTES_MAX: usize = u16::MAX as usize;
 
+/// The library and its format of tables log through `log`. The store reports each damaged block itself.
+pub const LOG_FILTER: &str = "lsm_tree=warn,lsm_tree::table::block=off,sfa=warn";
+
 /// The sequence number that tells `lsm-tree` that earlier versions of all keys can be dropped. No reader needs them,
 /// because each reader holds the tables that it reads.
 const DROP_OLD_VERSIONS: SeqNo = SeqNo::MAX >> 1;

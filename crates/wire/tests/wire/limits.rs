@@ -77,6 +77,7 @@ fn too_many_siblings_are_neither_encoded_nor_decoded() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_too_long_past_is_neither_encoded_nor_decoded() {
     let version = version(dot(1, 1), vector(VECTOR_ENTRIES_MAX + 1));
     let record = Record { siblings: Siblings::from_versions(vec![version]), ..Record::default() };

@@ -1,6 +1,7 @@
 use super::{directory, read_file, run_refused, run_six, run_successfully};
 
 #[test]
+#[ignore = "second tier: slow"]
 fn merged_shards_equal_the_whole_table() {
     let directory = directory();
     let here = directory.path();

@@ -30,7 +30,7 @@ fn write(directory: &Path, name: &str, text: &str) {
 }
 
 fn simulate(directory: &Path, args: &[&str]) -> Option<i32> {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_cartwheel"));
+    let mut command = Command::new(crate::binary());
     command
         .args(["sim", "run", "study/played.toml"])
         .args(args)

@@ -48,7 +48,7 @@ fn a_row_has_the_same_values_as_a_single_run() {
         run_successfully(here, &["small.toml", "--vary", "network.loss=0.2", "--seeds", "7..8", "--json"]);
     let row: serde_json::Value = serde_json::from_str(&rows).unwrap();
     std::fs::write(here.join("alone.toml"), format!("{SCENARIO}[network]\nloss = 0.2\n")).unwrap();
-    let alone = std::process::Command::new(env!("CARGO_BIN_EXE_cartwheel"))
+    let alone = std::process::Command::new(crate::binary())
         .args(["sim", "run", "alone.toml", "--seed", "7", "--json"])
         .current_dir(here)
         .output()
@@ -87,6 +87,7 @@ fn failed_expectations_are_recorded_and_not_an_error() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn only_overlapping_quorums_have_no_stale_reads() {
     let scenario =
         std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sim-scenarios/sweeps/quorums.toml");

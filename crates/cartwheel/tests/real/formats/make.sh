@@ -67,6 +67,13 @@ if can_export; then
     "$cartwheel" export "$here/export.jsonl" --node http://127.0.0.1:8001
     put -d over "$keys/expired-before?ttl=1"
 fi
+# From 0.1.1 on, the journal has the later changes of a large set as amendments. So the node is killed, and leaves its journal.
+signal=TERM
+if [ "$("$cartwheel" -V)" != "cartwheel 0.1.0" ]; then
+    signal=KILL
+    post types/sets/buckets/b/datatypes/large "{\"add_all\":[$(seq -s, -f '"%0100g"' 200)]}"
+    for element in a b c d; do post types/sets/buckets/b/datatypes/large "{\"add\":\"$element\"}"; done
+fi
 put -d gone "$keys/deleted"
 # From now on, n1 stores hints for n2, and does not remove any tombstones.
 kill -9 $n2
@@ -75,7 +82,7 @@ curl -sf -X DELETE -H "X-Riak-Vclock: $context" "$keys/deleted?w=1&r=1"
 put -d owed "$keys/owed?w=1"
 sleep 3
 "$cartwheel" cluster backup old --node http://127.0.0.1:8001
-kill $n1
+kill -s $signal $n1
 wait $n1 || true
 tar -C n1 -Sc data | gzip -9 >"$here/data.tar.gz"
 tar -C n1/backups -Sc old | gzip -9 >"$here/backup.tar.gz"

@@ -1,0 +1,20 @@
+#!/usr/bin/env bash
+# Runs the tests that need minutes, or more than Rust and a C compiler. It installs nothing, and fails at once if a tool is missing.
+#
+#   ci/second-tier.sh [rust]      `rust` runs only the tests that `cargo test` ignores. These need strace, and no root
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+if [ "${1-}" != rust ]; then
+  ci/tools.sh
+  ci/real-cluster.sh
+  ci/scripts.sh
+fi
+command -v strace >/dev/null || { echo "strace is missing: install it"; exit 1; }
+
+cargo build --release --quiet --locked
+CARTWHEEL_BINARY=$(realpath "${CARGO_TARGET_DIR:-target}/release/cartwheel")
+export CARTWHEEL_BINARY
+# The tests of the command only start that binary, so they need no optimization. `ci/one-fault.sh` runs the one that is skipped.
+ci/test.sh --lib --bins --test commands --test real -- --ignored --skip one_fault_trial
+ci/test.sh --exclude cartwheel --profile optimized --test '*' -- --ignored

@@ -1,0 +1,37 @@
+#!/usr/bin/env bash
+# Fails if a tool of the second tier of tests or of the lints is missing, and names it.
+#
+#   ci/tools.sh [install]      `install` first installs what is missing: Debian's packages for the system, and all else below target/ and ci/
+set -euo pipefail
+cd "$(dirname "$0")/.."
+tools=$(realpath -m "${CARGO_TARGET_DIR:-target}")/script-tools
+PATH=$PATH:$tools/bin:$tools/conda/bin
+
+has() { command -v "$1" >/dev/null; }
+run() { echo "ci/tools.sh: $*"; "$@" >/dev/null; }
+
+missing_packages() {
+  has strace || echo strace
+  has ip || echo iproute2
+  [ -e /usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1 ] || echo faketime
+  has chromium || has google-chrome || echo chromium fonts-dejavu-core
+  has python3 || echo python3-venv
+  has npm || echo npm
+}
+
+if [ "${1-}" = install ]; then
+  read -r -d '' -a packages < <(missing_packages) || true
+  [ ${#packages[@]} = 0 ] || { run apt-get -qq update; run apt-get -qq install -y --no-install-recommends "${packages[@]}"; }
+  [ -x "$tools/bin/pip" ] || run python3 -m venv "$tools"
+  run "$tools/bin/pip" install --quiet maturin mypy ruff h11 time-machine urllib3 -r python/requirements-test.txt
+  run npm install --silent --no-package-lock --prefix ci
+  { has actionlint && has cargo-deny; } || run micromamba create -y -q -p "$tools/conda" -c conda-forge actionlint cargo-deny
+fi
+
+missing=$(
+  missing_packages
+  for tool in maturin mypy ruff pytest; do [ -x "$tools/bin/$tool" ] || echo $tool; done
+  for tool in actionlint cargo-deny; do has $tool || echo $tool; done
+  [ -x ci/node_modules/.bin/eslint ] || echo eslint
+)
+[ -z "$missing" ] || { echo "these tools are missing:" $missing; echo "\`ci/tools.sh install\` installs them"; exit 1; }
