@@ -84,7 +84,7 @@ else
   pass unit cartwheel-core --lib "$unoptimised" -- -- "${slow[@]/#/--skip=}"
   pass stories cartwheel-core --test=stories "$unoptimised" -- -- --include-ignored --skip=schedules::
 fi
-pass smoke cartwheel-sim --test=sim -- -- smoke::
+pass smoke cartwheel-sim --test=sim -- -- --include-ignored smoke::
 
 echo "== result"
 outcome() { cat "$work"/pass-*/mutants.out/"$1".txt | { grep "^$2:" || true; } | sort -u; }

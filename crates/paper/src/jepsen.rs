@@ -215,6 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "second tier: slow"]
     fn last_write_wins_loses_most_adds_and_siblings_lose_none() {
         let [acked, lost, _] = count(&RUNS[0].scenario(5), 1);
         assert!(acked == 2_000 && HEALTHY.accepted.contains(&(lost as f64 / 2_000.0)), "{lost} of {acked}");

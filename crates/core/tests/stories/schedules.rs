@@ -70,6 +70,7 @@ fn check(story: Story, known: Option<Exemption>) {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn concurrent_puts_are_all_kept() {
     check(PUTS, None);
 }

@@ -208,6 +208,7 @@ fn a_chain_names_the_faults_that_touched_its_write_or_request_and_no_others() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn other_seeds_name_no_harmless_fault() {
     let (scenario, report) = failing("fault-of-another-key");
     let cause = scenario.explain(&report, &Effort { seeds: Some(6), ..EFFORT }).unwrap();

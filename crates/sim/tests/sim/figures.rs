@@ -55,6 +55,7 @@ fn reads_of_the_simulator_are_not_counted() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_node_that_crashes_while_it_is_down_stays_down_until_the_later_end() {
     for second in ["crash", "restart", "wipe_disk"] {
         let tables = format!(

@@ -114,6 +114,7 @@ fn a_read_policy_saves_messages_but_weakens_no_quorum() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_run_measures_bytes_detection_and_removals() {
     let faults = "[[fault]]\ncrash = { at = '1s', lasts = '12s', node = 2 }";
     let report = run(&scenario(12, &format!("nodes = 5\n{CARTS}{faults}")), 1);

@@ -25,6 +25,7 @@ const WEAK: &str = "r = 1\nw = 1\nreplica_timeout = '500ms'\n[network]\npublishe
 const OVERLOADED: &str = "[workload.counters]\nclients = 10\nkeys = 2\nread = 0.8\nrate = 9000";
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_session_guarantees_are_counted_as_the_rows_show_them_also_if_visits_wait() {
     let (report, rows) = rows(&scenario(1, &format!("{WEAK}{OVERLOADED}")), |row| {
         ((row.client, row.key.to_owned()), row.write, row.returned.iter().max().copied(), row.staleness)

@@ -21,12 +21,14 @@ fn outcomes(scenario: &Scenario, seconds: &Range<u64>) -> Vec<(&'static str, u64
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn all_requests_succeed_again_soon_after_a_stall() {
     let rows = outcomes(&STALL.parse().unwrap(), &(15..20));
     assert!(rows.len() > 1_000 && rows.iter().all(|(outcome, _)| *outcome == "ok"), "{rows:?}");
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn at_twice_the_capacity_the_cluster_serves_most_of_it_and_refuses_the_rest_quickly() {
     let mut scenario: Scenario =
         STALL.replace("rate = 267", &format!("rate = {}", 2 * CAPACITY)).parse().unwrap();

@@ -31,7 +31,8 @@ fn files(directory: &Path) -> Vec<PathBuf> {
 
 #[test]
 fn every_file_is_valid_and_the_cart_loses_no_write() {
-    assert!(files(&directory()).iter().map(|file| load_file(file)).count() > 100);
+    let scenarios: Vec<ScenarioFile> = files(&directory()).iter().map(|file| load_file(file)).collect();
+    assert!(scenarios.len() > 100);
     let report = load_file(&directory().join("shopping-cart.toml")).run(42);
     assert!(report.expectations_hold && report.acked_writes > 0, "{report}");
 }
@@ -63,6 +64,7 @@ fn data_types_have_the_result_of_all_operations() {
 
 /// With the planted bug, a second coordinator counts an increment again if a client repeats it there.
 #[test]
+#[ignore = "second tier: slow"]
 fn an_increment_that_is_counted_twice_is_found() {
     let flaw = Some(Flaw::RetryNewCoordinator);
     let scenario = Scenario { flaw, ..load("datatypes/counter.toml") };
@@ -113,6 +115,7 @@ fn the_scenario_and_the_swarm_find_a_coordinator_that_reuses_dots() {
 /// Both the scenario and the swarm must find the bug. The swarm expects lost writes in buckets that return only one
 /// value, so the explanation must not name one of these.
 #[test]
+#[ignore = "second tier: slow"]
 fn a_late_forward_that_undoes_a_later_write_is_found_and_explained() {
     let flaw = Some(Flaw::LateForwardIsNew);
     let scenario = load("regressions/late-forward-undoes-a-later-write.toml");

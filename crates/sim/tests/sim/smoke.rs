@@ -30,6 +30,7 @@ fn check_expectations(directory: &str) {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_cluster_survives_faults() {
     check_expectations("faults");
 }
@@ -45,6 +46,7 @@ fn fixed_bugs_do_not_return() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn scenarios_of_planted_bugs_are_red_only_with_the_bug() {
     let mut shown = Vec::new();
     for (file, scenario) in scenarios("museum") {

@@ -104,6 +104,7 @@ fn a_replay_can_stop_in_the_phase_of_rest() {
 
 /// An operator activates a type that nobody creates. A run with too little time would also fail, but for another reason.
 #[test]
+#[ignore = "second tier: slow"]
 fn a_shrunk_run_fails_although_it_has_enough_time() {
     let activate = "[[fault]]\nset_type = { at = \"1s\", node = 1, name = \"none\", step = \"activate\" }";
     let failing = scenario("duration = \"3s\"\nsettle = \"30s\"", &format!("{CARTS}{activate}"));
@@ -147,6 +148,7 @@ fn replicas_that_nothing_repairs_are_reported_as_different() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_run_does_not_end_while_a_write_is_under_way() {
     let late = "[[fault]]\nlate_link = { at = \"0s\", lasts = \"1s\", from = [1], to = [2], percent = 100, by = \"1h\" }";
     let report = run(&scenario("duration = \"1s\"\nsettle = \"5s\"", &format!("{CARTS}{late}")), 1);

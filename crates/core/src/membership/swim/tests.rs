@@ -40,6 +40,7 @@ fn periods_to_first_suspicion(nodes: u64, seed: u64) -> u64 {
 /// them probes the crashed node is therefore 1 / (1 - (1 - 1/(n-1))^(n-1)). The nodes are actually probed in turn,
 /// which makes it a little less.
 #[test]
+#[ignore = "second tier: slow"]
 fn the_first_suspicion_takes_as_long_as_theory_says() {
     const SEEDS: u64 = 600;
     for (nodes, theory_thousandths) in [(8, 1_515), (16, 1_551), (32, 1_567)] {
