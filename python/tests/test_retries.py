@@ -109,7 +109,7 @@ def test_the_code_of_an_error_outranks_its_text(
             pass
 
         def send(self, node: int, request: Request, timeout: float) -> Response:
-            return Response(503, {"x-cartwheel-error-code": code} if code else {}, body)
+            return Response(400, {"x-cartwheel-error-code": code}, body) if code else Response(503, {}, body)
 
     with pytest.raises(kind) as caught:
         cartwheel.Client(["n1"], attempts=1, _world=Failing()).put("b", "k", "v")

@@ -38,8 +38,8 @@ pub enum Command {
     /// The command copies a backup (from `cartwheel cluster backup`) into the data directory of a node. The node must
     /// not run, and must not have any data. A backup with missing or damaged files is refused.
     ///
-    /// To restore a whole cluster, restore every node before you start any of them. One node of a running cluster needs no backup:
-    /// start it with an empty disk, and it fetches its data from the other nodes.
+    /// One node of a running cluster needs no backup: start it with an empty disk, and it fetches its data from the other nodes.
+    #[command(after_help = restore::WHOLE_CLUSTER)]
     Restore(restore::Args),
     /// Merge the records of a directory that a node has put aside back into its data.
     ///

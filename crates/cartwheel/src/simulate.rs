@@ -31,6 +31,8 @@ pub enum Command {
     /// Open a run in the browser: see why it failed, and what other faults would have done.
     Explore(explore::Args),
     /// Stop a scenario or a recording of real nodes at a given time, and show every node.
+    ///
+    /// To run a failure to its end and see why it happened, use `cartwheel sim run`.
     Replay(replay::Args),
     /// Run a scenario, or random ones (the swarm), with many seeds, and shrink those that fail.
     ///

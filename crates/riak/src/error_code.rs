@@ -5,6 +5,7 @@ mod older_releases;
 
 use cartwheel_core::datatype::Refusal;
 use cartwheel_core::listing::ListingError;
+use cartwheel_core::membership::PlanError;
 use cartwheel_core::{ClientError, InvalidRequest, UnmetCondition};
 use http::{HeaderName, HeaderValue};
 
@@ -33,7 +34,7 @@ pub enum ErrorCode {
     KeyMissing,
     KeyModified,
     Overloaded,
-    /// The node opens its store, or waits for its peers.
+    /// The node opens its store. `/ready` also has this code while the node waits for its peers.
     Starting,
     /// The node is no member of the cluster, or may not act as one yet.
     NotServing,
@@ -126,6 +127,17 @@ impl From<&ClientError> for ErrorCode {
     }
 }
 
+impl From<&PlanError> for ErrorCode {
+    fn from(error: &PlanError) -> Self {
+        match error {
+            PlanError::NotAMember => Self::NotServing,
+            // The change may have reached a peer.
+            PlanError::NotKept => Self::Failed,
+            _ => Self::Invalid,
+        }
+    }
+}
+
 impl From<&ListingError> for ErrorCode {
     fn from(error: &ListingError) -> Self {
         match error {
@@ -143,6 +155,15 @@ mod tests {
     use strum::VariantArray;
 
     use super::*;
+    use crate::pb::props::to_refusal;
+    use crate::props::Owner;
+
+    #[test]
+    fn properties_can_be_set_at_another_node_if_one_is_no_member() {
+        let code_of = |error| to_refusal(&Owner::Type("carts".into()), &error).code();
+        assert_eq!(code_of(PlanError::NotAMember), ErrorCode::NotServing);
+        assert!(code_of(PlanError::NotKept).may_be_done());
+    }
 
     #[test]
     fn the_manual_lists_each_code_with_its_effect() {

@@ -12,6 +12,7 @@ use crate::engine;
 use crate::error::OpenError;
 use crate::file_system::{copy_file, move_entries, parent_of, remove_directory, sync_directory, with_suffix};
 use crate::identity::Identity;
+use crate::lock::DirectoryLock;
 use crate::open::{Store, data_files};
 use crate::permissions::create_private_directory;
 use crate::upgrade::upgrade;
@@ -25,6 +26,8 @@ pub enum RestoreError {
     NoBackup { path: PathBuf },
     #[error("{}: there is data in its place; move it away first", path.display())]
     Occupied { path: PathBuf },
+    #[error("{}: there is data in its place, and its node runs; stop the node, and then move the data away", path.display())]
+    InUse { path: PathBuf },
     #[error("{} cannot be restored: {reason}; copy it again, or use another backup", path.display())]
     Broken { path: PathBuf, reason: String },
     #[error(transparent)]
@@ -54,7 +57,10 @@ impl Store {
         let no_backup = || RestoreError::NoBackup { path: backup.to_owned() };
         let (owner, store) = Identity::read(backup)?.ok_or_else(no_backup)?;
         if data_files(dir).is_ok_and(|names| names.iter().any(|name| name != PARTIAL)) {
-            return Err(RestoreError::Occupied { path: dir.to_owned() });
+            return Err(match DirectoryLock::check_unused(dir) {
+                Ok(()) => RestoreError::Occupied { path: dir.to_owned() },
+                Err(_) => RestoreError::InUse { path: dir.to_owned() },
+            });
         }
         // An existing directory may be a link or a mount point, so the copy is made inside it. A node refuses to start there
         // until the identity is in its place, which comes last.

@@ -113,10 +113,13 @@ def json_with(field: str, kind: type) -> Reader[dict[str, Any]]:
 def _error_of(request: Request, response: Response) -> errors.Error:
     status, body = response.status, response.body.decode(errors="replace").strip()
     is_typed = request.path.startswith("/types/")
-    code = response.headers.get("x-cartwheel-error-code") or _older_releases.code_of(status, body, is_typed=is_typed)
+    sent = response.headers.get("x-cartwheel-error-code")
+    code = sent or _older_releases.code_of(status, body, is_typed=is_typed)
     kind, details = _ERRORS.get(code), response.headers.get("x-cartwheel-error")
     if kind is None:
-        return errors.Error(details) if details else _unexpected(response)
+        unknown = errors.Error(details) if details else _unexpected(response)
+        unknown.may_be_done |= bool(sent)
+        return unknown
     if kind is errors.ConditionFailed:
         return kind("the condition does not hold")
     if kind is errors.NoSuchType and is_typed:

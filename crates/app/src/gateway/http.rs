@@ -87,7 +87,7 @@ async fn props(node: &SimulatedNode, call: &BucketProps, body: &[u8]) -> Result<
         Err(PlanError::Type(error)) => call.type_refused(&error),
         Err(error) => call.failed(&Unavailable {
             status: StatusCode::SERVICE_UNAVAILABLE,
-            code: ErrorCode::Failed,
+            code: ErrorCode::from(&error),
             message: error.to_string(),
         }),
     })

@@ -7,6 +7,16 @@ use cartwheel_node::{RestoreTarget, Settings};
 use super::serve::environment;
 use crate::common::output::{CommandResult, print_success};
 
+pub const WHOLE_CLUSTER: &str = "\
+To restore a whole cluster, stop all nodes, and restore each of them before you start any. That undoes
+all writes and deletes since the backups. For the nodes of `cartwheel dev --data carts`:
+
+  for node in carts/n1 carts/n2 carts/n3; do
+    mv $node/data $node/data.before
+    cartwheel restore $node/backups/monday --config $node/node.toml
+  done
+  cartwheel dev --data carts";
+
 #[derive(clap::Args)]
 pub struct Args {
     /// The directory that contains the backup.
@@ -29,5 +39,7 @@ pub fn run(Args { backup, config, as_another }: &Args) -> CommandResult {
     let identity = as_another.as_deref().map_or(RestoreTarget::Itself, RestoreTarget::Another);
     cartwheel_node::restore(&settings, backup, identity)?;
     let (backup, data) = (backup.display(), settings.file.data.display());
-    print_success(&format!("{backup} was restored to {data}; start the node"))
+    print_success(&format!(
+        "{backup} was restored to {data}; start the node, or if the whole cluster is restored, first restore all others"
+    ))
 }

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use bytes::{Bytes, BytesMut};
 use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::frame::{self, Frame};
-use cartwheel_riak::pb::message::{RpbAuthReq, RpbDelReq, RpbGetResp, RpbPutResp};
+use cartwheel_riak::pb::message::{RpbAuthReq, RpbDelReq, RpbErrorResp, RpbGetResp, RpbPutResp};
 use tempfile::TempDir;
 
 use crate::cluster::{Node, free_address, wait_until};
@@ -97,8 +97,13 @@ fn wrong_passwords_and_early_requests_end_the_connection() {
     let (node, pb) = node_with_users(&dir, &authority);
     let anybody = Tls::new(&authority, None);
     let mut client = connect_with_tls(pb, &anybody);
-    for (user, password) in [("alice", "bread"), ("mallory", "milk"), ("bob", "")] {
-        assert_eq!(log_in(&mut client, user, password), Err("Authentication failed".to_owned()));
+    for (user, password, is_last) in
+        [("alice", "bread", false), ("mallory", "milk", false), ("bob", "", true)]
+    {
+        client.send(&RpbAuthReq { user: user.into(), password: password.into() }).expect("sent");
+        let frame = client.receive().expect("an answer").expect("the connection is still open");
+        let error: RpbErrorResp = prost::Message::decode(frame.body).expect("an error");
+        assert_eq!((error.text().as_str(), error.closes), ("Authentication failed", Some(is_last)));
     }
     assert!(client.has_hung_up());
     for logged in [

@@ -23,6 +23,12 @@ pub enum RestoreTarget<'a> {
 /// After an error, nothing was changed.
 pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Result<(), String> {
     let path = backup.display();
+    if !backup.exists() {
+        let backups = settings.file.backups.display();
+        return Err(format!(
+            "{path} is not a backup: it does not exist; this node writes its backups to {backups}"
+        ));
+    }
     let owner = Store::owner(backup).map_err(|error| error.to_string())?;
     let owner = owner.ok_or_else(|| format!("{path} is not a backup: it has no identity"))?;
     let mut settings = settings.clone();

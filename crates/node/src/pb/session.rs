@@ -118,7 +118,7 @@ impl<'a> Session<'a> {
         // Riak closes the connection without an error message if a frame has no code.
         if !matches!(refusal, Refusal::Frame(FrameError::Empty)) {
             let mut out = ResponseWriter::new(stream);
-            if out.send(&refusal.message()).await.is_ok() && out.flush().await.is_ok() {
+            if out.send(&refusal.last_message()).await.is_ok() && out.flush().await.is_ok() {
                 self.shut_down(stream).await;
             }
         }
@@ -170,7 +170,7 @@ impl<'a> Session<'a> {
                 refusal: cartwheel_riak::http::Refusal::Unauthenticated,
                 reason,
             }) => {
-                out.send(&Refusal::Unauthenticated.message()).await?;
+                out.send(&Refusal::Unauthenticated.last_message()).await?;
                 return Ok(NextAction::End(ConnectionEnd::Rejected(reason)));
             }
             RequestFailure::Denied(Denial { refusal, reason }) => {
@@ -179,14 +179,16 @@ impl<'a> Session<'a> {
             }
             RequestFailure::Refused(refusal) => refusal,
         };
-        out.send(&refusal.message()).await?;
-        Ok(match refusal.closes() {
+        let next = match refusal.closes() {
             true => NextAction::End(ConnectionEnd::Broken(refusal.to_string())),
             false if self.failed_logins >= FAILED_LOGINS_MAX => {
                 NextAction::End(ConnectionEnd::Rejected("too many logins failed".to_owned()))
             }
             false => NextAction::Request,
-        })
+        };
+        let is_last = matches!(next, NextAction::End(_));
+        out.send(&if is_last { refusal.last_message() } else { refusal.message() }).await?;
+        Ok(next)
     }
 
     async fn answer(

@@ -36,7 +36,7 @@ pub fn to_refusal(owner: &Owner, error: &PlanError) -> Refusal {
         PlanError::Props(error) | PlanError::Type(TypeError::Props(error)) => of_props(error),
         PlanError::Type(TypeError::Default) => invalid(&"no_default_update"),
         PlanError::Type(TypeError::NotActive | TypeError::Undefined) => invalid(&"not_active"),
-        other => Refusal::Invalid(other.to_string()),
+        other => Refusal::Other(other.into(), other.to_string()),
     }
 }
 

@@ -91,9 +91,13 @@ impl Refusal {
             errmsg: Bytes::from(self.to_string()),
             errcode: 0,
             code: Some(self.code().name().into()),
-            // These two errors end a session that has not logged in.
-            closes: Some(self.closes() || matches!(self, Self::TlsRequired | Self::Unauthenticated)),
+            closes: Some(self.closes()),
         }
+    }
+
+    /// Returns the message for a connection that ends with it, whatever the error is.
+    pub fn last_message(&self) -> RpbErrorResp {
+        RpbErrorResp { closes: Some(true), ..self.message() }
     }
 
     pub fn code(&self) -> ErrorCode {
