@@ -108,6 +108,7 @@ fn a_bucket_that_keeps_one_value_is_named_as_the_cause_of_a_loss() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_settings_of_a_bucket_type_are_named_too() {
     let with = |props: Props| {
         let add = async |v: &Visit, (): &()| {

@@ -190,6 +190,7 @@ mod tests {
 
     /// The authors' own program gives 0.420 and 0.786.
     #[test]
+    #[ignore = "second tier: slow"]
     fn the_core_gives_the_probabilities_of_the_paper() {
         let model = Model { n: 3, r: 1, w: 1, latencies: Latencies::Exponential { write: 0.1, others: 1.0 } };
         let results = compare(model, &[0.0, 10.0], 10_000, TEST_LAB).unwrap().results;

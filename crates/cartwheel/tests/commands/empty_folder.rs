@@ -14,6 +14,7 @@ fn run_successfully(directory: &Path, args: &[&str]) -> String {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn built_in_scenarios_are_found_by_name_unless_there_is_such_a_file() {
     let directory = tempfile::tempdir().unwrap();
     let here = directory.path();
@@ -110,6 +111,7 @@ fn completions_and_manual_pages_know_all_commands() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn papers_print_the_json_that_scripts_read() {
     let directory = tempfile::tempdir().unwrap();
     let json = |args: &str| -> serde_json::Value {

@@ -187,6 +187,7 @@ fn a_seed_of_the_swarm_of_data_types_can_be_shrunk() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn all_files_of_a_campaign_keep_the_further_keys_and_repeat_their_runs() {
     const KEY: &str = "storage_wait_max = \"123ms\"";
     let directory = directory();

@@ -233,6 +233,7 @@ mod tests {
     /// In theory, the mean number of hashes is 1 + b + sum of b * b^i * (1 - (1 - b^-i)^k), with b = 16 children, i
     /// from 1 to d - 1 for d = 4 levels, and k = 100 changed keys. This is 3,180.
     #[test]
+    #[ignore = "second tier: slow"]
     fn a_comparison_sends_as_many_hashes_as_theory_predicts() {
         let mut ours = MerkleTree::default();
         for name in 0..1_000_000 {

@@ -166,6 +166,7 @@ fn one_fault_brings_a_deleted_value_back_if_attempts_have_no_numbers() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_search_finds_planted_bugs() {
     for (flaw, story, guarantee, faults) in [
         (Flaw::ExpiryTakesSiblings, EXPIRY, Guarantee::Kept, 0),

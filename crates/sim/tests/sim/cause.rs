@@ -231,6 +231,7 @@ fn a_violation_has_its_facts_and_json_has_none() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn other_seeds_decide_which_fault_it_takes() {
     let last = |name| {
         let scenario = planted(name);

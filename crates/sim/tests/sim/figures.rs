@@ -19,6 +19,7 @@ fn report(seconds: u32, tables: &str) -> Report {
 const THINK: &str = "think = { exponential = { mean = \"20ms\" } }";
 
 #[test]
+#[ignore = "second tier: slow"]
 fn clients_give_up_requests_to_a_paused_node() {
     for fault in ["pause", "suspend"] {
         let with_retries = |retries| {

@@ -99,6 +99,7 @@ fn stingy(get: &ReadChoice<'_>) -> Vec<PlannedRead> {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_read_policy_saves_messages_but_weakens_no_quorum() {
     let faults = "[[fault]]\nslow_node = { at = '1s', lasts = '1s', node = 2, factor = 20 }";
     let with = |policy| scenario(3, &format!("nodes = 5\nread_policy = '{policy}'\n{CARTS}{faults}"));

@@ -50,6 +50,7 @@ fn histories_under_random_faults_are_linearizable_and_digests_repeat() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn puts_without_a_read_take_effect_once_although_they_are_repeated() {
     for workload in ["registers]\nread = 0.5\ndelete = 0.1", "ycsb]\nmix = 'a'", "counters]"] {
         let workload =

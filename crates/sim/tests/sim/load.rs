@@ -54,6 +54,7 @@ fn the_session_guarantees_are_counted_as_the_rows_show_them_also_if_visits_wait(
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn waits_and_missed_visits_count_alike_in_an_open_loop_and_in_its_listed_visits() {
     let open = scenario(2, "[workload.cart]\nclients = 2\ncarts = 10\nrate = 2000");
     let (report, taken) = rows(&open, |row| (row.outcome, row.latency_us, row.sent_us - row.start_us));
@@ -98,6 +99,7 @@ fn neither_a_long_backoff_nor_a_very_slow_disk_outlasts_the_faults() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_healthy_run_misses_no_visit_of_its_last_moment() {
     let busy = scenario(1, "[workload.cart]\nclients = 20\ncarts = 200\nrate = 1500");
     let (report, late) = rows(&busy, |row| row.start_us < 1_000_000 && row.sent_us > 1_000_000);
@@ -202,6 +204,7 @@ fn each_row_of_a_file_is_one_request() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_final_reads_do_not_swamp_slow_disks() {
     let tables = "partitions = 8\nanti_entropy_interval = '5s'\nrequest_timeout = '5s'\nreplica_timeout = '500ms'\nstorage_wait_max = '0s'\n\
                   [disk]\nread = { fixed = { value = '60ms' } }\ndevice = { scanned = '1us', kib = '1us' }\n\

@@ -30,9 +30,23 @@ fn files(directory: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn every_file_is_valid_and_the_cart_loses_no_write() {
-    let scenarios: Vec<ScenarioFile> = files(&directory()).iter().map(|file| load_file(file)).collect();
-    assert!(scenarios.len() > 100);
+fn every_file_is_valid_and_the_short_ones_hold_what_they_expect() {
+    let mut runs = 0;
+    for file in files(&directory()) {
+        let scenario = load_file(&file);
+        // These folders have short runs under a heavy load.
+        let is_busy = ["claims", "large", "sweeps"].iter().any(|it| file.starts_with(directory().join(it)));
+        if scenario.duration.ns() <= 5_000_000_000 && !is_busy {
+            let report = scenario.run(scenario.seed.unwrap_or(1));
+            assert!(report.expectations_hold, "{}:\n{report}", file.display());
+            runs += 1;
+        }
+    }
+    assert!(runs > 40, "{runs}");
+}
+
+#[test]
+fn the_cart_of_the_readme_loses_no_write() {
     let report = load_file(&directory().join("shopping-cart.toml")).run(42);
     assert!(report.expectations_hold && report.acked_writes > 0, "{report}");
 }

@@ -36,11 +36,13 @@ fn the_cluster_survives_faults() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_cluster_survives_membership_changes() {
     check_expectations("membership");
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn fixed_bugs_do_not_return() {
     check_expectations("regressions");
 }

@@ -62,6 +62,7 @@ fn a_row_has_the_same_values_as_a_single_run() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_number_of_threads_does_not_affect_the_table() {
     let directory = directory();
     let here = directory.path();

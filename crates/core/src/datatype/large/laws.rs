@@ -135,6 +135,7 @@ fn adding(numbers: impl Iterator<Item = u32>) -> Op {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn equal_sets_have_equal_trees_whatever_their_history() {
     const ELEMENTS: u32 = 150_000;
     let mut value = change(&DataType::new(Kind::Set), 0, adding(0..ELEMENTS));

@@ -228,6 +228,7 @@ fn impossible_rings_are_refused() {
 
 /// A very large ring with many homes per partition lists only some of them. The others follow from the next partitions.
 #[test]
+#[ignore = "second tier: slow"]
 fn all_keys_have_n_homes_in_the_largest_ring() {
     let members: Vec<NodeId> = (1..=12).map(NodeId).collect();
     let ring = Ring::new(&members, Ring::PARTITIONS_MAX, 10).unwrap();
