@@ -106,7 +106,7 @@ feature('impossible quorums', async () => {
 feature('list keys and buckets', async () => {
   const bucket = fresh();
   const keys = Array.from({ length: 60 }, (_, n) => `k${String(n).padStart(2, '0')}`);
-  for (const key of keys) await ask(KV.StoreValue, { bucketType: 'plain', bucket, key, value: 'x' });
+  for (const key of keys) await ask(KV.StoreValue, { bucketType: 'plain', bucket, key, w: 3, value: 'x' });
   const whole = await ask(KV.ListKeys, { bucketType: 'plain', bucket, stream: false });
   assert.deepStrictEqual(whole.keys.map(String).sort(), keys);
   const parts = await stream(KV.ListKeys, { bucketType: 'plain', bucket, stream: true });

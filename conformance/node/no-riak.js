@@ -70,7 +70,8 @@ feature('conditions', async () => {
 feature('list keys and buckets', async () => {
   const bucket = fresh();
   const keys = Array.from({ length: 40 }, (_, n) => `k${String(n).padStart(2, '0')}`);
-  await Promise.all(keys.map((key) => client.put({ type, bucket, key, content: { value: 'x' } })));
+  // A listing asks only one home of each key.
+  await Promise.all(keys.map((key) => client.put({ type, bucket, key, w: 3, content: { value: 'x' } })));
   assert.deepStrictEqual((await client.listKeys({ type, bucket })).filter(Boolean).map(String).sort(), keys);
   assert((await client.listBuckets({ type })).filter(Boolean).map(String).includes(bucket));
 });

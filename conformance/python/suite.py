@@ -193,7 +193,7 @@ def preflist(client):
 def list_keys(client):
     bucket = fresh(client)
     names = {"key-%03d" % n for n in range(120)}
-    client.multiput([bucket.new(name, data=1) for name in names])
+    client.multiput([bucket.new(name, data=1) for name in names], w=3)
     assert set(bucket.get_keys()) == names
     assert {name for page in bucket.stream_keys() for name in page} == names
     bucket.get("key-000").delete()

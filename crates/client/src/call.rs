@@ -53,7 +53,7 @@ type Repetition = Box<dyn Fn(u32) -> Bytes + Send + Sync>;
 
 fn encode(message: &impl CodedMessage) -> Bytes {
     let mut frame = BytesMut::new();
-    frame::put(&mut frame, message);
+    frame::put_request(&mut frame, message);
     frame.freeze()
 }
 

@@ -135,7 +135,7 @@ impl Connection {
         let mut encrypted = Self::new(Box::new(tls));
         let mut auth = BytesMut::new();
         let (user, password) = (credentials.user.clone(), credentials.password.clone());
-        frame::put(&mut auth, &RpbAuthReq { user: user.into(), password: password.into() });
+        frame::put_request(&mut auth, &RpbAuthReq { user: user.into(), password: password.into() });
         encrypted.expect(&auth, code::AUTH_RESP, patience).await?;
         Ok(encrypted)
     }

@@ -1,5 +1,5 @@
 //! Names the kinds of failed requests for programs. Riak's APIs have only sentences, so each error response carries a code beside its
-//! sentence: in the header `X-Cartwheel-Error-Code`, or in the field `code` of [`RpbErrorResp`].
+//! sentence: in the header `X-Cartwheel-Error-Code`, or on request in the field `code` of [`RpbErrorResp`].
 
 mod older_releases;
 

@@ -22,7 +22,7 @@ pub async fn serve(node: &SimulatedNode, request: Bytes) -> Bytes {
         if refusal != Refusal::TimedOut {
             node.note_refusal(|| refusal.to_string());
         }
-        frame::put(&mut out, &refusal.message());
+        frame::put(&mut out, &refusal.message_with_code(refusal.closes()));
     }
     out.freeze()
 }

@@ -114,6 +114,8 @@ impl Client {
 pub fn error_of(frame: &Frame) -> Option<String> {
     (frame.code == code::ERROR_RESP).then(|| {
         let error = RpbErrorResp::decode(frame.body.clone()).expect("an error");
+        // Some of Riak's clients refuse unknown fields, and this one has asked for none.
+        assert_eq!((&error.code, error.closes), (&None, None));
         String::from_utf8(error.errmsg.to_vec()).expect("text")
     })
 }

@@ -100,7 +100,9 @@ fn wrong_passwords_and_early_requests_end_the_connection() {
     for (user, password, is_last) in
         [("alice", "bread", false), ("mallory", "milk", false), ("bob", "", true)]
     {
-        client.send(&RpbAuthReq { user: user.into(), password: password.into() }).expect("sent");
+        let mut request = BytesMut::new();
+        frame::put_request(&mut request, &RpbAuthReq { user: user.into(), password: password.into() });
+        client.stream.write_all(&request).expect("sent");
         let frame = client.receive().expect("an answer").expect("the connection is still open");
         let error: RpbErrorResp = prost::Message::decode(frame.body).expect("an error");
         assert_eq!((error.text().as_str(), error.closes), ("Authentication failed", Some(is_last)));

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel_riak::pb::frame::{Frame, FrameError};
-use cartwheel_riak::pb::message::{RpbAuthReq, RpbGetClientIdResp};
+use cartwheel_riak::pb::message::{RpbAuthReq, RpbErrorResp, RpbGetClientIdResp};
 use cartwheel_riak::pb::{Refusal, Request, code};
 use tokio::io::AsyncWriteExt;
 use tokio::time::error::Elapsed;
@@ -37,6 +37,7 @@ pub(super) struct Session<'a> {
     client_id: Bytes,
     user: Option<Login>,
     failed_logins: u8,
+    wants_error_codes: bool,
 }
 
 enum NextAction {
@@ -47,7 +48,14 @@ enum NextAction {
 
 impl<'a> Session<'a> {
     pub fn new(client: ClientConnection, tls: &'a Transport) -> Self {
-        Self { client, tls, client_id: Bytes::from_static(&[0; 4]), user: None, failed_logins: 0 }
+        Self {
+            client,
+            tls,
+            client_id: Bytes::from_static(&[0; 4]),
+            user: None,
+            failed_logins: 0,
+            wants_error_codes: false,
+        }
     }
 
     pub async fn run(&mut self, stream: Stream) -> ConnectionEnd {
@@ -118,7 +126,7 @@ impl<'a> Session<'a> {
         // Riak closes the connection without an error message if a frame has no code.
         if !matches!(refusal, Refusal::Frame(FrameError::Empty)) {
             let mut out = ResponseWriter::new(stream);
-            if out.send(&refusal.last_message()).await.is_ok() && out.flush().await.is_ok() {
+            if out.send(&self.error_message(&refusal, true)).await.is_ok() && out.flush().await.is_ok() {
                 self.shut_down(stream).await;
             }
         }
@@ -150,6 +158,7 @@ impl<'a> Session<'a> {
     }
 
     async fn respond(&mut self, frame: &Frame, out: &mut ResponseWriter<'_>) -> io::Result<NextAction> {
+        self.wants_error_codes = self.wants_error_codes || frame.asks_for_error_codes();
         let next = match self.answer(frame, out).await {
             Ok(next) => next,
             Err(failure) => self.report_failure(failure, out).await?,
@@ -170,7 +179,7 @@ impl<'a> Session<'a> {
                 refusal: cartwheel_riak::http::Refusal::Unauthenticated,
                 reason,
             }) => {
-                out.send(&Refusal::Unauthenticated.last_message()).await?;
+                out.send(&self.error_message(&Refusal::Unauthenticated, true)).await?;
                 return Ok(NextAction::End(ConnectionEnd::Rejected(reason)));
             }
             RequestFailure::Denied(Denial { refusal, reason }) => {
@@ -186,9 +195,12 @@ impl<'a> Session<'a> {
             }
             false => NextAction::Request,
         };
-        let is_last = matches!(next, NextAction::End(_));
-        out.send(&if is_last { refusal.last_message() } else { refusal.message() }).await?;
+        out.send(&self.error_message(&refusal, matches!(next, NextAction::End(_)))).await?;
         Ok(next)
+    }
+
+    fn error_message(&self, refusal: &Refusal, is_last: bool) -> RpbErrorResp {
+        if self.wants_error_codes { refusal.message_with_code(is_last) } else { refusal.message() }
     }
 
     async fn answer(

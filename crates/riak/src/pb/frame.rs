@@ -1,8 +1,9 @@
 //! Encodes and decodes frames. A frame consists of the length of the rest (`u32`, big-endian), the message code (`u8`) and the message.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use prost::Message;
 
-use super::message::CodedMessage;
+use super::message::{CodedMessage, RpbRequestOptions};
 
 pub const LENGTH_BYTES: usize = 4;
 
@@ -10,6 +11,12 @@ pub const LENGTH_BYTES: usize = 4;
 pub struct Frame {
     pub code: u8,
     pub body: Bytes,
+}
+
+impl Frame {
+    pub fn asks_for_error_codes(&self) -> bool {
+        RpbRequestOptions::decode(&self.body[..]).is_ok_and(|options| options.return_error_codes())
+    }
 }
 
 /// After this error, the rest of the connection cannot be decoded.
@@ -31,6 +38,15 @@ pub fn put<M: CodedMessage>(out: &mut BytesMut, message: &M) {
     put_head(out, M::CODE, length);
     // This cannot fail, because the buffer grows as needed.
     _ = message.encode(out);
+}
+
+/// Writes a request that asks for the codes of errors.
+pub fn put_request<M: CodedMessage>(out: &mut BytesMut, message: &M) {
+    let options = RpbRequestOptions { return_error_codes: Some(true) };
+    let length = message.encoded_len() + options.encoded_len();
+    out.reserve(LENGTH_BYTES + 1 + length);
+    put_head(out, M::CODE, length);
+    _ = message.encode(out).and_then(|()| options.encode(out));
 }
 
 pub fn put_bare(out: &mut BytesMut, code: u8) {

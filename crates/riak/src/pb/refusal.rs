@@ -86,18 +86,14 @@ pub enum Refusal {
 }
 
 impl Refusal {
+    /// Returns the message as Riak sends it.
     pub fn message(&self) -> RpbErrorResp {
-        RpbErrorResp {
-            errmsg: Bytes::from(self.to_string()),
-            errcode: 0,
-            code: Some(self.code().name().into()),
-            closes: Some(self.closes()),
-        }
+        RpbErrorResp { errmsg: Bytes::from(self.to_string()), ..RpbErrorResp::default() }
     }
 
-    /// Returns the message for a connection that ends with it, whatever the error is.
-    pub fn last_message(&self) -> RpbErrorResp {
-        RpbErrorResp { closes: Some(true), ..self.message() }
+    /// Returns the message for a client that has asked for codes. `is_last`: the node hangs up after it.
+    pub fn message_with_code(&self, is_last: bool) -> RpbErrorResp {
+        RpbErrorResp { code: Some(self.code().name().into()), closes: Some(is_last), ..self.message() }
     }
 
     pub fn code(&self) -> ErrorCode {

@@ -59,13 +59,9 @@ impl ReplacedValues {
     /// Returns Riak's response and ours in a form that can be compared.
     pub fn comparable(&mut self, code: u8, theirs: &Bytes, ours: &Bytes) -> (String, String) {
         match code {
-            code::ERROR_RESP => format_each(theirs, ours, |it: &mut RpbErrorResp| {
-                *it = RpbErrorResp {
-                    errmsg: join_lines(&it.errmsg),
-                    errcode: it.errcode,
-                    ..Default::default()
-                };
-            }),
+            code::ERROR_RESP => {
+                format_each(theirs, ours, |it: &mut RpbErrorResp| it.errmsg = join_lines(&it.errmsg))
+            }
             code::GET_SERVER_INFO_RESP => {
                 format_each(theirs, ours, |it: &mut RpbGetServerInfoResp| clear(&mut it.node))
             }

@@ -8,12 +8,19 @@ pub struct RpbErrorResp {
     /// The code is always 0.
     #[prost(uint32, required, tag = "2")]
     pub errcode: u32,
-    /// The name of an `ErrorCode`. Riak does not send this field.
+    /// The name of the error's code. A client gets this field and the next one only after it has asked (`RpbRequestOptions`).
     #[prost(bytes = "bytes", optional, tag = "1000")]
     pub code: ::core::option::Option<::prost::bytes::Bytes>,
-    /// The node hangs up after this message. Riak does not send this field.
+    /// The node hangs up after this message.
     #[prost(bool, optional, tag = "1001")]
     pub closes: ::core::option::Option<bool>,
+}
+/// Any request with a body can have this field too. Riak ignores it.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RpbRequestOptions {
+    /// All errors of this connection then have a code. It is no default, because some of Riak's clients refuse unknown fields.
+    #[prost(bool, optional, tag = "1999")]
+    pub return_error_codes: ::core::option::Option<bool>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RpbGetServerInfoResp {
