@@ -96,6 +96,7 @@ fn the_wall_clock_is_named_with_the_first_request_that_differs() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_bucket_that_keeps_one_value_is_named_as_the_cause_of_a_loss() {
     let app = App::new(|| ()).visit("add", async |v, ()| {
         v.client().bucket("b").update("k", |_| v.id().to_string()).await.map(drop)

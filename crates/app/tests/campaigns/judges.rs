@@ -117,6 +117,7 @@ fn objects() -> App<()> {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn unusual_requests_are_judged_and_pass() {
     for (app, promise) in [(data_types(), "Merged"), (objects(), "ListingTruth")] {
         let summary = fuzz(app, FAULTS, 3).unwrap().to_string();

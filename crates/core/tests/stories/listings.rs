@@ -98,6 +98,7 @@ fn listings_omit_deleted_keys_and_empty_buckets() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_listing_waits_until_the_client_has_taken_the_last_part() {
     let mut cluster = TestCluster::new(5);
     fill(&mut cluster, 5_000);
@@ -112,6 +113,7 @@ fn a_listing_waits_until_the_client_has_taken_the_last_part() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn other_homes_replace_a_node_that_stops_answering_during_a_listing() {
     let mut cluster = TestCluster::new(5);
     fill(&mut cluster, 6_000);
@@ -295,6 +297,7 @@ fn pages_of_an_index_have_no_gaps_and_no_repetitions() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_listing_times_out_even_if_the_client_takes_no_more_parts() {
     let mut cluster = TestCluster::new(5);
     fill(&mut cluster, 5_000);

@@ -118,6 +118,7 @@ fn an_increment_counts_once() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn only_a_repeated_increment_outlives_a_delete() {
     check(DELETED_COUNTER, Some(Exemption::RepeatedChange));
 }

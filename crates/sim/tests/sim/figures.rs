@@ -102,6 +102,7 @@ fn the_loading_phase_of_ycsb_counts_neither_in_latencies_nor_in_the_availability
 
 /// Two clients cannot make 2,000 visits a second.
 #[test]
+#[ignore = "second tier: slow"]
 fn visits_that_never_began_are_counted() {
     let report = report(2, "[workload.registers]\nclients = 2\nkeys = 50\nread = 0\nrate = 2000");
     let (begun, missed) = (report.puts.attempted, report.count(Counter::MissedVisits));

@@ -30,6 +30,7 @@ const CARTS: &str =
 const NO_DISKS: &str = "[disk]\nread.fixed.value = '0s'\nwrite.fixed.value = '0s'\nsync.fixed.value = '0s'\n";
 
 #[test]
+#[ignore = "second tier: slow"]
 fn rows_give_the_figures_of_the_report() {
     let faults = "[[fault]]\ncrash = { at = '1s', lasts = '1s', node = 2 }";
     let scenario = scenario(3, &format!("nodes = 5\nr = 1\nw = 1\n{CARTS}retries = 0\n{faults}"));
@@ -154,6 +155,7 @@ fn forgetting_old_writes_changes_no_ruling() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_trace_in_parts_equals_the_whole_one() {
     let scenario = Scenario { duration: Span::from_ms(3_000), ..swarm::scenario(3) };
     let (_, recording) = run_recorded(&scenario, 3);

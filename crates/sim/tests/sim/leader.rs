@@ -117,6 +117,7 @@ fn the_gap_after_a_crash_of_the_leader_follows_the_election_timeout() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn conflicts_take_the_place_of_siblings_and_no_removed_item_returns() {
     let mut scenario = scenario(&format!("{CARTS}remove = 0.3\nblind = 0.1"));
     let mut attempts = 0;

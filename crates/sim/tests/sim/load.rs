@@ -71,6 +71,7 @@ fn waits_and_missed_visits_count_alike_in_an_open_loop_and_in_its_listed_visits(
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_seed_gives_an_open_loop_the_same_visits_whatever_the_cluster_does() {
     let [usual, others @ ..] =
         ["", "replication = 'leader'", "w = 3\n[workload]\nrouting = 'ring'"].map(|keys| {
@@ -118,6 +119,7 @@ fn sticky_clients_leave_their_node_only_if_it_fails() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn clients_that_know_the_ring_save_the_forwards() {
     let [random, ring] = ["random", "ring"].map(|routing| {
         scenario(
@@ -145,6 +147,7 @@ fn a_backoff_outlasts_an_outage_that_quick_retries_do_not() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn sizes_a_changing_rate_and_a_slow_disk_show_in_the_figures() {
     let run = |keys: &str| {
         let workload = "[workload.registers]\nclients = 50\nkeys = 900\nread = 0\nrate = 100";

@@ -47,6 +47,7 @@ fn at_twice_the_capacity_the_cluster_serves_most_of_it_and_refuses_the_rest_quic
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn fallbacks_without_room_for_hints_fail_no_write() {
     let text = include_str!("../../../../sim-scenarios/regressions/fallbacks-answer-for-the-same-home.toml");
     let report = cartwheel_sim::run(&text.parse().unwrap(), 1);

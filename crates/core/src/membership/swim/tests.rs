@@ -75,6 +75,7 @@ fn all_nodes_find_a_crashed_node_down_within_the_bound() {
 /// With the default number of retransmissions, the news that a node is down reaches all nodes within a few periods
 /// after the first suspicion timed out. Each node by itself would need much longer to find out.
 #[test]
+#[ignore = "second tier: slow"]
 fn news_that_a_node_is_down_spreads_in_a_few_periods() {
     for seed in 0..20 {
         let mut world = settled_world(32, seed);
@@ -247,6 +248,7 @@ fn the_same_seed_has_the_same_effects() {
 
 /// Without faults, each node sends two messages per period: a ping and an answer.
 #[test]
+#[ignore = "second tier: slow"]
 fn load_per_node_does_not_grow_with_the_cluster() {
     for nodes in [4, 32, 128] {
         let mut world = settled_world(nodes, 8);
