@@ -87,6 +87,13 @@ impl Facts {
         self.disk_faults.iter().any(|it| it.part == Part::Node(node.number()) && *it.period.end() >= since_ns)
     }
 
+    /// Returns the beginning of a fault whose requests the disk may still work off, or else `now_ns`.
+    pub fn disk_fault_began_ns(&self, now_ns: u64, node: NodeIndex) -> u64 {
+        let own = self.disk_faults.iter().filter(|it| it.part == Part::Node(node.number()));
+        let recent = own.filter(|it| it.period.end().saturating_add(self.hang_ns) >= now_ns);
+        recent.map(|it| *it.period.start()).fold(now_ns, u64::min)
+    }
+
     pub fn was_recovering(&self, since_ns: u64, node: NodeIndex) -> bool {
         self.nodes[node.position()].recovering_ns >= Some(since_ns)
     }

@@ -271,7 +271,11 @@ impl Gossip {
         if cx.has(Flaw::EmptyStoreTakenForFirst) {
             return cx.env.boot.cluster.is_none() && other_store > Some(0);
         }
-        cx.env.boot.cluster.is_none() && (other_store.is_some() || has_missed_founding)
+        // The first peer may have had an old ring, in which this node has fewer partitions than its lost disk had.
+        let has_forgotten_a_ring =
+            theirs.members.get(&me).is_some_and(|it| it.progress.seen > own.ring.version());
+        cx.env.boot.cluster.is_none()
+            && (other_store.is_some() || has_missed_founding || has_forgotten_a_ring)
     }
 
     /// Returns the highest boot number among the stores of this node that `theirs` contains, and this node does not know.

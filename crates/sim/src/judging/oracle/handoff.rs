@@ -25,7 +25,7 @@ use super::one_value::Missing;
 use super::{ClusterSnapshot, Findings, Promise, join, seconds};
 use crate::simulator::workload::{Truth, WriteSet};
 
-/// A home may have acknowledged the dropped record up to this long ago.
+/// A home may have acknowledged the dropped record up to this long before the removal was requested.
 const ACKNOWLEDGED_WITHIN_NS: u64 = 5_000_000_000;
 
 #[derive(Debug, Default)]
@@ -40,6 +40,8 @@ pub struct Removal<'a> {
     pub key: &'a Key,
     /// The state of the record before the removal.
     pub state: &'a Siblings,
+    /// The time at which the node may have asked its disk for the removal. It is earlier than now if that disk has hung.
+    pub requested_ns: u64,
 }
 
 impl HandoffOracle {
@@ -174,8 +176,8 @@ fn find_last_copy(truth: &Truth, state: &Siblings, acked: &WriteSet, kept: &Writ
 }
 
 fn holds_record(snapshot: &ClusterSnapshot<'_>, losses: &Losses, removal: Removal<'_>, home: NodeId) -> bool {
-    let Removal { key, state, .. } = removal;
-    let since_ns = snapshot.at_ns.saturating_sub(ACKNOWLEDGED_WITHIN_NS);
+    let Removal { key, state, requested_ns, .. } = removal;
+    let since_ns = requested_ns.saturating_sub(ACKNOWLEDGED_WITHIN_NS);
     Claim { node: home, key, state, since_ns }.holds(snapshot, losses)
 }
 
@@ -197,7 +199,7 @@ impl Removal<'_> {
     }
 
     fn describe(&self, snapshot: &ClusterSnapshot<'_>, but: &str) -> String {
-        let Self { node, key, state } = self;
+        let Self { node, key, state, .. } = self;
         let (writes, at) = (join(snapshot.truth.of_siblings(state), "+"), seconds(snapshot.at_ns));
         format!("{node} dropped {writes} of {key} at {at}, but {but}")
     }

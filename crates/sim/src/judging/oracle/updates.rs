@@ -55,7 +55,7 @@ impl Oracle {
                 let is_gone =
                     *settled == LastHintAction::DropRecord && snapshot.disk(node.id()).read(key).is_empty();
                 if before.digest() == *delivered {
-                    let removal = (Removal { node: node.id(), key, state: before }, is_gone);
+                    let removal = (self.removal(snapshot, node, key, before), is_gone);
                     let (losses, findings) = (&self.known.losses, &mut self.findings);
                     self.handoff.on_hint_deleted(snapshot, losses, removal, *home, findings);
                 }
@@ -64,7 +64,7 @@ impl Oracle {
                     self.regular_reads.on_copy_lost(node.id(), Some(key));
                 }
             }
-            Update::Drop { .. } => self.on_drop(snapshot, Removal { node: node.id(), key, state: before }),
+            Update::Drop { .. } => self.on_drop(snapshot, self.removal(snapshot, node, key, before)),
             Update::Owe { .. } | Update::Redirect { .. } | Update::Confirm => {}
             Update::Expire { .. } => self.version_drops.record(
                 snapshot.truth,
@@ -153,8 +153,23 @@ impl Oracle {
         self.hints_suffice.on_stored(at_ns, node.id(), key);
     }
 
+    fn removal<'a>(
+        &self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeIndex,
+        key: &'a Key,
+        state: &'a Siblings,
+    ) -> Removal<'a> {
+        Removal {
+            node: node.id(),
+            key,
+            state,
+            requested_ns: self.facts.disk_fault_began_ns(snapshot.at_ns, node),
+        }
+    }
+
     fn on_drop(&mut self, snapshot: &ClusterSnapshot<'_>, removal: Removal<'_>) {
-        let Removal { node, key, state } = removal;
+        let Removal { node, key, state, .. } = removal;
         let is_home = snapshot.ring(node).is_some_and(|ring| ring.is_home(node, key.token(), snapshot.n));
         if is_home && !state.is_found() {
             let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
