@@ -24,10 +24,8 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let [soon, at, lasts] = [300, 5_000, stream.between(10, 400)].map(Span::from_ms);
     let mut faults =
         vec![Fault::Leave { at: soon, node: 6 }, Fault::Join { at, node: 7 }, Fault::RaiseN { at, n: 5 }];
-    faults.extend(
-        (stream.below(2) == 0)
-            .then(|| Fault::Cancel { at: Span::from_ms(stream.between(5_000, 5_600)), dead: Vec::new() }),
-    );
+    let cancels_at = (stream.below(2) == 0).then(|| Span::from_ms(stream.between(5_000, 5_600)));
+    faults.extend(cancels_at.map(|at| Fault::Cancel { at, dead: Vec::new() }));
     let at = Span::from_ms(stream.between(4_700, 5_800));
     faults.extend([2, 3].map(|node| Fault::RestoreDisk {
         at,
@@ -49,8 +47,10 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
             last_write_wins,
         },
     });
-    faults.push(match stream.below(3) {
-        0 => Fault::Restart { at, lasts, node: 5 },
+    let (kind, is_careful) = (stream.below(3), stream.below(2) == 0);
+    faults.push(match kind {
+        // A careful operator asks `ok-to-stop` just when the ring turns back.
+        0 => Fault::Restart { at: cancels_at.filter(|_| is_careful).unwrap_or(at), lasts, node: 5 },
         1 => Fault::WriteErrors { at, lasts, node: 5, one_in: 2 },
         _ => Fault::SetBucketProps {
             at,
@@ -65,7 +65,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     faults.sort_by_key(Fault::at);
     (scenario.fault, scenario.duration) = (faults, Span::from_ms(9_000));
     scenario.further.cluster.reuses_names = Some(true);
-    scenario.further.cluster.careful_operators = Some(stream.below(2) == 0);
+    scenario.further.cluster.careful_operators = Some(is_careful);
     keep_harmless_faults(scenario);
     scenario.nemesis.get_or_insert_default().every = Span::from_ms(2_500);
 }
