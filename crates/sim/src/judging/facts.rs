@@ -1,5 +1,7 @@
 //! Collects the facts that can excuse a failed request: what really happened on the disks, and which messages really arrived.
 
+use std::ops::Range;
+
 use cartwheel_check::{Internals, Outage, Part};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::message::{ForwardMessage, MembershipMessage, Message, ReplicaMessage};
@@ -42,11 +44,13 @@ pub enum KeyFact {
     Digest(NodeIndex),
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct NodeFacts {
     peers: Vec<PeerFacts>,
     /// The last time at which the node had yet to fetch data that it had lost.
     recovering_ns: Option<u64>,
+    /// The last stall of the disk. Stalls that follow each other at once count as one.
+    stall: Option<Range<u64>>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -62,11 +66,12 @@ impl Facts {
     pub fn new(scenario: &Scenario, further: &FurtherKeys) -> Self {
         let cluster = &scenario.cluster;
         let nodes = (cluster.nodes + cluster.spares) as usize;
+        let node = NodeFacts { peers: vec![PeerFacts::default(); nodes], ..NodeFacts::default() };
         Self {
             queues: DiskQueues::new(scenario, further),
             hang_ns: cluster.request_timeout.ns() / 6,
             service: ServiceRecord::new(scenario),
-            nodes: vec![NodeFacts { peers: vec![PeerFacts::default(); nodes], recovering_ns: None }; nodes],
+            nodes: vec![node; nodes],
             ..Self::default()
         }
     }
@@ -87,11 +92,10 @@ impl Facts {
         self.disk_faults.iter().any(|it| it.part == Part::Node(node.number()) && *it.period.end() >= since_ns)
     }
 
-    /// Returns the beginning of a fault whose requests the disk may still work off, or else `now_ns`.
-    pub fn disk_fault_began_ns(&self, now_ns: u64, node: NodeIndex) -> u64 {
-        let own = self.disk_faults.iter().filter(|it| it.part == Part::Node(node.number()));
-        let recent = own.filter(|it| it.period.end().saturating_add(self.hang_ns) >= now_ns);
-        recent.map(|it| *it.period.start()).fold(now_ns, u64::min)
+    /// Returns the beginning of a stall whose requests the disk may still work off, or else `now_ns`.
+    pub fn stall_began_ns(&self, now_ns: u64, node: NodeIndex) -> u64 {
+        let stall = self.nodes[node.position()].stall.as_ref();
+        stall.filter(|it| it.end.saturating_add(self.hang_ns) >= now_ns).map_or(now_ns, |it| it.start)
     }
 
     pub fn was_recovering(&self, since_ns: u64, node: NodeIndex) -> bool {
@@ -106,8 +110,12 @@ impl Facts {
     pub fn on_fault(&mut self, now_ns: u64, fault: &Fault, end_ns: u64) {
         let lasts_ns = fault.clone().lasts_mut().map_or(0, |lasts| lasts.ns());
         let until_ns = now_ns.saturating_add(lasts_ns).min(end_ns).max(now_ns);
-        if let Fault::DiskStall { node, .. } | Fault::DiskFull { node, .. } = fault {
-            self.on_disk_fault(NodeIndex::from_number(*node), now_ns, until_ns);
+        match *fault {
+            Fault::DiskStall { node, .. } => self.on_stall(NodeIndex::from_number(node), now_ns, until_ns),
+            Fault::DiskFull { node, .. } => {
+                self.on_disk_fault(NodeIndex::from_number(node), now_ns, until_ns)
+            }
+            _ => {}
         }
         self.on_disturbance(now_ns, until_ns);
     }
@@ -122,10 +130,17 @@ impl Facts {
             Some(_) => return,
         };
         if takes_ns > self.hang_ns {
-            self.on_disk_fault(node, now_ns, now_ns + takes_ns);
+            self.on_stall(node, now_ns, now_ns + takes_ns);
         } else {
             self.queues.on_work(now_ns, node, access, takes_ns);
         }
+    }
+
+    fn on_stall(&mut self, node: NodeIndex, now_ns: u64, until_ns: u64) {
+        let began_ns = self.stall_began_ns(now_ns, node);
+        let stall = &mut self.nodes[node.position()].stall;
+        *stall = Some(began_ns..stall.as_ref().map_or(until_ns, |it| it.end.max(until_ns)));
+        self.on_disk_fault(node, now_ns, until_ns);
     }
 
     pub fn on_disk_fault(&mut self, node: NodeIndex, from_ns: u64, until_ns: u64) {

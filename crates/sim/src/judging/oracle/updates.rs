@@ -160,12 +160,7 @@ impl Oracle {
         key: &'a Key,
         state: &'a Siblings,
     ) -> Removal<'a> {
-        Removal {
-            node: node.id(),
-            key,
-            state,
-            requested_ns: self.facts.disk_fault_began_ns(snapshot.at_ns, node),
-        }
+        Removal { node: node.id(), key, state, requested_ns: self.facts.stall_began_ns(snapshot.at_ns, node) }
     }
 
     fn on_drop(&mut self, snapshot: &ClusterSnapshot<'_>, removal: Removal<'_>) {
