@@ -2,6 +2,8 @@
 # Checks formatting and lints of the workspaces that share no build with the main one.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+# Nothing here needs optimized code or line tables.
+export CARGO_PROFILE_DEV_OPT_LEVEL=0 CARGO_PROFILE_DEV_DEBUG=false
 
 # The benchmark is a separate workspace with its own compiler flags (bench/.cargo/config.toml).
 (cd bench && cargo fmt --all --check && cargo clippy --workspace --all-targets --locked -- -D warnings)

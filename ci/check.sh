@@ -8,7 +8,8 @@ cargo clippy --workspace --all-targets --locked -- -D warnings
 RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked
 
 # The fuzz targets are a separate workspace. They are only built here, so that they stay usable. The tests run their corpus.
-(cd fuzz && cargo fmt --check && cargo clippy --locked --target-dir "${CARGO_TARGET_DIR:-../target}" -- -D warnings)
+# Lints link nothing, so libFuzzer need not be compiled.
+(cd fuzz && cargo fmt --check && CUSTOM_LIBFUZZER_PATH=/dev/null cargo clippy --locked --target-dir "${CARGO_TARGET_DIR:-../target}" -- -D warnings)
 
 # Each crate must have everything that it needs in its own package.
 cargo package --workspace --no-verify --allow-dirty --no-metadata --quiet
