@@ -113,7 +113,7 @@ impl Facts {
         match *fault {
             Fault::DiskStall { node, .. } => self.on_stall(NodeIndex::from_number(node), now_ns, until_ns),
             Fault::DiskFull { node, .. } => {
-                self.on_disk_fault(NodeIndex::from_number(node), now_ns, until_ns)
+                self.on_disk_fault(NodeIndex::from_number(node), now_ns, until_ns);
             }
             _ => {}
         }
