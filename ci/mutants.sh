@@ -59,7 +59,7 @@ pass() { # pass NAME PACKAGE TARGET OPTIONS... -- ARGUMENTS OF ITS TESTS
   local out=$work/pass-$1 package=$2 target=$3 status=0
   shift 3
   # Every cargo command gets the package and the target. Otherwise cargo would build all tests of the core.
-  cargo mutants --dir "$tree" --in-place --output "$out" --profile mutants --colors never --package cartwheel-core \
+  cargo mutants --dir "$tree" --in-place --output "$out" --profile quick --colors never --package cartwheel-core \
     --exclude-re 'check_invariants|awaits_reply' \
     "${chosen[@]}" "${options[@]}" --test-package "$package" \
     --cargo-arg=--package="$package" --cargo-arg="$target" "$@" || status=$?
@@ -75,7 +75,7 @@ pass() { # pass NAME PACKAGE TARGET OPTIONS... -- ARGUMENTS OF ITS TESTS
 }
 
 # These tests take only milliseconds. Optimization would take most of the build time, so it is off.
-unoptimised=--cargo-arg=--config=profile.mutants.package.cartwheel-core.opt-level=0
+unoptimised=--cargo-arg=--config=profile.quick.package.cartwheel-core.opt-level=0
 if [ "$what" = claim ]; then
   pass unit cartwheel-core --lib -- -- ring::
 else
