@@ -1,6 +1,6 @@
 //! Tests that this version can open the data, the backups and the exports of earlier releases, and show recordings.
 //! `formats/make.sh` has written the folder `1` with the binary of 3bf0cfc, `2` with that of 91872ac, `a55af26b` with
-//! the first one that can export, and `0.1.1` with the first one of format 3.
+//! the first one that can export, `0.1.1` with the first one of format 3, and `803ff86f` with that release.
 
 use std::path::Path;
 use std::process::Command;
@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::cluster::{Cluster, Node, cartwheel, wait_until_ok};
 use crate::data_commands::{props, run, run_json};
 use crate::flight::events_of;
-use crate::http::get;
+use crate::http::{get, put, put_as};
 
 /// Configures n1, one of two members. In the data, the other member has an address where nothing listens.
 fn node(dir: &tempfile::TempDir) -> Node {
@@ -74,33 +74,79 @@ fn the_data_and_the_backup_of_a55af26b_open_completely() {
 
 #[test]
 fn format_3_opens_completely() {
+    open_data("0.1.1", assert_has_format_3);
+    restore_backup("0.1.1", assert_has_format_3);
+}
+
+#[test]
+fn the_data_the_backup_and_the_recording_of_803ff86f_open_completely() {
     let check = |node: &Node| {
-        assert_is_complete(node);
-        assert_has_data_types_and_expiry(node);
-        let large = run_json(node, &["get", "-r", "1", "-t", "sets", "b", "large"], 0);
-        assert_eq!(large["value"].as_array().map(Vec::len), Some(204));
+        assert_has_format_3(node);
+        assert_keeps_the_stamp(node);
+        assert_remembers_the_retry(node);
     };
-    open_data("0.1.1", check);
-    restore_backup("0.1.1", check);
+    open_data("803ff86f", check);
+    restore_backup("803ff86f", check);
+
+    let dir = tempfile::tempdir().expect("a directory");
+    unpack("803ff86f/data.tar.gz", dir.path());
+    let trace = dir.path().join("trace.jsonl");
+    let mut replay = cartwheel();
+    replay.args(["replay", "--json", "--flight"]).arg(dir.path().join("data/flight"));
+    let replayed = replay.arg("--trace").arg(&trace).output().expect("the binary");
+    let flight: serde_json::Value = serde_json::from_slice(&replayed.stdout).expect("JSON");
+    assert_eq!(flight["boots"][0]["inputs_read"], 561, "{flight}");
+    assert!(std::fs::read_to_string(trace).expect("written").contains(r#""update":"stamp""#));
+}
+
+fn assert_has_format_3(node: &Node) {
+    assert_is_complete(node);
+    assert_has_data_types_and_expiry(node);
+    let large = run_json(node, &["get", "-r", "1", "-t", "sets", "b", "large"], 0);
+    assert_eq!(large["value"].as_array().map(Vec::len), Some(204));
+}
+
+/// A put without a context replaces a stamped tombstone, but becomes a sibling of any other.
+fn assert_keeps_the_stamp(node: &Node) {
+    for (key, versions) in [("stamped", 1), ("deleted", 2)] {
+        let stored =
+            put(node.http, &format!("/buckets/carts/keys/{key}?w=1"), None, "new").expect("answered");
+        assert_eq!(stored.status, 204, "{stored:?}");
+        let replicas = get(node.http, &format!("/replicas?bucket=carts&key={key}")).expect("answered");
+        let replicas: serde_json::Value = serde_json::from_str(&replicas.body).expect("JSON");
+        assert_eq!(replicas["versions"].as_array().map(Vec::len), Some(versions), "{replicas}");
+    }
+}
+
+/// The first attempt of a put arrives after its retry was replaced, and must not bring the value back.
+fn assert_remembers_the_retry(node: &Node) {
+    let path = "/buckets/carts/keys/retried";
+    let name = format!("{:032}", 7);
+    let late = put_as(node.http, &format!("{path}?w=1"), &name, None, "first").expect("answered");
+    assert_eq!(late.status, 204, "{late:?}");
+    assert_eq!(get(node.http, &format!("{path}?r=1")).expect("answered").values(), ["second"]);
 }
 
 #[test]
 fn the_exports_of_all_releases_are_imported_completely() {
-    ["a55af26b", "0.1.1"].into_iter().for_each(import);
+    import("a55af26b", 8);
+    import("0.1.1", 8);
+    assert_remembers_the_retry(&import("803ff86f", 9).nodes[0]);
 }
 
-fn import(release: &str) {
+fn import(release: &str, keys: u64) -> Cluster {
     let cluster = Cluster::of_size(1, |_| String::new());
     let node = &cluster.nodes[0];
     let file = format!("{}/tests/real/formats/{release}/export.jsonl", env!("CARGO_MANIFEST_DIR"));
     let counts = run_json(node, &["import", &file], 0);
-    assert_eq!([&counts["imported"], &counts["expired"], &counts["props_set"]], [8, 2, 6], "{counts}");
+    assert_eq!([&counts["imported"], &counts["expired"], &counts["props_set"]], [keys, 2, 6], "{counts}");
     assert_has_data_types_and_expiry(node);
     let read = |path| get(node.http, path).expect("answered");
     let mut siblings = read("/buckets/carts/keys/siblings").values();
     siblings.sort();
     assert_eq!(siblings, ["one", "two"]);
     assert_eq!(read("/buckets/carts/index/town_bin/Ulm").body, r#"{"keys":["indexed"]}"#);
+    cluster
 }
 
 fn assert_has_data_types_and_expiry(node: &Node) {

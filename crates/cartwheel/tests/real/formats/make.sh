@@ -10,6 +10,13 @@ cartwheel=$(realpath "$1")
 here=$(realpath "$2")
 ip link set lo up
 cd "$(mktemp -d)"
+# From 0.1.1 on, nodes send large sets as deltas, stamp tombstones, and number retries.
+has_format_3() { [ "$("$cartwheel" -V)" != "cartwheel 0.1.0" ]; }
+century=3155760000
+retention=
+if has_format_3; then
+    retention=$(printf 'request_timeout_ms = 1000\nreap_after_ms = 1000\ntombstone_retention_ms = 315360000000')
+fi
 member() {
     mkdir "$1"
     cat >"$1/node.toml" <<EOF
@@ -20,6 +27,7 @@ http = "127.0.0.1:$2"
 peer = "127.0.0.1:$3"
 partitions = 16
 n = 2
+$retention
 [[member]]
 name = "n1"
 peer = "127.0.0.1:1"
@@ -33,7 +41,10 @@ member n2 8002 2
 "$cartwheel" serve --config n1/node.toml 2>n1/log & n1=$!
 "$cartwheel" serve --config n2/node.toml 2>n2/log & n2=$!
 trap 'kill $n1 $n2 2>/dev/null || true' EXIT
-until curl -sf 127.0.0.1:8001/ready && curl -sf 127.0.0.1:8002/ready; do sleep 0.2; done
+until curl -sf 127.0.0.1:8001/ready && curl -sf 127.0.0.1:8002/ready; do
+    kill -0 $n1 $n2 || { cat n1/log n2/log; exit 1; }
+    sleep 0.2
+done
 sleep 3
 
 keys=127.0.0.1:8001/buckets/carts/keys
@@ -48,11 +59,19 @@ data_type() {
     sleep 1
     post "types/$1s/buckets/b/datatypes/$2" "$3"
 }
+context_of() { curl -sfi "$keys/$1" | tr -d '\r' | sed -n 's/^[Xx]-[Rr]iak-[Vv]clock: //p'; }
 data_type counter visits 5
+if has_format_3; then
+    put -d first -H "X-Cartwheel-Request-Id: $(printf %032d 7)" -H 'X-Cartwheel-Attempt: 1' "$keys/retried"
+    put -d second -H "X-Riak-Vclock: $(context_of retried)" "$keys/retried"
+    put -d gone "$keys/stamped"
+    curl -sf -X DELETE -H "X-Riak-Vclock: $(context_of stamped)" "$keys/stamped"
+    # Both nodes confirm the tombstone in two rounds.
+    sleep 10
+fi
 # The releases that export also let values expire.
 can_export() { "$cartwheel" export --help >/dev/null 2>&1; }
 if can_export; then
-    century=3155760000
     data_type set "k?ttl=$century" '{"add_all":["milk","eggs"]}'
     post "types/sets/buckets/b/datatypes/k?ttl=$century" '{"remove":"eggs"}'
     data_type map k '{"update":{"name_register":"Ann","paid_flag":"enable"}}'
@@ -67,9 +86,9 @@ if can_export; then
     "$cartwheel" export "$here/export.jsonl" --node http://127.0.0.1:8001
     put -d over "$keys/expired-before?ttl=1"
 fi
-# From 0.1.1 on, the journal has the later changes of a large set as amendments. So the node is killed, and leaves its journal.
+# The journal has the later changes of a large set as amendments. So the node is killed, and leaves its journal.
 signal=TERM
-if [ "$("$cartwheel" -V)" != "cartwheel 0.1.0" ]; then
+if has_format_3; then
     signal=KILL
     post types/sets/buckets/b/datatypes/large "{\"add_all\":[$(seq -s, -f '"%0100g"' 200)]}"
     for element in a b c d; do post types/sets/buckets/b/datatypes/large "{\"add\":\"$element\"}"; done
@@ -77,8 +96,7 @@ fi
 put -d gone "$keys/deleted"
 # From now on, n1 stores hints for n2, and does not remove any tombstones.
 kill -9 $n2
-context=$(curl -sfi "$keys/deleted?r=1" | tr -d '\r' | sed -n 's/^[Xx]-[Rr]iak-[Vv]clock: //p')
-curl -sf -X DELETE -H "X-Riak-Vclock: $context" "$keys/deleted?w=1&r=1"
+curl -sf -X DELETE -H "X-Riak-Vclock: $(context_of 'deleted?r=1')" "$keys/deleted?w=1&r=1"
 put -d owed "$keys/owed?w=1"
 sleep 3
 "$cartwheel" cluster backup old --node http://127.0.0.1:8001
