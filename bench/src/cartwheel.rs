@@ -6,7 +6,7 @@
 //! and clients.
 
 use cartwheel_sim::scenario::{RequestSpec, Span, VisitAction, VisitSpec};
-use cartwheel_sim::{Report, Scenario};
+use cartwheel_sim::{Report, ScenarioFile};
 
 use crate::measure::Run;
 use crate::workload::ClusterSize;
@@ -18,7 +18,7 @@ const LATE_NS: u64 = 600_000_000;
 
 #[derive(Debug)]
 pub struct World {
-    scenario: Scenario,
+    scenario: ScenarioFile,
     seed: u64,
     messages: u64,
     digest: String,
@@ -55,28 +55,28 @@ impl World {
                 write: None,
             })
             .collect();
-        let report = cartwheel_sim::run(&scenario, seed);
+        let report = scenario.run(seed);
         assert_eq!(report.gets.attempted + report.puts.attempted, requests);
         Self::new(scenario, seed)
     }
 
-    fn new(scenario: Scenario, seed: u64) -> Self {
-        let report = cartwheel_sim::run(&scenario, seed);
+    fn new(scenario: ScenarioFile, seed: u64) -> Self {
+        let report = scenario.run(seed);
         assert_eq!(report.verdict, "green", "{:?}", report.explanations());
         Self { scenario, seed, messages: report.messages_sent, digest: report.trace_digest }
     }
 
     /// Every run of the same world has the same result.
     pub fn run(&self) -> Run {
-        let Report { trace_digest, events, simulated_ns, .. } = cartwheel_sim::run(&self.scenario, self.seed);
+        let Report { trace_digest, events, simulated_ns, .. } = self.scenario.run(self.seed);
         assert_eq!(trace_digest, self.digest);
         Run { messages: self.messages, events: Some(events), simulated_ns }
     }
 }
 
-fn scenario(size: ClusterSize, duration: Span) -> Scenario {
+fn scenario(size: ClusterSize, duration: Span) -> ScenarioFile {
     let text = include_str!("cartwheel.toml");
-    let mut scenario = Scenario::parse("cartwheel.toml", text).expect("the scenario is valid");
+    let mut scenario = ScenarioFile::parse("cartwheel.toml", text).expect("the scenario is valid");
     scenario.duration = duration;
     scenario.cluster.nodes = size.nodes as u32;
     scenario.cluster.partitions = (size.nodes as u32 * 8).next_power_of_two();

@@ -4,7 +4,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from listing import EXHAUSTIVE, Api, Listing
+from listing import EXHAUSTIVE, INTERNAL, Api, Listing
 
 
 def parse(text: str) -> Listing:
@@ -28,6 +28,8 @@ def breaks(released: Listing, present: Listing) -> Iterator[tuple[str, str]]:
     for path, facts in sorted(present.items()):
         if path not in released and "variant" not in facts and any(it.startswith(EXHAUSTIVE) for it in facts):
             yield path, "this new type cannot grow; give it #[non_exhaustive] or a private field"
+        if any(INTERNAL in fact for fact in facts):
+            yield path, "it names an internal type; make it a function with #[doc(hidden)], or move it to `internal`"
 
 
 def main(file: str, directory: str, action: str = "check") -> int:

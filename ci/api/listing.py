@@ -1,6 +1,7 @@
 """Lists the facts on which programs can rely, for each public path in rustdoc's JSON.
 
 A compatible change only adds facts. So a type that programs can write out or match has one fact with all its parts.
+A module `internal` is not promised, and neither is a hidden item that names one of its types.
 """
 
 import json
@@ -16,6 +17,8 @@ Identity = tuple[str, ...]
 
 EXHAUSTIVE = "exactly "
 ALIAS = "is "
+INTERNAL = "::internal::"
+HIDDEN = {"other": "#[doc(hidden)]"}
 AUTO_TRAITS = {"Send", "Sync", "Unpin", "UnwindSafe", "RefUnwindSafe"}
 UNSTABLE_TRAITS = {"StructuralPartialEq", "TrivialClone"}
 
@@ -40,7 +43,8 @@ class Crate:
                 yield from self.exports(target, path)
             elif target and "module" in target["inner"]:
                 yield from self.exports(target, f"{path}::{export['name']}")
-            elif export["name"]:
+            # Macros can be exported only at the root, so an internal one begins with two underscores.
+            elif export["name"] and not export["name"].startswith("__"):
                 yield f"{path}::{export['name']}", export["id"]
 
 
@@ -50,6 +54,7 @@ class Api:
     def __init__(self, directory: Path, released: Listing) -> None:
         self.items: dict[Identity, tuple[Crate, Json]] = {}
         self.paths: dict[Identity, list[str]] = defaultdict(list)
+        self.internal: dict[Identity, str] = {}
         self.names: dict[Identity, str] = {}
         self.pending: list[Identity] = []
         self.released = {
@@ -64,6 +69,9 @@ class Api:
             root = crate.item(crate.json["root"])
             for path, number in crate.exports(root, root["name"].removeprefix("cartwheel_")):
                 identity = self.resolve(crate.identity(number))
+                if INTERNAL in path:
+                    self.internal[identity] = path
+                    continue
                 self.paths[identity].append(path)
                 if path.rpartition("::")[2] != identity[-1]:
                     self.aliases.add(path)
@@ -89,6 +97,8 @@ class Api:
             if crate not in ("std", "core", "alloc"):
                 return f"{crate}::{path[-1]}"
             return f"{path[0]}::{path[-1]}" if path[0] in ("io", "fmt") and path[-1] != "Debug" else path[-1]
+        if identity in self.internal and identity not in self.paths:
+            return self.internal[identity]
         if identity not in self.names:
             # A program can get a value from a function, and use it, although its type has no public path.
             paths = self.paths.get(identity) or [f"{crate.removeprefix('cartwheel_')}::_::{path[-1]}"]
@@ -103,9 +113,15 @@ class Api:
                 listing[path].add(ALIAS + self.name(identity))
         while self.pending:
             identity = self.pending.pop()
-            for path, fact in self.facts(*self.items[identity], self.names[identity]):
+            for path, fact in self.promised_facts(*self.items[identity], self.names[identity]):
                 listing[path].add(fact)
         return dict(listing)
+
+    def promised_facts(self, crate: Crate, item: Json, path: str, self_type: str = "Self") -> list[tuple[str, str]]:
+        facts = list(self.facts(crate, item, path, self_type))
+        is_function = "function" in item["inner"]
+        is_internal = is_function and HIDDEN in item["attrs"] and any(INTERNAL in fact for _, fact in facts)
+        return [] if is_internal else facts
 
     def facts(self, crate: Crate, item: Json, path: str, self_type: str = "Self") -> Iterator[tuple[str, str]]:
         syntax = Syntax(lambda number: self.name(crate.identity(number)), self_type)
@@ -147,7 +163,7 @@ class Api:
             case _:
                 raise ValueError(f"{path}: unknown kind of item: {kind}")
         for member in members:
-            yield from self.facts(crate, member, f"{path}::{member['name']}")
+            yield from self.promised_facts(crate, member, f"{path}::{member['name']}")
 
     def facts_of_impl(self, crate: Crate, block: Json, path: str, syntax: Syntax) -> Iterator[tuple[str, str]]:
         if block["blanket_impl"] or block["is_negative"]:
@@ -159,13 +175,13 @@ class Api:
         header = "" if is_general else f" for{syntax.generics(block['generics'])} {target}"
         if not block["trait"]:
             for member in members:
-                for member_path, fact in self.facts(crate, member, f"{path}::{member['name']}", target):
+                for member_path, fact in self.promised_facts(crate, member, f"{path}::{member['name']}", target):
                     yield member_path, fact + header
             return
         trait = syntax.path(block["trait"])
         if block["is_synthetic"]:
             yield from [(path, trait)] * (trait in AUTO_TRAITS)
-        elif trait not in UNSTABLE_TRAITS:
+        elif trait not in UNSTABLE_TRAITS and INTERNAL not in trait:
             types = [(it["name"], it["inner"]["assoc_type"]["type"]) for it in members if "assoc_type" in it["inner"]]
             yield path, trait + header + "".join(sorted(f", {name} = {syntax.type(of)}" for name, of in types))
 

@@ -29,8 +29,13 @@ BREAKING = {
     "auto_trait": ("pub struct S(u8);", "u8", "std::rc::Rc<u8>"),
     "required_method": ("pub trait T { fn f(&self); }", ";", "; fn g(&self);"),
     "closed_type": ("pub fn f() {}", "{}", "{} pub struct S { pub a: u8 }"),
+    "leaked_internal": ("pub mod internal { pub struct S; } fn f(_: internal::S) {}", "fn f", "pub fn f"),
+    "made_internal": ("pub mod internal { pub struct S; } #[doc(hidden)] pub fn f(_: u8) {}", "u8", "internal::S"),
+    "also_internal": ("pub enum E { A } pub mod internal { pub use super::E; }", "A", "A, B"),
 }
 COMPATIBLE = {
+    "internal_type": ("pub mod internal { pub enum E { A } }", "A", "A, B"),
+    "internal_function": ("pub mod internal { pub struct S; } #[doc(hidden)] pub fn f(_: internal::S) {}", "f(", "g("),
     "open_struct": ("pub struct S { a: u8 }", "u8", "u8, pub b: u8"),
     "open_enum": ("#[non_exhaustive] pub enum E { A }", "A", "A, B(u8)"),
     "open_type": ("pub fn f() {}", "{}", "{} #[non_exhaustive] pub struct S { pub a: u8 }"),

@@ -1,25 +1,49 @@
-//! Tells the crate the commit from which it is built.
+//! Tells the crate the commit from which it is built, and whether it is optimized.
 
 use std::env;
 use std::path::Path;
 use std::process::Command;
 
+/// The variable that names the commit where git cannot, such as in a container.
+const COMMIT: &str = "CARTWHEEL_COMMIT";
+const COMMIT_DIGITS: usize = 10;
+
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    // Debug builds have no commit, because each commit would compile the simulator and all its tests again.
+    println!("cargo::rerun-if-env-changed={COMMIT}");
+    // Debug builds do not ask git, because each commit would compile the simulator and all its tests again.
     let is_release = env::var("PROFILE").is_ok_and(|profile| profile == "release");
     let mut build = env!("CARGO_PKG_VERSION").to_owned();
-    if let Some(commit) = is_release.then(commit).flatten() {
-        println!("cargo::rustc-env=CARTWHEEL_COMMIT={commit}");
+    if let Some(commit) = given_commit().or_else(|| is_release.then(commit_from_git).flatten()) {
+        println!("cargo::rustc-env=CARTWHEEL_BUILD_COMMIT={commit}");
         build += &format!(" ({commit})");
     }
     println!("cargo::rustc-env=CARTWHEEL_BUILD={build}");
+    if env::var("OPT_LEVEL").is_ok_and(|level| level != "0") {
+        println!("cargo::rustc-env=CARTWHEEL_BUILD_IS_OPTIMIZED=1");
+    }
 }
 
-/// Returns `None` if the sources are not Cartwheel's git repository.
-fn commit() -> Option<String> {
-    let query = ["rev-parse", "--show-prefix", "--git-path", "logs/HEAD", "--short=10", "HEAD"];
-    let output = Command::new("git").args(query).output().ok().filter(|output| output.status.success())?;
+fn given_commit() -> Option<String> {
+    let mut commit = env::var(COMMIT).ok().filter(|commit| !commit.is_empty())?;
+    let is_hash = commit.len() >= 7 && commit.bytes().all(|byte| byte.is_ascii_hexdigit());
+    if !is_hash {
+        println!("cargo::error={COMMIT} is {commit:?}; set it to the output of `git rev-parse HEAD`");
+        return None;
+    }
+    commit.truncate(COMMIT_DIGITS);
+    Some(commit)
+}
+
+/// Returns `None` if the sources are not Cartwheel's git repository, or if git cannot read it.
+fn commit_from_git() -> Option<String> {
+    let short = format!("--short={COMMIT_DIGITS}");
+    let query = ["rev-parse", "--show-prefix", "--git-path", "logs/HEAD", &short, "HEAD"];
+    let output = match Command::new("git").args(query).output() {
+        Ok(output) if output.status.success() => output,
+        Ok(output) => return warn_in_checkout(&String::from_utf8_lossy(&output.stderr)),
+        Err(error) => return warn_in_checkout(&error.to_string()),
+    };
     let text = String::from_utf8_lossy(&output.stdout);
     // With another prefix, the sources are a part of a foreign repository, whose commits say nothing about them.
     let ["crates/sim/", log, commit] = text.lines().collect::<Vec<_>>()[..] else { return None };
@@ -28,4 +52,14 @@ fn commit() -> Option<String> {
         println!("cargo::rerun-if-changed={log}");
     }
     Some(commit.to_owned())
+}
+
+fn warn_in_checkout(problem: &str) -> Option<String> {
+    if Path::new("../../.git").exists() {
+        let problem = problem.lines().next().unwrap_or_default();
+        println!(
+            "cargo::warning=this build will not name its commit, because git failed ({problem}); set {COMMIT}"
+        );
+    }
+    None
 }

@@ -15,10 +15,12 @@ use std::time::{Duration, Instant};
 
 use cartwheel_core::bucket::Props;
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::application::Ticket;
-use cartwheel_sim::cause::{Cause, Effort, Suspects};
+use cartwheel_sim::counted;
+use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::internal::application::Ticket;
+use cartwheel_sim::internal::cause::{Cause, Effort, Suspects};
+use cartwheel_sim::internal::shrink::application;
 use cartwheel_sim::scenario::Origin;
-use cartwheel_sim::{Scenario, ScenarioFile, application, counted};
 use serde::{Deserialize, Serialize};
 
 use self::progress::Progress;
@@ -69,8 +71,7 @@ pub struct Failure {
 struct Campaign<'a> {
     subject: &'a dyn Subject,
     settings: &'a Settings,
-    /// All variants of this scenario run with its further keys.
-    original: &'a ScenarioFile,
+    original: &'a Scenario,
     types: Vec<(String, Props)>,
     progress: Progress,
 }
@@ -130,7 +131,7 @@ impl Campaign<'_> {
     }
 
     fn run_in(&self, subject: &dyn Subject, scenario: &Scenario, seed: u64, story: Story) -> Outcome {
-        let scenario = &self.original.with_base(scenario.clone());
+        let scenario = &scenario.clone().into_variant();
         self.progress.of_seed(seed, || run(subject, &self.types, scenario, seed, story, None))
     }
 
@@ -259,7 +260,7 @@ impl Campaign<'_> {
         let comment = format!("{}\n{}", cause(outcome), Origin::comment(&outcome.report));
         let comment: String =
             comment.lines().map(|line| format!("# {}\n", line.replace(char::is_control, " "))).collect();
-        let text = comment + "\n" + &self.original.with_base(small.clone()).to_file_for_application();
+        let text = comment + "\n" + &small.to_file_for_application();
         let written = replace_file(&path, &text);
         written.map_err(|error| format!("{}: cannot write it: {error}", path.display()))?;
         self.read_back(&path, outcome)
@@ -324,8 +325,8 @@ impl Campaign<'_> {
         let (scenario, report, kind) = (&outcome.spelled_out, &outcome.report, Kind::of(outcome));
         let mut cause = Cause::default();
         if let Some(Kind::Store(symptom) | Kind::KnownLimit(symptom)) = kind {
-            cause = Cause::of_run(report, symptom, |on_recording| {
-                let scenario = &self.original.with_base(scenario.clone());
+            cause = Cause::of_repeated_run(report, symptom, |on_recording| {
+                let scenario = &scenario.clone().into_variant();
                 run(self.subject, &self.types, scenario, report.seed, Story::default(), Some(on_recording));
             });
         } else if let Some((who, mistake)) = &outcome.mistake {

@@ -18,7 +18,7 @@ use cartwheel_core::id::CallId;
 use cartwheel_core::{ClientError, ClientOp, Key};
 use cartwheel_riak::props::OwnerProps;
 use cartwheel_riak::serve::{self, Step};
-use cartwheel_sim::application::{AppInput, AttemptFailure, Cluster, Link, Ticket};
+use cartwheel_sim::internal::application::{AppInput, AttemptFailure, Cluster, Link, Ticket};
 
 use self::node::{Answered, Question, SimulatedNode};
 pub use self::traffic::Traffic;

@@ -1,7 +1,7 @@
 //! Defines what passes between the simulator and the code of an application, in any language. Clients and nodes are counted from 0.
 
 use bytes::Bytes;
-use cartwheel_sim::application::Ticket;
+use cartwheel_sim::internal::application::Ticket;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 

@@ -6,9 +6,10 @@ use cartwheel_core::bucket::{Props, TypeError};
 use cartwheel_core::listing::Indexer;
 use cartwheel_core::membership::PlanError;
 use cartwheel_core::{AdminOp, Status};
-use cartwheel_sim::application::{self, AppInput, Application, Cluster, Ticket};
+use cartwheel_sim::Report;
+use cartwheel_sim::internal::application::{self, AppInput, Application, Cluster, Ticket};
+use cartwheel_sim::internal::{Observers, Scenario};
 use cartwheel_sim::trace::Recording;
-use cartwheel_sim::{Observers, Report, Scenario, ScenarioFile};
 
 use crate::gateway::{Gateway, InvalidRequest, Traffic};
 use crate::program::{Action, CHECK, Definition, Ending, Event, Mistake, Program, SETUP, Subject, Task};
@@ -78,7 +79,7 @@ struct Run<'a> {
 pub fn run(
     subject: &dyn Subject,
     types: &[(String, Props)],
-    scenario: &ScenarioFile,
+    scenario: &Scenario,
     seed: u64,
     story: Story,
     on_recording: Option<&mut dyn FnMut(Recording)>,
@@ -105,8 +106,7 @@ pub fn run(
     };
     let mut observers = Observers::default();
     observers.on_recording = on_recording.map(|it| it as _);
-    let (report, spelled_out) =
-        application::run_with_keys(scenario, &scenario.further, seed, &mut run, observers);
+    let (report, spelled_out) = application::run(scenario, seed, &mut run, observers);
     run.program.finish();
     (0..run.clients).for_each(|client| run.count_traffic(client));
     let Run { mistake, invalid, tallies, story, .. } = run;

@@ -16,7 +16,7 @@ use std::time::Duration;
 use cartwheel_client::simulation::props_as_json;
 use cartwheel_client::{Builder, Client, Error, Props};
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::application::Ticket;
+use cartwheel_sim::internal::application::Ticket;
 use cartwheel_sim::streams::Draws;
 use futures_util::future::LocalBoxFuture;
 use tokio::time::Instant;

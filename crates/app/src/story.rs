@@ -10,10 +10,10 @@ use cartwheel_core::listing::{Entry, ListingError, Query};
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{Answer, ClientOp, Key, Quorum};
 use cartwheel_riak::content::Content;
-use cartwheel_sim::Scenario;
-use cartwheel_sim::application::{AttemptFailure, Ticket, operation_in_words};
-use cartwheel_sim::cause::Cause;
-use cartwheel_sim::trace::{data_type_in_words, fault_in_words};
+use cartwheel_sim::internal::application::{AttemptFailure, Ticket, operation_in_words};
+use cartwheel_sim::internal::cause::Cause;
+use cartwheel_sim::internal::{Scenario, fault_in_words};
+use cartwheel_sim::trace::data_type_in_words;
 
 use self::accesses::{Access, Found};
 use crate::program::Task;

@@ -12,23 +12,24 @@ use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
 
 use crate::background::{Admission, Background, LastStep, ThrottleChange, surcharge};
-use crate::boundary::{Answer, ClientError, ClientReply, Event, Outbox, Output};
+use crate::boundary::{Answer, ClientError, ClientReply};
 use crate::bucket::EffectiveProps;
 use crate::clocks::{Clocks, ClusterTime};
 use crate::config::{Boot, Config};
 use crate::deadlines::{Deadlines, Timer};
 use crate::flaw::Flaw;
 use crate::id::{CallId, NodeId, OpId};
+use crate::internal::{Event, Message, Outbox, Output, StorageOp, StorageRequest, Update};
 use crate::key::Key;
 use crate::membership::{Cluster, ClusterDigest, Liveness, LoneWrites, MemberStatus, StoreMark, StoreMarks};
-use crate::message::{Message, ReplicaMessage};
+use crate::message::ReplicaMessage;
 use crate::node_config::NodeConfig;
 use crate::overload::RetryBudget;
 use crate::peer_requests::{PeerRequests, Requester};
 use crate::pending_storage::{PendingStorage, Waiter, WaitingUpdate};
-use crate::replica::{HintTotals, Update};
+use crate::replica::HintTotals;
 use crate::ring::{PREFERENCE_LIST_MAX, Partition, Placement, PreferenceList};
-use crate::storage::{StorageOp, StorageRequest, Ticket};
+use crate::storage::Ticket;
 use crate::time::{Instant, Now, WallTime};
 use crate::version::{Actor, Expiry, Policy, Siblings};
 

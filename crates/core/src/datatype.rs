@@ -45,7 +45,7 @@ use self::dots::DotStore;
 use self::form::Form;
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
 #[doc(hidden)]
-pub use crate::former_names::{Deferred, Held, Recent, Removed};
+pub use crate::compat::former_names::{Deferred, Held, Recent, Removed};
 use crate::id::RequestId;
 use crate::version::{Dot, VersionVector};
 

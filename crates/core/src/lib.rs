@@ -51,7 +51,9 @@
 //! # The promise
 //!
 //! A put that was answered with success is never lost while fewer than W of the nodes that acknowledged it lose their
-//! disks. A put is never refused because a replica is down. Three parts of the code keep this promise:
+//! disks. A put is never refused because a replica is down, as long as W nodes can be reached.
+//!
+//! Three parts of the code keep this promise:
 //!
 //! - [`version`] drops a version only if the writer of another version had seen it.
 //! - [`replica::Record`] ensures that a dot identifies one write for ever.
@@ -69,6 +71,7 @@ pub mod canonical;
 mod client_view;
 #[warn(missing_docs)]
 mod clocks;
+mod compat;
 #[warn(missing_docs)]
 mod config;
 mod coordinator;
@@ -77,9 +80,10 @@ pub mod datatype;
 mod deadlines;
 mod deque_map;
 pub mod flaw;
-mod former_names;
 pub mod id;
 pub mod import;
+#[doc(hidden)]
+pub mod internal;
 mod invariants;
 mod key;
 pub mod listing;
@@ -109,12 +113,13 @@ pub use boundary::{
     WriteOptions,
 };
 pub use clocks::ClockReading;
-pub use config::{Boot, Config, ConfigError, RepairMechanisms};
-pub use coordinator::quorum::Needs;
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
 #[doc(hidden)]
-pub use former_names::{Healing, Invalid, Unfit, coverage};
+pub use compat::former_names::{Healing, Invalid, Unfit, coverage};
+pub use compat::node::Node;
+pub use config::{Boot, Config, ConfigError, RepairMechanisms};
+pub use coordinator::quorum::Needs;
 pub use key::Key;
-pub use node::{Node, Status};
+pub use node::Status;
 pub use node_config::NodeConfig;
 pub use peer_requests::Purpose;

@@ -28,7 +28,7 @@ mod swim;
 
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
 #[doc(hidden)]
-pub use crate::former_names::{Opaque, Others, Rules, SwimIgnored, membership::*};
+pub use crate::compat::former_names::{Opaque, Others, Rules, SwimIgnored, membership::*};
 pub use cluster::{Cluster, ClusterDigest};
 pub(crate) use failure_detector::FailureDetector;
 pub use feature::Feature;

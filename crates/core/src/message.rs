@@ -1,11 +1,13 @@
 //! Defines the messages between nodes. Each conversation has its own type.
 
+pub(crate) mod envelope;
+
 use crate::anti_entropy::{Leaf, TreeHash, TreeNode};
 use crate::boundary::{Answer, ClientError};
+pub use crate::compat::message::Message;
 use crate::coordinator::quorum::Needs;
 use crate::id::{NodeId, OpId, RequestId};
 use crate::key::Key;
-use crate::listing::ListingMessage;
 use crate::membership::{BootConflict, Cluster, ClusterDigest, StoreMark};
 use crate::replica::WriteContent;
 use crate::ring::Partition;
@@ -13,30 +15,8 @@ use crate::storage::StorageError;
 use crate::version::{Context, Digest, Dot, Expiry, Siblings};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use bytes::Bytes;
 use core::hash::{Hash, Hasher};
 use core::time::Duration;
-
-/// A message may be lost, repeated, delayed or overtaken by later messages.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Message {
-    /// Reads and writes between a coordinator and a replica.
-    Replica(ReplicaMessage),
-    /// Puts that a node forwards to a coordinator in the preference list.
-    Forward(ForwardMessage),
-    /// Pings of a peer that is suspected.
-    Liveness(LivenessMessage),
-    /// The comparison of a partition by two of its homes.
-    AntiEntropy(AntiEntropyMessage),
-    /// Gossip about members and the ring.
-    Membership(MembershipMessage),
-    /// The agreement of all members to delete tombstones.
-    Reap(ReapMessage),
-    /// Failure detection (SWIM). It has its own encoding, and takes at most 1,400 bytes.
-    Swim(Bytes),
-    /// Listings: requests for pages of entries, and the pages.
-    Coverage(ListingMessage),
-}
 
 /// A message between a coordinator and a replica. The replica copies the coordinator's `op` to its reply.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 
 use crate::anti_entropy::Exchanges;
 use crate::background::BackgroundStatus;
-use crate::boundary::{ClientRequest, Input, NodeInput, Outbox};
+use crate::boundary::ClientRequest;
 use crate::bucket::{Bucket, EffectiveProps};
 use crate::config::Boot;
 use crate::coordinator::{EmptyFallbacks, ForwardedPuts, Gets, Listings, Offers, Puts};
@@ -20,6 +20,7 @@ use crate::cx::{Cx, Env};
 use crate::deadlines::Timer;
 use crate::id::NodeId;
 use crate::import;
+use crate::internal::{Input, Outbox};
 use crate::key::Key;
 use crate::membership::{
     BootId, Cluster, ClusterDigest, FailureDetector, Gossip, IgnoredSwimMessages, LastBoot, NotReadyReason,
@@ -29,30 +30,7 @@ use crate::replica::{HintDelivery, HintTotal, OwnershipHandoff, Reaper, RecordRe
 use crate::ring::RingVersion;
 use crate::time::{Instant, Now};
 
-/// A node of the ring, as a state machine without I/O. The documentation of the crate explains it in detail. In short,
-/// use it as follows:
-///
-/// - Open the store, create the node with [`Node::start`], and carry out the outputs in the outbox.
-/// - Pass every client request, peer message and storage completion to [`Node::handle`].
-/// - Call [`Node::handle`] with [`Input::Timeout`] soon after [`Node::next_timeout`], but not earlier.
-///
-/// To simulate a crash, drop the `Node`. Everything that it must remember is in the store.
-///
-/// ```
-/// # use cartwheel_core::id::{NodeId, StoreId};
-/// # use cartwheel_core::{Boot, Config, Input, Node, Outbox, Output, ring::Ring, time::Now};
-/// # let members = ["n1", "n2", "n3"].map(NodeId::from_name);
-/// # let config = Config::new(members[0], Ring::new(&members, 8, 3).expect("a valid ring"));
-/// # let boot = Boot { store: StoreId(1), number: 1, continuous_since: 1, owed: vec![], cluster: None, seed: [7; 32] };
-/// let mut now = Now::default();
-/// let mut out = Outbox::new();
-/// let mut node = Node::start(config.into(), boot, now, &mut out);
-///
-/// // The driver has no input, so it lets the time pass. The node then asks for its peers.
-/// now.monotonic = node.next_timeout().expect("a node always has work");
-/// node.handle(now, Input::Timeout, &mut out);
-/// assert!(out.drain().any(|output| matches!(output, Output::Send { .. })));
-/// ```
+/// A node of the ring, as a state machine without I/O. The documentation of the crate has its contract.
 #[derive(Debug)]
 pub struct Node {
     env: Env,
@@ -128,36 +106,30 @@ impl Node {
         node
     }
 
-    /// Calls [`Node::handle_input`] with one of the inputs that every driver has.
-    #[inline]
-    pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
-        self.handle_input(now, NodeInput::Base(input), out);
-    }
-
     /// Handles one input that has arrived at `now`, and adds the resulting outputs to `out`. This is the only way to
     /// change a node.
-    pub fn handle_input(&mut self, now: Now, input: NodeInput, out: &mut Outbox) {
+    pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
         if self.env.is_outdated {
             return;
         }
         let cx = &mut Cx { now, env: &mut self.env, out };
         self.machines.watch_clocks(cx);
         match input {
-            NodeInput::Base(Input::Client(request)) => {
+            Input::Client(request) => {
                 self.machines.on_client(cx, request, EmptyFallbacks::MayFill);
             }
-            NodeInput::GetForWrite(request) => {
+            Input::GetForWrite(request) => {
                 self.machines.on_client(cx, request, EmptyFallbacks::NeverCount);
             }
-            NodeInput::Base(Input::Admin(request)) => self.machines.on_admin(cx, request),
-            NodeInput::Base(Input::Peer { from, message }) => {
+            Input::Admin(request) => self.machines.on_admin(cx, request),
+            Input::Peer { from, message } => {
                 self.machines.gossip.note_caller(cx, from, &message);
                 self.machines.on_peer(cx, from, message);
             }
-            NodeInput::Base(Input::Storage(completion)) => self.machines.on_storage(cx, completion),
-            NodeInput::Base(Input::Timeout) => self.machines.on_timeout(cx),
-            NodeInput::Base(Input::Coverage(request)) => self.machines.on_listing(cx, request),
-            NodeInput::Clock(reading) => return self.machines.on_clock_reading(cx, reading),
+            Input::Storage(completion) => self.machines.on_storage(cx, completion),
+            Input::Timeout => self.machines.on_timeout(cx),
+            Input::Coverage(request) => self.machines.on_listing(cx, request),
+            Input::Clock(reading) => return self.machines.on_clock_reading(cx, reading),
         }
         if !cx.env.is_outdated {
             self.machines.follow_up(cx);

@@ -9,7 +9,7 @@ use crate::config::Config;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct NodeConfig {
-    /// The settings that [`Node::new`](crate::Node::new) takes too.
+    /// The settings that all releases have.
     pub base: Config,
     /// The only founder listens this long on an empty disk before it founds a cluster, because it may have lost its disk. The time must
     /// exceed the longest pause between two calls of a peer, which depends on the driver. The default is 0.

@@ -10,14 +10,15 @@ mod laws;
 mod ownership_handoff;
 mod reap;
 mod rebuild;
-mod record;
+pub(crate) mod record;
 mod rescue;
 mod serve;
 #[cfg(test)]
 pub(crate) mod test_node;
 
 #[doc(hidden)]
-pub use crate::former_names::{AfterLastHint, Refused, Settled, Written};
+pub use crate::compat::former_names::{AfterLastHint, Refused, Settled, Written};
+pub use crate::compat::record::{Change, Record, Update};
 pub(crate) use expire::Sweeper;
 pub(crate) use hint_delivery::{HintDelivery, transfer_time};
 pub use hint_totals::HintTotal;
@@ -27,6 +28,6 @@ pub use reap::REAP_BATCH_MAX;
 pub(crate) use reap::Reaper;
 pub(crate) use rebuild::RecordRebuilder;
 pub(crate) use record::identity;
-pub use record::{Change, LastHintAction, Record, Update, UpdateError, Write, WriteContent};
+pub use record::{LastHintAction, UpdateError, Write, WriteContent};
 pub(crate) use rescue::{Rescue, RescueOrder};
 pub(crate) use serve::ReplicaServer;

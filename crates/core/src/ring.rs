@@ -18,7 +18,7 @@ use core::fmt;
 
 #[expect(deprecated, reason = "programs for earlier releases use the old name")]
 #[doc(hidden)]
-pub use crate::former_names::claim;
+pub use crate::compat::former_names::claim;
 pub(crate) use claim::claim_with;
 pub use claim::{Claimant, claim_homes};
 pub use moves::{Move, Moves, Shares};

@@ -13,13 +13,16 @@ use std::time::Duration;
 
 use cartwheel_core::anti_entropy::{Leaf, MerkleTree};
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
-use cartwheel_core::message::{AntiEntropyMessage, Message, ReplicaMessage};
-use cartwheel_core::replica::{Record, Update, Write};
+use cartwheel_core::internal::{
+    Input, Message, Node, Outbox, Output, Record, StorageCompletion, StorageOp, StorageRequest, Update,
+};
+use cartwheel_core::message::{AntiEntropyMessage, ReplicaMessage};
+use cartwheel_core::replica::Write;
 use cartwheel_core::ring::{Partition, Ring};
-use cartwheel_core::storage::{Page, StorageCompletion, StorageOp, StorageRequest};
+use cartwheel_core::storage::Page;
 use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value};
-use cartwheel_core::{Boot, Config, Input, Key, Node, Outbox, Output};
+use cartwheel_core::{Boot, Config, Key};
 
 const PARTITIONS: u32 = 8;
 const KEYS: u32 = 1_000_000;

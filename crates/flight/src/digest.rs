@@ -3,8 +3,8 @@
 use std::hash::{Hash, Hasher};
 
 use cartwheel_core::canonical::CanonicalBytes;
+use cartwheel_core::internal::{Output, StorageOp};
 use cartwheel_core::time::Instant;
-use cartwheel_core::{Output, storage::StorageOp};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::entry::Values;

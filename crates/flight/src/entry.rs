@@ -2,8 +2,9 @@
 
 use bytes::{Buf, Bytes};
 use cartwheel_core::id::{NodeId, StoreId};
+use cartwheel_core::internal::Input;
 use cartwheel_core::time::{Instant, Now, WallTime};
-use cartwheel_core::{Boot, NodeConfig, NodeInput};
+use cartwheel_core::{Boot, NodeConfig};
 use cartwheel_wire::{
     AmendmentReader, DecodeError, LengthSlot, SplitMessage, decode_boot, decode_config, encode_boot,
     encode_config, put_input, write_padded_varint,
@@ -44,7 +45,7 @@ pub struct BootStart {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordedInput {
     pub now: Now,
-    pub input: NodeInput,
+    pub input: Input,
     /// The digest of the outputs that followed. `None`: the node ended before it had handled the input.
     pub digest: Option<u32>,
 }
@@ -218,7 +219,7 @@ impl Entries {
     }
 
     /// Adds an `input` that the node has received at `now`. If a peer has sent it, `encoded` can be its message.
-    pub fn add(&mut self, now: Now, input: &NodeInput, encoded: Option<&Bytes>) {
+    pub fn add(&mut self, now: Now, input: &Input, encoded: Option<&Bytes>) {
         self.add_with(now, |message| put_input(message, input, encoded));
     }
 

@@ -9,8 +9,8 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel_core::internal::{Input, Output};
 use cartwheel_core::time::{Instant, Now};
-use cartwheel_core::{NodeInput, Output};
 use cartwheel_wire::AmendmentWriter;
 
 use crate::digest::OutputDigest;
@@ -109,14 +109,14 @@ impl Recorder {
 
     /// Records an `input` that the node is about to handle. If a peer sent it, `bytes` are its message, so that the
     /// recorder need not encode it again.
-    pub fn record_input(&mut self, now: Now, input: &NodeInput, bytes: Option<&Bytes>) {
+    pub fn record_input(&mut self, now: Now, input: &Input, bytes: Option<&Bytes>) {
         match self.values {
             Values::Whole => self.add(now, input, bytes),
             Values::Hashes => self.add(now, &redact_input(input), None),
         }
     }
 
-    fn add(&mut self, now: Now, input: &NodeInput, bytes: Option<&Bytes>) {
+    fn add(&mut self, now: Now, input: &Input, bytes: Option<&Bytes>) {
         match self.amendments.encode_input(input) {
             Some(amendment) => self.batch.add_amendment(now, &amendment),
             None => self.batch.add(now, input, bytes),

@@ -9,11 +9,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel_core::datatype::Mutation;
-use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
-use cartwheel_core::replica::{Update, Write, WriteContent};
-use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
+use cartwheel_core::internal::{
+    Input, Message, Output, StorageCompletion, StorageOp, StorageRequest, Update,
+};
+use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
+use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::version::{Siblings, Value, Version};
-use cartwheel_core::{ClientOp, ClientReply, Input, Key, NodeInput, Output};
+use cartwheel_core::{ClientOp, ClientReply, Key};
 use xxhash_rust::xxh3::xxh3_128;
 
 /// Returns the xxh3-128 of the value, repeated up to the length of the value.
@@ -25,11 +27,9 @@ pub(crate) fn repeat_hash(hash: u128, length: usize) -> impl Iterator<Item = u8>
     hash.to_le_bytes().into_iter().cycle().take(length)
 }
 
-pub(crate) fn redact_input(input: &NodeInput) -> NodeInput {
+pub(crate) fn redact_input(input: &Input) -> Input {
     let mut input = input.clone();
-    // The other inputs contain no values.
-    let NodeInput::Base(base) = &mut input else { return input };
-    match base {
+    match &mut input {
         Input::Client(request) => match &mut request.op {
             ClientOp::Put { value, .. } => *value = redact_value(value),
             ClientOp::Update { op, .. } => *op = op.with_values(&redact_element),
@@ -39,7 +39,7 @@ pub(crate) fn redact_input(input: &NodeInput) -> NodeInput {
         Input::Peer { message, .. } => redact_message(message),
         Input::Storage(completion) => redact_completion(completion),
         // Keys are not secret here, and index terms are needed to merge listings. So both stay as they are.
-        Input::Timeout | Input::Admin(_) | Input::Coverage(_) => {}
+        Input::Timeout | Input::Admin(_) | Input::Coverage(_) | Input::GetForWrite(_) | Input::Clock(_) => {}
     }
     input
 }
@@ -97,7 +97,8 @@ fn redact_update(update: &mut Update) {
         | Update::Confirm
         | Update::Drop { .. }
         | Update::Settle { .. }
-        | Update::Expire { .. } => {}
+        | Update::Expire { .. }
+        | Update::Stamp { .. } => {}
     }
 }
 

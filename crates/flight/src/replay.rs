@@ -6,8 +6,8 @@ use std::panic::{self, AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Once;
 
+use cartwheel_core::internal::{Input, Node, Outbox, Output};
 use cartwheel_core::time::{Instant, Now};
-use cartwheel_core::{Node, NodeInput, Outbox, Output};
 
 use crate::digest::OutputDigest;
 use crate::entry::{RecordedInput, Values};
@@ -18,7 +18,7 @@ use crate::recording::BootRecording;
 pub struct ReplayStep<'a> {
     pub now: Now,
     /// `None`: the boot has just started.
-    pub input: Option<&'a NodeInput>,
+    pub input: Option<&'a Input>,
     /// The list is empty if the input is only read, and not executed.
     pub outputs: &'a [Output],
     /// The node after the input. `None`: the input is only read, and not executed.
@@ -145,7 +145,7 @@ impl Replay<'_> {
 
     fn execute_input(&mut self, index: u64, RecordedInput { now, input, digest }: &RecordedInput) {
         let Some(node) = self.node.as_mut() else { return };
-        let handle = AssertUnwindSafe(|| node.handle_input(*now, input.clone(), &mut self.out));
+        let handle = AssertUnwindSafe(|| node.handle(*now, input.clone(), &mut self.out));
         let has_differed = self.outcome.difference.is_some();
         let handled = if has_differed { catch_expected_panic(handle) } else { catch_unwind(handle).ok() };
         if handled.is_some() {
@@ -166,14 +166,14 @@ impl Replay<'_> {
     }
 
     /// Compares the outputs of the node with the recorded digest, until there is a difference.
-    fn compare(&mut self, index: Option<u64>, now: Now, input: Option<&NodeInput>, digest: Option<u32>) {
+    fn compare(&mut self, index: Option<u64>, now: Now, input: Option<&Input>, digest: Option<u32>) {
         let (Some(node), Some(digest), None) = (&self.node, digest, &self.outcome.difference) else { return };
         let outputs = self.out.outputs();
         // If the recording contains only hashes of values, the node got these hashes as its values. Its outputs therefore
         // are redacted already.
         if digest != self.digest.of(outputs, node.next_timeout(), Values::Whole) {
             let outputs = outputs.iter().map(|output| format!("{output:?}")).collect();
-            let input = input.map_or_else(|| "its birth".to_owned(), describe);
+            let input = input.map_or_else(|| "its birth".to_owned(), |input| format!("{input:?}"));
             self.outcome.difference = Some(Difference { index, now, input, outputs });
         }
     }
@@ -183,18 +183,11 @@ impl Replay<'_> {
         ControlFlow::Continue(())
     }
 
-    fn show(&mut self, now: Now, input: Option<&NodeInput>) -> ControlFlow<()> {
+    fn show(&mut self, now: Now, input: Option<&Input>) -> ControlFlow<()> {
         let flow =
             (self.watch)(ReplayStep { now, input, outputs: self.out.outputs(), node: self.node.as_ref() });
         self.out.drain().for_each(drop);
         flow
-    }
-}
-
-fn describe(input: &NodeInput) -> String {
-    match input {
-        NodeInput::Base(input) => format!("{input:?}"),
-        _ => format!("{input:?}"),
     }
 }
 

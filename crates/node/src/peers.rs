@@ -18,8 +18,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::Message;
 use cartwheel_core::membership::{Cluster, Contact, MemberStatus, base_name};
-use cartwheel_core::message::Message;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 

@@ -20,12 +20,14 @@ use bytes::Bytes;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::import::Target;
+use cartwheel_core::internal::{
+    Event, Input, Message, Node, Outbox, Output, StorageCompletion, StorageOp, StorageRequest,
+};
 use cartwheel_core::membership::{Metadata, NotReadyReason};
-use cartwheel_core::message::{LivenessMessage, Message};
+use cartwheel_core::message::LivenessMessage;
 use cartwheel_core::replica::HintTotal;
-use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::time::{Instant, Now};
-use cartwheel_core::{ClientError, ClientRequest, Event, Input, Key, Node, NodeInput, Outbox, Output};
+use cartwheel_core::{ClientError, ClientRequest, Key};
 use cartwheel_riak::pb::message::RpbBucketKeyPreflistItem;
 use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_riak::serve::{Reply, Step};
@@ -240,7 +242,7 @@ impl Server {
             PeerInput::Message { from, message, bytes } => {
                 self.input_from(Input::Peer { from, message }.into(), bytes.as_ref());
             }
-            PeerInput::Clock(reading) => self.input(NodeInput::Clock(reading)),
+            PeerInput::Clock(reading) => self.input(Input::Clock(reading)),
             PeerInput::Contested { node } => self.peers.send(node, Message::Liveness(LivenessMessage::Ping)),
         }
     }
@@ -291,31 +293,27 @@ impl Server {
             self.slow.traces.begin(call, Operation::of(&op), key.clone(), received_at, self.now.monotonic);
         }
         let request = ClientRequest { call, request, key, op, timeout };
-        self.input(if is_get_for_write {
-            NodeInput::GetForWrite(request)
-        } else {
-            Input::Client(request).into()
-        });
+        self.input(if is_get_for_write { Input::GetForWrite(request) } else { Input::Client(request) });
     }
 
-    fn input(&mut self, input: impl Into<NodeInput>) {
-        self.input_from(input.into(), None);
+    fn input(&mut self, input: Input) {
+        self.input_from(input, None);
     }
 
     /// `bytes` is the encoded message if a peer sent the input.
-    fn input_from(&mut self, input: NodeInput, bytes: Option<&Bytes>) {
+    fn input_from(&mut self, input: Input, bytes: Option<&Bytes>) {
         self.handle(input, bytes);
         while let Some(completion) = self.cached_reads.pop_front() {
-            self.handle(Input::Storage(completion).into(), None);
+            self.handle(Input::Storage(completion), None);
         }
     }
 
-    fn handle(&mut self, input: NodeInput, bytes: Option<&Bytes>) {
+    fn handle(&mut self, input: Input, bytes: Option<&Bytes>) {
         self.flight.record_input(self.now, &input, bytes);
-        if let Some(input) = input.to_base() {
+        if let Some(input) = input.traced() {
             self.slow.traces.on_input(&input, self.now.monotonic);
         }
-        self.node.handle_input(self.now, input, &mut self.out);
+        self.node.handle(self.now, input, &mut self.out);
         self.flight.record_outputs(self.out.outputs(), self.node.next_timeout());
         self.execute_outputs();
     }

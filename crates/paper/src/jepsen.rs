@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use cartwheel_plot::{Figure, Panel, Scale, Series, Style};
-use cartwheel_sim::Scenario;
-use cartwheel_sim::scenario::{Fault, RequestSpec, Span, VisitAction};
+use cartwheel_sim::internal::{Fault, Scenario};
+use cartwheel_sim::scenario::{RequestSpec, Span, VisitAction};
 use serde_json::json;
 
 use crate::scripts::{request, run, scenario, visit};

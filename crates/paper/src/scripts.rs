@@ -1,7 +1,8 @@
 //! Runs scenarios whose visits a study lists itself.
 
+use cartwheel_sim::OperationRow;
+use cartwheel_sim::internal::{Observers, Scenario};
 use cartwheel_sim::scenario::{RequestSpec, Span, VisitAction, VisitSpec};
-use cartwheel_sim::{Observers, OperationRow, Scenario, run_observed};
 
 /// `tables` is the part of a scenario file after its times.
 pub fn scenario(name: &str, duration: Span, tables: &str) -> Scenario {
@@ -22,5 +23,5 @@ pub fn visit(at_ms: u64, client: u32, does: VisitAction, request: RequestSpec) -
 pub fn run(scenario: &Scenario, seed: u64, mut on_operation: impl FnMut(&OperationRow<'_>)) {
     let mut observers = Observers::default();
     observers.on_operation = Some(&mut on_operation);
-    run_observed(scenario, seed, observers);
+    scenario.run_observed(seed, observers);
 }

@@ -3,7 +3,7 @@
 
 use cartwheel_core::flaw::Flaw;
 use cartwheel_plot::{Figure, Panel, Series, Style};
-use cartwheel_sim::Scenario;
+use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::scenario::{Span, VisitAction};
 use serde_json::json;
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use cartwheel_check::{Exemption, Failure, WriteId};
 use cartwheel_core::{ClientError, ClientOp, Key, Quorum};
-use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::scenario::{ClusterSpec, Span};
 use cartwheel_sim::streams::Streams;
 use cartwheel_sim::workload::{Clients, NextStep, OutgoingRequest};
@@ -72,13 +72,13 @@ const UNEXPECTED_MAX: usize = 20;
 impl ClientTasks {
     /// The time of the run begins now.
     pub fn new(
-        scenario: &ScenarioFile,
+        scenario: &Scenario,
         seed: u64,
         nodes: Vec<SocketAddr>,
         places: Places,
         on_operation: OnOperation,
     ) -> Self {
-        let mut clients = Clients::of_file(scenario, Streams::new(seed));
+        let mut clients = Clients::for_scenario(scenario, Streams::new(seed));
         clients.learn_ring(&scenario.first_ring().expect("a checked scenario has a first ring"));
         let state = State {
             clients,

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use cartwheel_sim::internal::{Fault, Scenario};
 use cartwheel_sim::latency::Latency;
-use cartwheel_sim::scenario::{Fault, Span};
+use cartwheel_sim::scenario::Span;
 use cartwheel_sim::streams::{Component, Streams};
-use cartwheel_sim::{Scenario, ScenarioFile};
 
 use crate::PlayError;
 use crate::clients::ClientTasks;
@@ -36,9 +36,9 @@ enum Action {
 
 /// Returns the listed faults, and those that the nemesis draws. Its draws depend on which nodes are up, so only a simulated run
 /// can tell them.
-pub fn faults(scenario: &ScenarioFile, seed: u64) -> Vec<Fault> {
+pub fn faults(scenario: &Scenario, seed: u64) -> Vec<Fault> {
     match scenario.nemesis {
-        Some(_) => scenario.run_and_spell_out(seed).1.base.fault,
+        Some(_) => scenario.run_and_spell_out(seed).1.fault,
         None => scenario.fault.clone(),
     }
 }
@@ -181,7 +181,7 @@ impl<'a> Director<'a> {
         match result {
             InjectionResult::Injected => {
                 self.fault_log.record_injected(name);
-                self.log(&cartwheel_sim::trace::fault_in_words(fault));
+                self.log(&cartwheel_sim::internal::fault_in_words(fault));
             }
             InjectionResult::NoTarget => self.fault_log.record_missed(name),
             InjectionResult::Skipped(why) => self.fault_log.record_skipped(name, why),

@@ -37,8 +37,9 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use cartwheel_sim::OperationRow;
+use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::streams::{Component, Streams};
-use cartwheel_sim::{OperationRow, ScenarioFile};
 use tokio::signal::unix::{SignalKind, signal};
 
 pub use network::NetworkKind;
@@ -82,7 +83,7 @@ impl PlayError {
 /// Blocks until the scenario has ended and the cluster has nothing left to do. `progress` is
 /// called with a line of text for each event. Mistakes of the nodes appear in the report, and do not cause an error.
 pub fn play(
-    scenario: &ScenarioFile,
+    scenario: &Scenario,
     seed: u64,
     options: &Options,
     progress: &dyn Fn(&str),

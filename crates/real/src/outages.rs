@@ -3,8 +3,7 @@
 use std::ops::RangeInclusive;
 
 use cartwheel_check::{Delays, Exemption, KeyHistory, Outage, Part};
-use cartwheel_sim::Scenario;
-use cartwheel_sim::scenario::Fault;
+use cartwheel_sim::internal::{Fault, Scenario};
 
 use crate::link_faults::{Link, LinkFault};
 

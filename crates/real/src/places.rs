@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cartwheel_sim::Scenario;
+use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::scenario::{Latency, Sites};
 use tokio::time::{Instant, sleep, sleep_until};
 

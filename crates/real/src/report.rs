@@ -3,8 +3,8 @@ use std::fmt;
 use std::time::Duration;
 
 use cartwheel_check::{Judgement, Verdict};
-use cartwheel_sim::Scenario;
-use cartwheel_sim::report::{Counter, Measurements, Requests, percent};
+use cartwheel_sim::internal::{Counter, Scenario};
+use cartwheel_sim::report::{Measurements, Requests, percent};
 use serde::Serialize;
 
 use crate::clients::State;
@@ -117,8 +117,8 @@ impl Report {
         let (mut counters, mut ignored) =
             (director.counters.counters(), director.test_cluster.ignored.clone());
         let unmet = find_unmet(scenario, fault_log, &counters, &mut ignored);
-        counters.extend(clients.counters().iter().map(|(counter, count)| (counter.name(), *count)));
-        let missed_visits = clients.counters().get(&Counter::MissedVisits).unwrap_or(&0);
+        counters.extend(clients.counts().iter().map(|(counter, count)| (counter.name(), *count)));
+        let missed_visits = clients.counts().get(&Counter::MissedVisits).unwrap_or(&0);
         let (gets, puts) = clients.requests();
         let attempted = (gets.attempted + puts.attempted + missed_visits) as f64;
         let availability = (gets.succeeded + puts.succeeded) as f64 / attempted;

@@ -12,8 +12,8 @@ use std::{fs, io};
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Share;
 use cartwheel_node::{ConfigFile, Member, QuorumSetting, ReadPolicySetting};
-use cartwheel_sim::scenario::{Fault, ReadPolicySpec, Span};
-use cartwheel_sim::{Scenario, ScenarioFile};
+use cartwheel_sim::internal::{Fault, Scenario};
+use cartwheel_sim::scenario::{ReadPolicySpec, Span};
 
 use crate::node::Node;
 use crate::support::{Ignored, NODES_MAX};
@@ -29,7 +29,7 @@ const NEWER_SETTINGS: [(&str, AddSettings); 2] =
     [("the first ring", add_first_ring), ("cluster.background_*", add_background_work)];
 
 /// Returns the configuration of each node. `addresses` counts the nodes from 0.
-pub fn of(scenario: &ScenarioFile, addresses: impl Fn(u32) -> Addresses) -> Vec<ConfigFile> {
+pub fn of(scenario: &Scenario, addresses: impl Fn(u32) -> Addresses) -> Vec<ConfigFile> {
     let mut files = of_all_releases(scenario, addresses);
     for (_, add) in NEWER_SETTINGS {
         files.iter_mut().for_each(|file| add(scenario, file));
@@ -39,7 +39,7 @@ pub fn of(scenario: &ScenarioFile, addresses: impl Fn(u32) -> Addresses) -> Vec<
 
 /// Works like [`of`], but leaves out the settings that a binary of the run refuses, and adds them to `ignored`.
 pub fn for_binaries(
-    scenario: &ScenarioFile,
+    scenario: &Scenario,
     addresses: impl Fn(u32) -> Addresses,
     options: &Options,
     ignored: &mut Ignored,
@@ -103,7 +103,7 @@ fn ms(span: Span) -> u64 {
     span.ns().div_ceil(1_000_000)
 }
 
-fn of_all_releases(scenario: &ScenarioFile, addresses: impl Fn(u32) -> Addresses) -> Vec<ConfigFile> {
+fn of_all_releases(scenario: &Scenario, addresses: impl Fn(u32) -> Addresses) -> Vec<ConfigFile> {
     let names = names(scenario);
     let member = |(index, Share { weight, zone }): (u32, Share)| Member {
         weight: Some(weight),
@@ -118,7 +118,7 @@ fn of_all_releases(scenario: &ScenarioFile, addresses: impl Fn(u32) -> Addresses
     (0..).zip(&names).map(file).collect()
 }
 
-fn with_cluster(scenario: &ScenarioFile, file: ConfigFile) -> ConfigFile {
+fn with_cluster(scenario: &Scenario, file: ConfigFile) -> ConfigFile {
     let (cluster, further) = (&scenario.cluster, &scenario.further.cluster);
     let is_hedged = cluster.read_policy == ReadPolicySpec::Hedged;
     ConfigFile {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use cartwheel_node::Settings;
-use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::scenario::{KindSpec, Routing};
 
 use crate::node::Machine;
@@ -34,7 +34,7 @@ const PLAYED: [(&str, &str, &str); 5] = [
 ];
 
 /// Returns an error if real nodes cannot play the scenario.
-pub fn check(scenario: &ScenarioFile) -> Result<(), PlayError> {
+pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
     let unplayable = |key, what: String| Err(PlayError::Unplayable { key, what });
     let nodes = scenario.cluster.nodes + scenario.cluster.spares;
     if nodes > NODES_MAX {
@@ -77,7 +77,7 @@ pub fn any_addresses(node: u32) -> (SocketAddr, SocketAddr) {
 }
 
 /// Returns the keys that differ from their defaults, but have no effect.
-pub fn ignored_keys(scenario: &ScenarioFile) -> Ignored {
+pub fn ignored_keys(scenario: &Scenario) -> Ignored {
     let file: toml::Table = scenario.to_file().parse().expect("a scenario is written as TOML");
     let mut ignored = Ignored::new();
     for (section, played, why) in PLAYED {
@@ -113,17 +113,17 @@ pub fn ignored_keys(scenario: &ScenarioFile) -> Ignored {
 pub mod tests {
     use super::*;
 
-    pub fn scenario(sections: &str) -> ScenarioFile {
+    pub fn scenario(sections: &str) -> Scenario {
         let head = "name = 't'\nabout = 't'\nduration = '1s'\nsettle = '1s'\n";
         let text = format!("{head}{sections}\n[workload.cart]\nclients = 1\ncarts = 1\nrate = 1");
-        ScenarioFile::parse("t.toml", &text).expect("a scenario")
+        Scenario::parse("t.toml", &text).expect("a scenario")
     }
 
     #[test]
     fn a_refusal_names_its_key() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../sim-scenarios/datatypes/set.toml");
         for (scenario, start) in [
-            (ScenarioFile::load(path.as_ref()).expect("a scenario"), "workload.data_types: "),
+            (Scenario::load(path.as_ref()).expect("a scenario"), "workload.data_types: "),
             (scenario("cluster = { nodes = 3, replication = 'leader' }"), "cluster.replication: "),
             (
                 scenario("cluster = { nodes = 3, past_entries_max = 5000 }"),

@@ -2,9 +2,8 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use cartwheel_node::{ClusterReport, Report};
-use cartwheel_sim::scenario::{Fault, NemesisSpec};
+use cartwheel_sim::internal::{Fault, NemesisSpec, Scenario};
 use cartwheel_sim::streams::{Component, Streams};
-use cartwheel_sim::{Scenario, ScenarioFile};
 use tokio::time::sleep;
 
 use crate::network::Network;
@@ -29,7 +28,7 @@ pub struct TestCluster {
 
 impl TestCluster {
     pub async fn start(
-        scenario: &ScenarioFile,
+        scenario: &Scenario,
         seed: u64,
         options: &Options,
         network: Network,

@@ -43,7 +43,7 @@ pub struct Step {
     pub key: Key,
     pub op: ClientOp,
     pub timeout: Option<Duration>,
-    /// The core gets the step as [`NodeInput::GetForWrite`](cartwheel_core::NodeInput::GetForWrite).
+    /// The core gets the step as [`Input::GetForWrite`](cartwheel_core::internal::Input::GetForWrite).
     pub is_get_for_write: bool,
 }
 

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::io::ErrorKind;
 use std::path::Path;
 
-use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::internal::Scenario;
 
 struct BuiltInScenario {
     /// The name of the folder that contains the file. It is empty for files directly in `sim-scenarios`.
@@ -19,12 +19,12 @@ static BUILT_IN: &[BuiltInScenario] = include!(concat!(env!("OUT_DIR"), "/scenar
 const SIMILARITY_MIN: f64 = 0.8;
 
 /// Refuses a file with the visits of an application.
-pub fn load(path: &Path) -> Result<ScenarioFile, String> {
+pub fn load(path: &Path) -> Result<Scenario, String> {
     parse(path, &read(path)?)
 }
 
-pub fn load_for_application(path: &Path) -> Result<ScenarioFile, String> {
-    ScenarioFile::parse_for_application(&path.display().to_string(), &read(path)?)
+pub fn load_for_application(path: &Path) -> Result<Scenario, String> {
+    Scenario::parse_for_application(&path.display().to_string(), &read(path)?)
         .map_err(|error| error.to_string())
 }
 
@@ -41,7 +41,7 @@ pub fn read(path: &Path) -> Result<Cow<'static, str>, String> {
 }
 
 /// Reads and checks all scenario files in `directory`. If there is no such directory, `directory` can be the name of a built-in folder.
-pub fn load_all(directory: &Path) -> Result<Vec<ScenarioFile>, String> {
+pub fn load_all(directory: &Path) -> Result<Vec<Scenario>, String> {
     let error_message = |error| format!("{}: cannot list it: {error}", directory.display());
     let entries = match std::fs::read_dir(directory) {
         Err(error) if is_missing(&error) => {
@@ -57,7 +57,7 @@ pub fn load_all(directory: &Path) -> Result<Vec<ScenarioFile>, String> {
     files.iter().map(|file| load(file)).collect()
 }
 
-pub fn load_folder(name: &Path) -> Result<Vec<ScenarioFile>, String> {
+pub fn load_folder(name: &Path) -> Result<Vec<Scenario>, String> {
     let scenarios = BUILT_IN.iter().filter(|scenario| Path::new(scenario.folder) == name);
     scenarios.map(|scenario| parse(Path::new(scenario.name), scenario.text)).collect()
 }
@@ -81,9 +81,9 @@ pub fn text(name: &str) -> Result<&'static str, String> {
 }
 
 /// Refuses a text with the visits of an application.
-pub fn parse(path: &Path, text: &str) -> Result<ScenarioFile, String> {
+pub fn parse(path: &Path, text: &str) -> Result<Scenario, String> {
     let file = path.display().to_string();
-    let scenario = ScenarioFile::parse(&file, text).map_err(|error| error.to_string())?;
+    let scenario = Scenario::parse(&file, text).map_err(|error| error.to_string())?;
     if !scenario.app_visit.is_empty() {
         return Err(format!(
             "{file}: it has the visits of an application; run its test with CARTWHEEL_REPLAY set to this file"

@@ -7,7 +7,7 @@
 use std::path::Path;
 
 use cartwheel_plot::{Figure, Panel, Scale, Series, Style};
-use cartwheel_sim::{Report, Scenario, TimelineEntry, run};
+use cartwheel_sim::{Report, ScenarioFile, TimelineEntry};
 
 /// The times at which the home stops and starts again.
 const DOWN_MS: u64 = 5_000;
@@ -24,10 +24,10 @@ fn main() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let load = |name: &str| {
         let file = root.join("sim-scenarios/studies").join(name);
-        Scenario::load(&file).unwrap_or_else(|error| panic!("{error}"))
+        ScenarioFile::load(&file).unwrap_or_else(|error| panic!("{error}"))
     };
-    let unthrottled = run(&load("handoff-storm-unheld.toml"), seed);
-    let throttled = run(&load("handoff-storm.toml"), seed);
+    let unthrottled = load("handoff-storm-unheld.toml").run(seed);
+    let throttled = load("handoff-storm.toml").run(seed);
     for report in [&unthrottled, &throttled] {
         println!("{report}\n");
         summarise(report);

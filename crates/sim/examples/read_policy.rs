@@ -5,9 +5,9 @@
 use std::time::Duration;
 
 use cartwheel_core::read_policy::{CustomReadPolicy, PlannedRead, ReadChoice};
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::report::{Counter, Traffic};
 use cartwheel_sim::scenario::ReadPolicySpec;
-use cartwheel_sim::{Scenario, run};
 
 const SCENARIO: &str = r#"
 name = "read-policies"
@@ -31,7 +31,7 @@ fn one_spare(get: &ReadChoice<'_>) -> Vec<PlannedRead> {
 }
 
 fn main() {
-    let all_at_once: Scenario = SCENARIO.parse().expect("the scenario is valid");
+    let all_at_once: ScenarioFile = SCENARIO.parse().expect("the scenario is valid");
     let mut hedged = all_at_once.clone();
     hedged.cluster.read_policy = ReadPolicySpec::Hedged;
     let mut own = all_at_once.clone();
@@ -39,7 +39,7 @@ fn main() {
 
     println!("policy       verdict  p50 us  p99.9 us  bytes per get  stale reads");
     for (name, scenario) in [("all at once", all_at_once), ("hedged", hedged), ("one spare", own)] {
-        let report = run(&scenario, 1);
+        let report = scenario.run(1);
         let (latency, stale) = (report.gets.latency, report.count(Counter::StaleReads));
         let bytes = report.measurements.bytes[&Traffic::Gets] / report.gets.attempted;
         println!(

@@ -17,13 +17,13 @@ use cartwheel_check::{
 };
 use cartwheel_core::Key;
 use cartwheel_core::version::{Policy, Siblings, Version};
-use strum::VariantArray;
 
 use self::checkpoints::Checkpoints;
 use self::oracle::Oracle;
 use crate::explanation::report::{CONVERGE, Violations};
+use crate::internal::{Counter, Promise, Scenario};
 use crate::node_index::NodeIndex;
-use crate::scenario::{Counter, KindSpec, Promise, Scenario};
+use crate::scenario::KindSpec;
 use crate::simulator::agenda::Agenda;
 use crate::simulator::faults::Faults;
 use crate::simulator::network::{LinkFault, Network};
@@ -68,7 +68,7 @@ impl Evidence<'_> {
                 self.meter.set_counts([(counter, count)]);
             }
         }
-        self.meter.set_counts(self.clients.counters().clone());
+        self.meter.set_counts(self.clients.counts().clone());
         let ring = self.nodes.latest_ring();
         let snapshot = self.nodes.snapshot(self.agenda.now(), self.clients.truth(), self.network);
         self.oracle.finish(&snapshot, &ring, (&history, &copies), &verdict);
@@ -236,9 +236,5 @@ pub fn promises(scenario: &Scenario, oracle: &Oracle) -> BTreeMap<Promise, Viola
         Promise::Expires => scenario.expiry.is_some() || oracle.data_types.is_of_application,
         _ => true,
     };
-    Promise::VARIANTS
-        .iter()
-        .filter(applies)
-        .map(|promise| (*promise, findings.violations(*promise)))
-        .collect()
+    Promise::ALL.iter().filter(applies).map(|promise| (*promise, findings.violations(*promise))).collect()
 }

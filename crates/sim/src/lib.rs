@@ -1,4 +1,5 @@
-//! Simulates clusters deterministically: a scenario and a seed give the same run, bit for bit, on every machine.
+//! Simulates clusters deterministically: a scenario and a seed give the same run, bit for bit, on every machine with the same
+//! build.
 //!
 //! ```
 //! let text = r#"
@@ -28,9 +29,10 @@
 //!
 //! `search` stands above them. It draws the [`swarm`], [`fuzz`]es many runs, and [`shrink`]s those that fail.
 
-mod base_scenario;
+mod compat;
 mod explanation;
-mod former_names;
+#[doc(hidden)]
+pub mod internal;
 mod judging;
 mod node_index;
 #[warn(missing_docs)]
@@ -38,30 +40,27 @@ pub mod scenario;
 mod search;
 mod simulator;
 
-pub use base_scenario::{replay, run, run_and_spell_out, run_observed, run_recorded};
+#[expect(deprecated, reason = "programs for earlier releases call them")]
+pub use compat::deprecated::{replay, run, run_and_spell_out, run_observed, run_recorded};
+#[expect(deprecated, reason = "programs for earlier releases use the old names")]
+#[doc(hidden)]
+pub use compat::former_names::{Lived, Moment, run_heard, run_watched};
+pub use compat::observers::{NodeEvent, NodeStep, Observers, StepCause};
+#[doc(hidden)]
+pub use compat::{application, cause};
+pub use compat::{corpus, fuzz, nemesis, shrink, swarm};
 pub use explanation::operations::{OperationRow, Staleness};
 pub use explanation::report::Report;
 pub use explanation::timeline::TimelineEntry;
 #[doc(hidden)]
-pub use explanation::{cause, words::counted};
+pub use explanation::words::counted;
 pub use explanation::{replay, report, trace};
 pub use scenario::{Promise, Scenario, ScenarioError, ScenarioFile, latency};
-pub use search::{corpus, fuzz, museum, shrink, swarm};
-pub use simulator::{NodeEvent, NodeStep, Observers, StepCause, nemesis, streams, workload};
+pub use search::museum;
+pub use simulator::{streams, workload};
 
-#[expect(deprecated, reason = "programs for earlier releases use the old names")]
-#[doc(hidden)]
-pub use crate::former_names::{Lived, Moment, run_heard, run_watched};
+/// The commit of this build. A release build takes it from git, and any build from the variable `CARTWHEEL_COMMIT`.
+pub const COMMIT: Option<&str> = option_env!("CARTWHEEL_BUILD_COMMIT");
 
-/// Connects the simulator with `cartwheel-app`.
-#[doc(hidden)]
-pub mod application {
-    pub use crate::search::shrink::application::shrink;
-    pub use crate::simulator::application::*;
-}
-
-/// The commit of this build. Only a release build from a git repository knows it.
-pub const COMMIT: Option<&str> = option_env!("CARTWHEEL_COMMIT");
-
-/// The version of this build, such as `0.1.1 (1a2b3c4d5e)`, with its [`COMMIT`]. A seed gives the same run only in the same build.
+/// The version of this build, such as `0.1.2 (1a2b3c4d5e)`, with its [`COMMIT`]. A seed gives the same run only in the same build.
 pub const BUILD: &str = env!("CARTWHEEL_BUILD");

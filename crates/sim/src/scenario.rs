@@ -2,161 +2,58 @@
 
 mod application;
 mod checks;
-mod counter;
-mod expect;
+pub(crate) mod counter;
+pub(crate) mod expect;
 mod expiry;
-mod faults;
-mod file;
+pub(crate) mod faults;
+pub(crate) mod file;
 mod first_ring;
+mod further_keys;
 pub mod latency;
 mod leader;
 mod load;
-mod nemesis;
+pub(crate) mod nemesis;
 mod network;
 mod origin;
-mod parse;
+pub(crate) mod parse;
 mod places;
 mod planted_bug;
 mod progress;
-mod promise;
+pub(crate) mod promise;
 mod request_file;
 mod units;
 mod visits;
 mod workload;
 mod write;
 
-use cartwheel_core::flaw::Flaw;
-use cartwheel_core::read_policy::{CustomReadPolicy, ReadPolicy};
 use serde::{Deserialize, Serialize};
 
+pub use crate::compat::checks::{Counter, Promise};
+pub use crate::compat::faults::{DiskDamage, Fault, FaultKind, NemesisSpec, Stall, Trigger};
 #[doc(hidden)]
-pub use crate::former_names::Deed;
+pub use crate::compat::former_names::Deed;
+pub use crate::compat::scenario::{ExpectSpec, Scenario, ScenarioFile};
 
 pub use application::AppVisit;
-pub use counter::Counter;
-pub use expect::ExpectSpec;
 pub use expiry::ExpirySpec;
-pub use faults::{DiskDamage, Fault, Stall, Trigger, TypeStep};
-pub use file::{FurtherClusterKeys, FurtherDiskKeys, FurtherKeys, FurtherWorkloadKeys, ScenarioFile};
+pub use faults::TypeStep;
 pub(crate) use first_ring::share;
+pub use further_keys::{FurtherClusterKeys, FurtherDiskKeys, FurtherKeys, FurtherWorkloadKeys};
 pub use latency::Latency;
 pub use leader::{LeaderReads, Replication};
 pub(crate) use load::{DiskSpeeds, VALUE_BYTES_MAX};
 pub use load::{RateChange, Routing, SlowDisk};
-pub use nemesis::{FaultKind, NemesisSpec};
 pub use network::{NetworkSpec, PublishedLatencies};
 pub use origin::Origin;
 pub use parse::ScenarioError;
 pub use places::{Sites, ZoneSpec};
 pub use planted_bug::PlantedBug;
-pub use promise::Promise;
 pub use request_file::{ListedRequest, RequestFile, RequestKind};
 pub use units::{Chance, Probability, QuorumSpec, Span, TargetSpec};
 pub use visits::{CrashSpec, RequestSpec, VisitAction, VisitSpec};
 pub use workload::{
     ArrivalSpec, ContextSpec, KindSpec, Mix, PopularitySpec, RequestMix, TypeSpec, UnusualVisit, WorkloadSpec,
 };
-
-/// Each field is a key or a section of a scenario file. A [`ScenarioFile`] has these keys and all others.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Scenario {
-    /// By convention, this is the name of the file without `.toml`.
-    pub name: String,
-    /// The purpose of the scenario. The list of scenarios and the HTML report show it.
-    pub about: String,
-    /// The seed for all random choices. The command line can override it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub seed: Option<u64>,
-    /// The time during which clients work and faults happen.
-    pub duration: Span,
-    /// The time within which the cluster must converge after all faults have ended.
-    pub settle: Span,
-    /// After the cluster has converged, its nodes must find nothing to do for this time, although all keys are read.
-    #[serde(default, skip_serializing_if = "Span::is_zero_ref")]
-    pub rest: Span,
-    /// At this interval, the judges rule on the writes that no node holds any more, and the run forgets them. With 0, it
-    /// remembers all writes until its end.
-    #[serde(default = "millis::<10_000>", skip_serializing_if = "is_ten_seconds")]
-    pub judge_every: Span,
-    /// Only `nodes` is required in this section. All other settings have defaults.
-    pub cluster: ClusterSpec,
-    /// Without `[[zone]]` sections, all nodes are equally far from each other, and every client reaches every node.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub zone: Vec<ZoneSpec>,
-    /// By default, links have a median latency of 0.5 ms, and lose no messages.
-    #[serde(default)]
-    pub network: NetworkSpec,
-    /// The same settings apply to all nodes.
-    #[serde(default)]
-    pub disk: DiskSpec,
-    /// By default, all clocks are exact.
-    #[serde(default)]
-    pub clock: ClockSpec,
-    /// The name of this section includes the kind of the workload, such as `[workload.cart]`.
-    pub workload: WorkloadSpec,
-    /// If this list is empty, the visits are chosen at random, as `workload` describes.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub visit: Vec<VisitSpec>,
-    /// These are the visits of a shrunk application. Only its own test can run them.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub app_visit: Vec<AppVisit>,
-    /// Each `[[fault]]` section of the file adds one fault at a fixed time.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub fault: Vec<Fault>,
-    /// Without this section, no faults happen at random times.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub nemesis: Option<NemesisSpec>,
-    /// Without this section, no client lists keys or buckets while faults happen.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub listing: Option<ListingSpec>,
-    /// Without this section, no value of the workload expires.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub expiry: Option<ExpirySpec>,
-    /// By default, no acknowledged write may be lost, and all replicas must converge.
-    #[serde(default)]
-    pub expect: ExpectSpec,
-    /// The planted bug that this scenario must detect. Without the bug, no promise may be broken.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub museum: Option<MuseumSpec>,
-    /// The planted bug that all nodes of this run have. Only `--flaw` sets this.
-    #[serde(skip)]
-    pub flaw: Option<Flaw>,
-    /// A program can set a read policy of its own here. It replaces `cluster.read_policy`.
-    #[serde(skip)]
-    pub custom_read_policy: Option<CustomReadPolicy>,
-}
-
-impl Scenario {
-    pub(crate) fn read_policy(&self) -> ReadPolicy {
-        match (self.custom_read_policy, self.cluster.read_policy) {
-            (Some(custom), _) => ReadPolicy::Custom(custom),
-            (None, ReadPolicySpec::AllAtOnce) => ReadPolicy::AllAtOnce,
-            (None, ReadPolicySpec::Hedged) => {
-                let after = self.cluster.hedge_after;
-                ReadPolicy::Hedged { after: (!after.is_zero()).then(|| after.duration()) }
-            }
-        }
-    }
-
-    /// Returns the listed faults. Those in `then` take the place of their `after` fault, and their `at` is a delay.
-    pub fn all_faults(&self) -> impl Iterator<Item = &Fault> {
-        self.fault.iter().flat_map(Fault::parts)
-    }
-
-    /// Returns whether a fault that needs an old copy of a running node's disk is listed, or can be drawn by the nemesis.
-    pub fn may_restore_disks(&self) -> bool {
-        let is_copy = |fault: &Fault| {
-            matches!(fault, Fault::RestoreDisk { .. } | Fault::StartCopy { .. } | Fault::CopyBeside { .. })
-                || matches!(fault, Fault::RestoreCluster { back, .. } if !back.is_zero())
-                || matches!(fault, Fault::DamageDisk { what: DiskDamage::Block | DiskDamage::Table, .. })
-        };
-        let draws_copies = |nemesis: NemesisSpec| {
-            nemesis.restore_disk + nemesis.start_copy + nemesis.copy_beside + nemesis.damage_disk > 0
-        };
-        self.all_faults().any(is_copy) || self.nemesis.is_some_and(draws_copies)
-    }
-}
 
 /// The section `[cluster]`. Its settings apply to all nodes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -314,10 +211,6 @@ fn count<const COUNT: u32>() -> u32 {
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes references")]
 fn equals<const COUNT: u32>(count: &u32) -> bool {
     *count == COUNT
-}
-
-fn is_ten_seconds(span: &Span) -> bool {
-    *span == millis::<10_000>()
 }
 
 fn enabled() -> bool {

@@ -36,20 +36,21 @@ pub(crate) use self::nodes::clock::since_epoch;
 use self::observers::Audience;
 use self::observers::meter::Meter;
 use self::observers::recorder::Recorder;
-pub use self::observers::{NodeEvent, NodeStep, Observers, StepCause};
+pub use self::observers::{NodeStep, Observers, StepCause};
 use self::operator::Operator;
 use self::streams::Streams;
 use self::workload::Clients;
 use crate::explanation::report::{Feature, Report};
 use crate::explanation::trace::Recording;
+use crate::internal::Scenario;
 use crate::judging::Evidence;
 use crate::judging::checkpoints::Checkpoints;
 use crate::judging::oracle::{ClusterSnapshot, Oracle};
 use crate::node_index::NodeIndex;
-use crate::scenario::{DiskSpeeds, FurtherKeys, PlantedBug, Scenario, ScenarioFile};
+use crate::scenario::{DiskSpeeds, PlantedBug};
 
-impl ScenarioFile {
-    /// Simulates the whole run. The same scenario and seed give the same report on every machine.
+impl Scenario {
+    /// Simulates the whole run. The same scenario and seed give the same report on every machine with the same build.
     pub fn run(&self, seed: u64) -> Report {
         self.run_observed(seed, Observers::default())
     }
@@ -64,7 +65,9 @@ impl ScenarioFile {
         if self.has_leader() {
             return leader::simulate(self, seed, observers);
         }
-        simulate(self, &self.further, seed, observers)
+        let mut simulator = Simulator::new(self, seed, observers);
+        simulator.run();
+        simulator.finish(seed)
     }
 
     /// Calls [`Self::run_observed`], and returns the whole recording with the report.
@@ -81,21 +84,10 @@ impl ScenarioFile {
     /// YCSB workload are ordinary visits there, so they count in the figures of the clients.
     pub fn run_and_spell_out(&self, seed: u64) -> (Report, Self) {
         let mut explicit = None;
-        let mut keep = |scenario| explicit = Some(self.with_base(scenario));
+        let mut keep = |scenario: Self| explicit = Some(scenario.into_variant());
         let observers = Observers { on_explicit_scenario: Some(&mut keep), ..Observers::default() };
         (self.run_observed(seed, observers), explicit.expect("every run passes its explicit scenario on"))
     }
-}
-
-pub(crate) fn simulate<'a>(
-    scenario: &'a Scenario,
-    further: &FurtherKeys,
-    seed: u64,
-    observers: Observers<'a>,
-) -> Report {
-    let mut simulator = Simulator::new(scenario, further, seed, observers);
-    simulator.run();
-    simulator.finish(seed)
 }
 
 pub(crate) struct Simulator<'a> {
@@ -120,33 +112,33 @@ pub(crate) struct Simulator<'a> {
 }
 
 impl<'a> Simulator<'a> {
-    pub fn new(scenario: &'a Scenario, further: &FurtherKeys, seed: u64, observers: Observers<'a>) -> Self {
+    pub fn new(scenario: &'a Scenario, seed: u64, observers: Observers<'a>) -> Self {
         assert!(
-            !further.has_leader(),
+            !scenario.has_leader(),
             "cluster.replication: leader; allowed in replays and applications: leaderless"
         );
         let streams = Streams::new(seed);
-        let nodes = Nodes::new(scenario, further, streams);
-        let mut clients = Clients::with_keys(scenario, &further.workload, streams);
-        clients.conditional_every = further.workload.conditional_every.unwrap_or(0);
+        let nodes = Nodes::new(scenario, streams);
+        let mut clients = Clients::with_visits(scenario, streams);
+        clients.conditional_every = scenario.further.workload.conditional_every.unwrap_or(0);
         clients.forgets_visits = observers.on_explicit_scenario.is_none();
         Self {
             scenario,
-            bug: PlantedBug::of(scenario, further),
+            bug: scenario.bug(),
             agenda: Agenda::new(scenario, streams),
             network: Network::new(scenario.network.clone(), scenario.sites(), nodes.count(), streams)
                 .with_request_timeout(scenario.cluster.request_timeout.ns()),
-            disk_speeds: DiskSpeeds::new(further.disk.slow.as_deref(), scenario.duration),
-            ledger: Ledger::new(scenario, further, streams),
+            disk_speeds: DiskSpeeds::new(scenario.further.disk.slow.as_deref(), scenario.duration),
+            ledger: Ledger::new(scenario, streams),
             calls: Calls::default(),
             host: None,
-            operator: Operator::new(further),
+            operator: Operator::new(scenario),
             faults: Faults::new(scenario, streams),
             rest: RestPhase::default(),
-            oracle: Oracle::new(scenario, further),
+            oracle: Oracle::new(scenario),
             checkpoints: Checkpoints::default(),
             meter: Meter::default(),
-            audience: Audience::new(observers, (scenario, further), &nodes, &clients),
+            audience: Audience::new(observers, scenario, &nodes, &clients),
             nodes,
             clients,
         }

@@ -13,8 +13,8 @@ use std::sync::mpsc::Receiver;
 
 use cartwheel_core::Key;
 use cartwheel_core::datatype::SMALL_BYTES_MAX;
-use cartwheel_core::replica::Update;
-use cartwheel_core::storage::{StorageCompletion, Ticket};
+use cartwheel_core::internal::{StorageCompletion, Update};
+use cartwheel_core::storage::Ticket;
 
 pub use self::batch::Batch;
 use crate::cancellations::Cancellations;

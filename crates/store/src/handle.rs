@@ -6,9 +6,9 @@ use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 
 use cartwheel_core::Key;
-use cartwheel_core::replica::Record;
+use cartwheel_core::internal::{Record, StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::ring::{Partition, Token};
-use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp, StorageRequest, Ticket};
+use cartwheel_core::storage::{StorageError, Ticket};
 
 use crate::backup::{Backup, BackupError};
 use crate::boot::BootFile;

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use bytes::Bytes;
 use cartwheel_core::Key;
+use cartwheel_core::internal::Update;
 use cartwheel_core::membership::Cluster;
-use cartwheel_core::replica::Update;
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::{Policy, Siblings};
 use cartwheel_wire::decode_key;

@@ -3,7 +3,7 @@
 
 use std::sync::mpsc::Receiver;
 
-use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
+use cartwheel_core::internal::{StorageCompletion, StorageOp, StorageRequest};
 
 use crate::engine::Engine;
 use crate::handle::{Completions, failed_update};

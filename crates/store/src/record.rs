@@ -9,7 +9,7 @@
 //! The checksum includes the key, so that it also detects a record under a wrong key.
 
 use bytes::Bytes;
-use cartwheel_core::replica::Record;
+use cartwheel_core::internal::Record;
 use cartwheel_wire::{DecodeError, EncodeError, decode_record, encode_record_after};
 use thiserror::Error;
 

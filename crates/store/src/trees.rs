@@ -13,7 +13,7 @@ use std::sync::Mutex;
 
 use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::{MerkleTree, TreeHash, TreeNode};
-use cartwheel_core::replica::Record;
+use cartwheel_core::internal::Record;
 use cartwheel_core::ring::Partition;
 use cartwheel_core::version::Siblings;
 

@@ -7,7 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::sync::{Arc, Mutex};
 
-use cartwheel_core::storage::{StorageCompletion, StorageRequest};
+use cartwheel_core::internal::{StorageCompletion, StorageRequest};
 
 use crate::committer::{Committer, QueuedUpdate};
 use crate::engine::{Engine, TreeBuilder};

@@ -3,11 +3,11 @@
 //! but the length of lists is not limited.
 
 use bytes::Bytes;
-use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
+use cartwheel_core::internal::{Input, Message, StorageCompletion, join_dot_and_stamp};
+use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
 use cartwheel_core::replica::WriteContent;
-use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::version::{Siblings, Value};
-use cartwheel_core::{Boot, Input, NodeConfig, NodeInput};
+use cartwheel_core::{Boot, NodeConfig};
 use prost::Message as _;
 use prost::encoding::{fixed64, message, uint64};
 
@@ -15,7 +15,7 @@ use crate::error::DecodeError;
 use crate::proto::{self, ClientRequest, client_request, input, put, version};
 use crate::split_message::SplitMessage;
 
-pub fn encode_input(input: &NodeInput) -> Vec<u8> {
+pub fn encode_input(input: &Input) -> Vec<u8> {
     proto::Input::from(input).encode_to_vec()
 }
 
@@ -24,8 +24,7 @@ pub fn encode_input(input: &NodeInput) -> Vec<u8> {
 ///
 /// The frequent inputs with values are written here field by field, with the numbers of `input.proto`, so that the values
 /// are not copied.
-pub fn put_input(out: &mut SplitMessage, input: &NodeInput, message: Option<&Bytes>) {
-    let NodeInput::Base(input) = input else { return put_converted(out, input.into()) };
+pub fn put_input(out: &mut SplitMessage, input: &Input, message: Option<&Bytes>) {
     match (input, message) {
         (Input::Peer { from, message }, Some(encoded)) => out.put_field(2, |out| {
             fixed64::encode(1, &from.0, &mut out.bytes);
@@ -42,7 +41,7 @@ pub fn put_input(out: &mut SplitMessage, input: &NodeInput, message: Option<&Byt
                 uint64::encode(1, &ticket.0, &mut out.bytes);
                 out.put_field(3, |out| {
                     out.put_field(1, |out| put_siblings(out, &change.siblings, Source::Update));
-                    if let Some(dot) = &change.dot {
+                    if let Some(dot) = &join_dot_and_stamp(change.dot, change.stamp) {
                         message::encode(2, &proto::Dot::from(dot), &mut out.bytes);
                     }
                     change.newly_owed.iter().for_each(|home| fixed64::encode(3, &home.0, &mut out.bytes));
@@ -104,7 +103,7 @@ fn values_of(message: &Message) -> impl Iterator<Item = &Bytes> {
 }
 
 /// The values of the result are slices of `bytes`.
-pub fn decode_input(bytes: Bytes) -> Result<NodeInput, DecodeError> {
+pub fn decode_input(bytes: Bytes) -> Result<Input, DecodeError> {
     proto::Input::decode(bytes)?.try_into()
 }
 

@@ -1,5 +1,5 @@
 use bytes::{Bytes, BytesMut};
-use cartwheel_core::message::Message;
+use cartwheel_core::internal::Message;
 use prost::Message as _;
 
 use crate::error::{DecodeError, check_limit};

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use cartwheel_sim::counted;
+use cartwheel_sim::internal::Promise;
 use cartwheel_sim::report::{Judgement, Ruling};
-use cartwheel_sim::{Promise, counted};
 use serde::Serialize;
 
 use super::Failure;

@@ -1,8 +1,8 @@
 //! Says how a run has failed, and whose fault that is.
 
-use cartwheel_sim::Promise;
+use cartwheel_sim::internal::Promise;
+use cartwheel_sim::internal::shrink::Symptom;
 use cartwheel_sim::report::{Exemption, Guarantee, Report};
-use cartwheel_sim::shrink::Symptom;
 
 use crate::run::Outcome;
 
@@ -38,7 +38,7 @@ impl Kind {
 
 /// Only a run with a bucket that keeps one value has the promise `NoUndo`.
 fn keeps_one_value(report: &Report) -> bool {
-    report.promises.contains_key(&Promise::NoUndo)
+    report.violations_of(Promise::NoUndo).is_some()
 }
 
 fn may_lose_writes(report: &Report) -> bool {

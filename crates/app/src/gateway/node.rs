@@ -14,7 +14,7 @@ use cartwheel_riak::limits::BODY_BYTES_MAX;
 use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_riak::serve::{Node, Reply, Step, Unavailable};
 use cartwheel_riak::{ContextFormat, TermFilter};
-use cartwheel_sim::application::Ticket;
+use cartwheel_sim::internal::application::Ticket;
 use http::StatusCode;
 
 use super::validity::{Validity, replacing_bytes};

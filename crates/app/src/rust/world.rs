@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 
 use bytes::{Bytes, BytesMut};
 use cartwheel_client::simulation::{Connecting, Transport, World};
-use cartwheel_sim::application::Ticket;
+use cartwheel_sim::internal::application::Ticket;
 use cartwheel_sim::streams::Draws;
 use futures_util::FutureExt;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};

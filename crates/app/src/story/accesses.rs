@@ -6,7 +6,7 @@
 use cartwheel_core::Key;
 use cartwheel_core::datatype::MergedValue;
 use cartwheel_core::version::{Context, Dot};
-use cartwheel_sim::cause::Cause;
+use cartwheel_sim::internal::cause::Cause;
 
 #[derive(Clone, Debug)]
 pub struct Access {

@@ -10,6 +10,7 @@ use clap::value_parser;
 use humantime::parse_duration;
 use indicatif::{ProgressBar, ProgressDrawTarget};
 
+use crate::common::build::warn_if_slow;
 use crate::common::files;
 use crate::common::output::{CommandResult, print_line, print_progress, report_failure, to_json};
 
@@ -139,6 +140,7 @@ pub fn run(args: &Args) -> CommandResult {
 fn measure(args: &Args) -> Result<Outcome, String> {
     let plan = plan(args)?;
     args.svg.as_deref().map_or(Ok(()), check_writable)?;
+    warn_if_slow();
     let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr());
     let last_tenth = Cell::new(0);
     let watch = |event| show_event(&bar, &last_tenth, event);

@@ -15,6 +15,7 @@ use tokio::task::JoinSet;
 
 use self::child::{Child, Exit};
 use self::node::Node;
+use crate::common::build::warn_if_slow;
 use crate::common::output::{CommandResult, print_line, report_bad_input};
 use crate::common::signals::{stop_signal, terminal_closed};
 
@@ -64,6 +65,7 @@ pub fn run(args: Args) -> CommandResult {
         return add(data);
     }
     let nodes = layout::prepare(&args.data.data, args.nodes, args.http_port, args.tls)?;
+    warn_if_slow();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start: {error}"))?;
     runtime.block_on(cluster(args, &nodes))

@@ -34,6 +34,9 @@ pub fn run(Args { config, stop_with_input }: Args) -> CommandResult {
     let mut settings = Settings::load_with(&config, environment())?;
     settings.commit = cartwheel_sim::COMMIT;
     let _log = start_log(settings.file.log);
+    if let Some(warning) = crate::common::build::slowness() {
+        tracing::warn!("{warning}");
+    }
     raise_file_limit(settings.file.connections_max);
     let mut runtime = Builder::new_multi_thread();
     if std::env::var_os(NETWORK_THREADS).is_none() {

@@ -3,9 +3,9 @@
 use std::ops::Range;
 
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::fuzz::Shard;
+use cartwheel_sim::internal::fuzz::Shard;
+use cartwheel_sim::internal::{Scenario, swarm};
 use cartwheel_sim::scenario::PlantedBug;
-use cartwheel_sim::{ScenarioFile, swarm};
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
 #[derive(clap::Args)]
@@ -20,11 +20,11 @@ pub struct SwarmArgs {
 }
 
 impl SwarmArgs {
-    pub fn scenario(&self, seed: u64) -> ScenarioFile {
+    pub fn scenario(&self, seed: u64) -> Scenario {
         match self {
-            Self { data_types: true, .. } => swarm::data_types_file(seed),
-            Self { large_data_types: true, .. } => swarm::large_data_types_file(seed),
-            _ => swarm::file(seed),
+            Self { data_types: true, .. } => swarm::data_types(seed),
+            Self { large_data_types: true, .. } => swarm::large_data_types(seed),
+            _ => swarm::scenario(seed),
         }
     }
 
@@ -48,7 +48,7 @@ pub fn flaws() -> impl TypedValueParser<Value = PlantedBug> {
 }
 
 /// `what` is a command or an option that needs Cartwheel's own core.
-pub fn refuse_leader(scenario: &ScenarioFile, what: &str) -> Result<(), String> {
+pub fn refuse_leader(scenario: &Scenario, what: &str) -> Result<(), String> {
     match scenario.has_leader() {
         true => {
             Err(format!("{}: cluster.replication: leader; allowed with {what}: leaderless", scenario.name))

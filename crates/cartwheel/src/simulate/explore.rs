@@ -7,11 +7,10 @@ mod server;
 use std::path::PathBuf;
 use std::sync::OnceLock;
 
-use cartwheel_sim::Observers;
-use cartwheel_sim::cause::Cause;
+use cartwheel_sim::internal::cause::Cause;
+use cartwheel_sim::internal::{Observers, fault_name};
 use cartwheel_sim::report::page::{Page, PageHead};
 use cartwheel_sim::scenario::PlantedBug;
-use cartwheel_sim::trace::fault_name;
 use serde_json::{Value, json};
 
 use self::explorer::{Explorer, check_size, outcome};
@@ -62,7 +61,7 @@ pub fn run(args: Args) -> CommandResult {
     let mut page = Vec::new();
     Page {
         window: &format!("{}, seed {seed}", report.scenario),
-        head: &PageHead::of(&scenario, &report),
+        head: &PageHead::of_run(&scenario, &report),
         cause: Cause::of_recording(&report, &recording).as_ref(),
         explorer: Some(json!({ "faults": Value::from_iter(faults), "outcome": outcome(&report, &[]) })),
         recording: &recording,

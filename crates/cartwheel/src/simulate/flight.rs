@@ -11,8 +11,9 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::{Key, Node};
+use cartwheel_core::internal::Node;
 use cartwheel_flight::find;
 use cartwheel_sim::report::page::write_with_head;
 

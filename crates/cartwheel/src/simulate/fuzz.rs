@@ -10,11 +10,12 @@ use std::process::ExitCode;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use cartwheel_sim::corpus::Corpus;
-use cartwheel_sim::fuzz::{Campaign, FailurePolicy, Shard, fuzz_by, fuzz_files_with_corpus};
-use cartwheel_sim::report::{Counter, FeaturePairs, Ruling};
+use cartwheel_sim::internal::corpus::Corpus;
+use cartwheel_sim::internal::fuzz::{Campaign, FailurePolicy, Shard, fuzz, fuzz_with_corpus};
+use cartwheel_sim::internal::{Counter, Scenario};
+use cartwheel_sim::report::{FeaturePairs, Ruling};
 use cartwheel_sim::scenario::PlantedBug;
-use cartwheel_sim::{BUILD, Report, ScenarioFile};
+use cartwheel_sim::{BUILD, Report};
 
 use self::findings::{Failure, Findings, StopReason};
 use super::arguments::{SwarmArgs, flaws, refuse_leader, seeds, shard, threads};
@@ -22,6 +23,7 @@ use super::shrink::shrink_within;
 use super::watch::{OrderedLines, Watch};
 use super::why::WhyArgs;
 use super::{rerun, scenario, shrink, watch, why};
+use crate::common::build::warn_if_slow;
 use crate::common::files;
 use crate::common::output::{CommandResult, print_line, print_progress, progress_bar, shell_path};
 
@@ -86,7 +88,7 @@ pub struct Args {
 }
 
 /// The mutants that have failed, by their seeds.
-type Mutants = BTreeMap<u64, ScenarioFile>;
+type Mutants = BTreeMap<u64, Scenario>;
 
 pub fn run(args: &Args) -> CommandResult {
     let scenario = args.scenario.as_deref().map(scenario::load).transpose()?;
@@ -101,16 +103,17 @@ pub fn run(args: &Args) -> CommandResult {
         print_progress(&format!("skipped       a damaged file of the corpus: {mistake}"));
     }
     watch::catch_signals()?;
+    warn_if_slow();
     let (began, watch) = (Instant::now(), Watch::default());
-    let (campaign, mutants, totals) = search(args, scenario.as_ref(), corpus.as_mut(), &watch);
-    let mut findings = collect_findings(args, &campaign, &mutants, totals, began.elapsed());
+    let (campaign, totals) = search(args, scenario.as_ref(), corpus.as_mut(), &watch);
+    let mut findings = collect_findings(args, &campaign, totals, began.elapsed());
     findings.unfinished = watch.unfinished();
     if !args.prints_data() {
         print_summary(args, &findings);
     } else if findings.stopped_by == Some(StopReason::Signal) {
         findings.stop_note().iter().for_each(print_progress);
     }
-    let written = write_files(args, scenario.as_ref(), corpus.as_ref(), &mutants, &mut findings);
+    let written = write_files(args, scenario.as_ref(), corpus.as_ref(), &campaign.mutants, &mut findings);
     if args.json {
         print_line(&findings.to_json());
     } else if args.digests {
@@ -139,7 +142,6 @@ impl Args {
 fn collect_findings<'a>(
     args: &Args,
     campaign: &'a Campaign,
-    mutants: &Mutants,
     ProgressTotals { missed_faults, linearizable, pairs, .. }: ProgressTotals,
     took: Duration,
 ) -> Findings<'a> {
@@ -147,8 +149,8 @@ fn collect_findings<'a>(
     let failures = campaign.failures.iter().map(|report| Failure {
         report,
         cause: findings::cause(report),
-        replay: replay_command(args, mutants.contains_key(&report.seed), report.seed),
-        mutant: mutants.get(&report.seed).map(ScenarioFile::to_file),
+        replay: replay_command(args, campaign.mutants.contains_key(&report.seed), report.seed),
+        mutant: campaign.mutants.get(&report.seed).map(Scenario::to_file),
         shrunk: None,
         why: None,
     });
@@ -177,7 +179,7 @@ fn collect_findings<'a>(
 /// The files include a small scenario for the first failure.
 fn write_files(
     args: &Args,
-    scenario: Option<&ScenarioFile>,
+    scenario: Option<&Scenario>,
     corpus: Option<&Corpus>,
     mutants: &Mutants,
     findings: &mut Findings<'_>,
@@ -228,7 +230,7 @@ fn save_corpus(args: &Args, corpus: Option<&Corpus>) -> Result<(), String> {
 /// The cause is that of the shrunk run, if there is one. A run that only misses an expected event has neither.
 fn shrink_and_explain(
     args: &Args,
-    scenario: Option<&ScenarioFile>,
+    scenario: Option<&Scenario>,
     mutants: &Mutants,
     failure: &mut Failure<'_>,
 ) -> Result<(), String> {
@@ -240,20 +242,20 @@ fn shrink_and_explain(
     let small = (!args.shrink.is_zero()).then(|| shrink_within(&failing, report.seed, args.shrink)).flatten();
     if let Some(result) = &small {
         let path = args.failures.join(format!("{}.toml", files::name_of_run(&report.scenario, report.seed)));
-        let file = failure.shrunk.insert(shrink::write(&failing, report.seed, result, &path)?);
+        let file = failure.shrunk.insert(shrink::write(report.seed, result, &path)?);
         if !args.prints_data() {
             shrink::print_summary(result, file);
         }
     }
     failure.why = match small {
-        Some(small) => args.why.explain(&failing.with_base(small.scenario), &small.report),
+        Some(small) => args.why.explain(&small.scenario, &small.report),
         None => args.why.explain(&failing, report),
     };
     failure.why.iter().filter(|_| !args.prints_data()).for_each(|cause| print_line(&why::text(cause)));
     Ok(())
 }
 
-fn scenario_of_seed(args: &Args, scenario: Option<&ScenarioFile>, seed: u64) -> ScenarioFile {
+fn scenario_of_seed(args: &Args, scenario: Option<&Scenario>, seed: u64) -> Scenario {
     let swarm = || args.swarm.scenario(seed);
     scenario.cloned().unwrap_or_else(swarm).with_bug(args.flaw)
 }
@@ -264,10 +266,10 @@ fn mutant_path(args: &Args, seed: u64) -> PathBuf {
 
 fn search(
     args: &Args,
-    scenario: Option<&ScenarioFile>,
+    scenario: Option<&Scenario>,
     corpus: Option<&mut Corpus>,
     watch: &Watch,
-) -> (Campaign, Mutants, ProgressTotals) {
+) -> (Campaign, ProgressTotals) {
     let shard = args.shard.unwrap_or(Shard::WHOLE);
     let seeds = shard.seeds(args.seeds.clone());
     let template = "{bar:30} {pos}/{len} seeds, {per_sec}, {msg}, {eta} left";
@@ -278,7 +280,7 @@ fn search(
     let threads = threads(args.threads);
     let new_scenario = |seed| scenario_of_seed(args, scenario, seed);
     let digests = Mutex::new(OrderedLines::new(seeds.clone()));
-    let run = |scenario: &ScenarioFile, seed| {
+    let run = |scenario: &Scenario, seed| {
         let report = watch.run(&format!("seed {seed}"), scenario, seed)?;
         if !report.expectations_hold {
             // The file of a mutant is written only at the end.
@@ -316,18 +318,13 @@ fn search(
         }
         end.is_none_or(|end| Instant::now() < end)
     };
-    let (campaign, mutants) = watch.during(&bar, || match corpus {
-        Some(corpus) => {
-            fuzz_files_with_corpus(seeds, threads, on_failure, corpus, new_scenario, run, after_each)
-        }
-        None => (
-            fuzz_by(seeds, threads, on_failure, |seed| run(&new_scenario(seed), seed), after_each),
-            Mutants::new(),
-        ),
+    let campaign = watch.during(&bar, || match corpus {
+        Some(corpus) => fuzz_with_corpus(seeds, threads, on_failure, corpus, new_scenario, run, after_each),
+        None => fuzz(seeds, threads, on_failure, |seed| run(&new_scenario(seed), seed), after_each),
     });
     bar.finish_and_clear();
     digests.into_inner().into_iter().for_each(OrderedLines::finish);
-    (campaign, mutants, totals.into_inner().unwrap_or_default())
+    (campaign, totals.into_inner().unwrap_or_default())
 }
 
 #[derive(Default)]
@@ -345,7 +342,7 @@ impl ProgressTotals {
         self.simulated_ns += u128::from(report.simulated_ns);
         self.failures += u64::from(!report.expectations_hold);
         self.pairs.add(&report.measurements.pairs);
-        self.counters.extend(report.counters.keys().copied());
+        self.counters.extend(report.counts().into_keys());
     }
 
     fn to_text(&self, took: Duration) -> String {

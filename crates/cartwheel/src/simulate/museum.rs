@@ -5,13 +5,14 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::museum::{PlantedBugResult, SearchResult, find_bug};
 use cartwheel_sim::scenario::PlantedBug;
 use serde::Serialize;
 
 use super::arguments::{flaws, threads};
 use super::{scenario, timeline};
+use crate::common::build::warn_if_slow;
 use crate::common::output::{CommandResult, print_line, print_progress, progress_bar, to_json};
 
 #[derive(clap::Args)]
@@ -58,12 +59,13 @@ pub fn run(args: &Args) -> CommandResult {
         Some(directory) => scenario::load_all(directory)?,
         None => scenario::load_folder(Path::new("museum"))?,
     };
-    let wanted = |scenario: &&ScenarioFile| {
+    let wanted = |scenario: &&Scenario| {
         let flaw = scenario.museum.as_ref().map(|museum| &museum.flaw);
         args.flaw.is_none_or(|only| flaw == Some(&only.to_string()))
     };
+    warn_if_slow();
     // The scenarios take seconds, and the swarm can take minutes. So all scenarios run first.
-    let timed_show = |scenario: &ScenarioFile| {
+    let timed_show = |scenario: &Scenario| {
         let began = Instant::now();
         Some((scenario.show_planted_bug()?, began.elapsed()))
     };

@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use cartwheel_sim::{OperationRow, ScenarioFile};
+use cartwheel_sim::OperationRow;
+use cartwheel_sim::internal::Scenario;
 
 use super::data_file::TableFile;
 use super::data_file::frame::{Cell, Column, Kind, count};
@@ -33,7 +34,7 @@ const FIELDS: [Field; 18] = [
     ("behind_own_reads", Kind::Int, |row| row.staleness.map(|it| it.own_reads).into()),
 ];
 
-pub fn create(path: &Path, scenario: &ScenarioFile, seed: u64) -> Result<TableFile, String> {
+pub fn create(path: &Path, scenario: &Scenario, seed: u64) -> Result<TableFile, String> {
     let columns: Vec<Column> = FIELDS.iter().map(|(name, kind, _)| Column::new(*name, *kind)).collect();
     let metadata = [
         ("version", cartwheel_sim::BUILD.to_owned()),

@@ -13,6 +13,7 @@ use cartwheel_sim::scenario::PublishedLatencies;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 
 use super::arguments;
+use crate::common::build::warn_if_slow;
 use crate::common::files;
 use crate::common::output::{CommandResult, print_line, print_progress, progress_bar, to_json};
 use crate::common::table::Table;
@@ -117,6 +118,7 @@ pub fn run(args: &Args) -> CommandResult {
     let plot_file =
         |path: &Path, name: &str| if is_all { path.join(format!("{name}.svg")) } else { path.to_owned() };
     args.plot.as_deref().map_or(Ok(()), |path| files::check_plot(&plot_file(path, "fig8")))?;
+    warn_if_slow();
     let (bar, last_line) = (progress_bar(None, "{bar:30} {msg}, {elapsed}"), Mutex::new(Instant::now()));
     let progress = |step: &str, done: usize, parts: usize| {
         bar.set_length(parts as u64);

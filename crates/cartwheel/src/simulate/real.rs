@@ -7,12 +7,14 @@ use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use cartwheel_real::{NetworkKind, Options, PlayError, Report, check, play};
+use cartwheel_sim::OperationRow;
+use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::scenario::Span;
-use cartwheel_sim::{OperationRow, ScenarioFile};
 
 use self::comparison::Comparison;
 use super::data_file::TableFile;
 use super::{operations, scenario};
+use crate::common::build::warn_if_slow;
 use crate::common::files::{name_of_run, protect_scenario};
 use crate::common::output::{CommandResult, print_progress, print_report};
 
@@ -64,13 +66,14 @@ pub fn run(args: &Args) -> CommandResult {
     }
     protect_scenario(&args.scenarios[0], &args.operations)?;
     let scenarios = args.scenarios.iter().map(|path| Ok(with_duration(scenario::load(path)?, args.duration)));
-    let scenarios: Vec<ScenarioFile> = scenarios.collect::<Result<_, String>>()?;
+    let scenarios: Vec<Scenario> = scenarios.collect::<Result<_, String>>()?;
     let network = if args.loopback { NetworkKind::Loopback } else { NetworkKind::detect() };
     if network == NetworkKind::Loopback && !args.loopback {
         print_progress(
             &"SKIPPED: cannot create network namespaces (this needs root, and `ip` from iproute2): links are not cut",
         );
     }
+    warn_if_slow();
     let mut all_green = true;
     for scenario in &scenarios {
         let first = args.seed.or(scenario.seed).unwrap_or(1);
@@ -81,7 +84,7 @@ pub fn run(args: &Args) -> CommandResult {
     Ok(ExitCode::from(u8::from(!all_green)))
 }
 
-fn with_duration(mut scenario: ScenarioFile, duration: Option<std::time::Duration>) -> ScenarioFile {
+fn with_duration(mut scenario: Scenario, duration: Option<std::time::Duration>) -> Scenario {
     if let Some(duration) = duration {
         scenario.duration = Span::from_ns(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX));
         scenario.expect.happened.clear();
@@ -89,7 +92,7 @@ fn with_duration(mut scenario: ScenarioFile, duration: Option<std::time::Duratio
     scenario
 }
 
-fn play_once(args: &Args, scenario: &ScenarioFile, seed: u64, network: NetworkKind) -> Result<bool, String> {
+fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) -> Result<bool, String> {
     check(scenario).map_err(|error| format!("{}: {error}", scenario.name))?;
     let table =
         args.operations.as_deref().map(|path| operations::create(path, scenario, seed)).transpose()?;

@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
-use cartwheel_sim::{Report, ScenarioFile};
+use cartwheel_sim::Report;
+use cartwheel_sim::internal::Scenario;
 
 use crate::common::files;
 use crate::common::output::print_progress;
 
 /// `text` was written to `path` for the run of `scenario` that gave `report`. The function returns what differs.
-pub fn check(path: &Path, text: &str, scenario: &ScenarioFile, report: &Report) -> Option<String> {
+pub fn check(path: &Path, text: &str, scenario: &Scenario, report: &Report) -> Option<String> {
     // A pipe cannot be read again.
     let text = if files::is_replaceable(path) { std::fs::read_to_string(path) } else { Ok(text.to_owned()) };
     let text = text.map_err(|error| format!("cannot read it: {error}"));

@@ -6,20 +6,20 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 pub use cartwheel_scenarios::{list, load_folder, parse, read, text};
-use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::scenario::{ListedRequest, Origin, RequestFile, RequestKind, Span};
 use cartwheel_tables::requests::{Request, Requests, Verb};
 
 use crate::common::files;
 use crate::common::output::{print_progress, progress_bar};
 
-pub fn load(path: &Path) -> Result<ScenarioFile, String> {
+pub fn load(path: &Path) -> Result<Scenario, String> {
     let scenario = cartwheel_scenarios::load(path)?;
     warn_of_other_build(&scenario);
     RequestFiles::in_folder(files::directory(path)).attach(scenario)
 }
 
-pub fn warn_of_other_build(scenario: &ScenarioFile) {
+pub fn warn_of_other_build(scenario: &Scenario) {
     scenario.origin.iter().filter_map(Origin::other_build).for_each(|text| print_origin(&text));
 }
 
@@ -27,7 +27,7 @@ pub fn print_origin(text: &str) {
     print_progress(&format!("origin        {}", text.replace('\n', "\n              ")));
 }
 
-pub fn load_all(directory: &Path) -> Result<Vec<ScenarioFile>, String> {
+pub fn load_all(directory: &Path) -> Result<Vec<Scenario>, String> {
     let mut files = RequestFiles::in_folder(directory);
     cartwheel_scenarios::load_all(directory)?.into_iter().map(|scenario| files.attach(scenario)).collect()
 }
@@ -51,7 +51,7 @@ impl<'a> RequestFiles<'a> {
     }
 
     /// The path in the scenario becomes absolute, so that a copy in another folder still finds the file.
-    pub fn attach(&mut self, mut scenario: ScenarioFile) -> Result<ScenarioFile, String> {
+    pub fn attach(&mut self, mut scenario: Scenario) -> Result<Scenario, String> {
         let Some(file) = &mut scenario.further.workload.file else { return Ok(scenario) };
         let path = self.folder.join(&*file);
         let path = path.strip_prefix(".").unwrap_or(&path);

@@ -5,14 +5,15 @@ use std::process::ExitCode;
 use std::sync::Once;
 use std::time::{Duration, Instant};
 
-use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::internal::shrink::{Failure, ShrunkRun};
 use cartwheel_sim::scenario::{Origin, PlantedBug};
-use cartwheel_sim::shrink::{Failure, ShrunkRun};
 use serde::Serialize;
 
 use super::arguments::{SwarmArgs, flaws, refuse_leader};
 use super::why::WhyArgs;
 use super::{rerun, scenario, watch, why};
+use crate::common::build::warn_if_slow;
 use crate::common::files;
 use crate::common::output::{CommandResult, counted, print_line, print_progress, progress_bar, shell_path};
 
@@ -49,18 +50,17 @@ pub fn run(args: &Args) -> CommandResult {
     let swarm = || args.swarm.scenario(seed);
     let scenario = scenario.unwrap_or_else(swarm).with_bug(args.flaw);
     refuse_leader(&scenario, "`cartwheel shrink`")?;
+    warn_if_slow();
     let Some(result) = shrink_within(&scenario, seed, args.budget) else {
         print_line(&format!("seed {seed} of {} does not fail: there is nothing to shrink", scenario.name));
         return Ok(ExitCode::FAILURE);
     };
-    print_summary(&result, &write(&scenario, seed, &result, &args.output)?);
-    args.why
-        .explain(&scenario.with_base(result.scenario), &result.report)
-        .inspect(|cause| print_line(&why::text(cause)));
+    print_summary(&result, &write(seed, &result, &args.output)?);
+    args.why.explain(&result.scenario, &result.report).inspect(|cause| print_line(&why::text(cause)));
     Ok(ExitCode::SUCCESS)
 }
 
-pub fn shrink_within(scenario: &ScenarioFile, seed: u64, budget: Duration) -> Option<ShrunkRun> {
+pub fn shrink_within(scenario: &Scenario, seed: u64, budget: Duration) -> Option<ShrunkRun> {
     let bar = progress_bar(None, "{spinner} shrinking seed {msg}: {pos} runs, {elapsed}");
     bar.set_message(seed.to_string());
     let (end, catching) = (Instant::now().checked_add(budget), Once::new());
@@ -89,14 +89,9 @@ pub struct ShrunkFile {
     pub differs: Option<String>,
 }
 
-pub fn write(
-    original: &ScenarioFile,
-    seed: u64,
-    result: &ShrunkRun,
-    path: &Path,
-) -> Result<ShrunkFile, String> {
+pub fn write(seed: u64, result: &ShrunkRun, path: &Path) -> Result<ShrunkFile, String> {
     let ShrunkRun { scenario, report, failure, .. } = result;
-    let mut scenario = original.with_base(scenario.clone());
+    let mut scenario = scenario.clone();
     let with = scenario.bug().map(|flaw| format!(" --flaw {flaw}")).unwrap_or_default();
     let replay = format!("cartwheel sim run {}{with}", shell_path(path));
     let mut about_failure = format!("{}.\n", failure.summary(report));

@@ -5,11 +5,12 @@ use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use cartwheel_sim::cause::Sentence;
+use cartwheel_sim::internal::cause::Sentence;
+use cartwheel_sim::internal::{Observers, Scenario};
 use cartwheel_sim::report::page;
 use cartwheel_sim::scenario::{Origin, PlantedBug};
 use cartwheel_sim::trace::Recording;
-use cartwheel_sim::{Observers, OperationRow, Report, ScenarioFile};
+use cartwheel_sim::{OperationRow, Report};
 
 use super::arguments::{SwarmArgs, flaws, refuse_leader};
 use super::record::{Trace, TraceArgs, write_file};
@@ -124,7 +125,7 @@ struct Explained<'a> {
     why: Option<&'a [Sentence]>,
 }
 
-fn run_scenario(scenario: ScenarioFile, seed: u64, output: &OutputArgs) -> CommandResult {
+fn run_scenario(scenario: Scenario, seed: u64, output: &OutputArgs) -> CommandResult {
     let options = [
         ("--flaw", output.flaw.is_some()),
         ("--trace", output.trace.trace.is_some()),
@@ -153,7 +154,7 @@ fn run_scenario(scenario: ScenarioFile, seed: u64, output: &OutputArgs) -> Comma
         .for_each(|text| scenario::print_origin(&text));
     output.plot.iter().try_for_each(|path| timeline::write(path, &scenario, &[("", &report)]))?;
     if let Some(path) = &output.report {
-        write_file(path, |out| page::write_with_cause(&scenario, &report, cause.as_ref(), &recording, out))?;
+        write_file(path, |out| page::write_run(&scenario, &report, cause.as_ref(), &recording, out))?;
         print_progress(&format!("report        {}", path.display()));
     }
     cause.iter().filter(|_| !output.json).for_each(|cause| print_line(&why::text(cause)));
@@ -162,7 +163,7 @@ fn run_scenario(scenario: ScenarioFile, seed: u64, output: &OutputArgs) -> Comma
 
 /// After an error, a file gets nothing more. The run goes on, because nothing can stop it.
 fn run_and_write(
-    scenario: &ScenarioFile,
+    scenario: &Scenario,
     seed: u64,
     output: &OutputArgs,
     now_ns: &AtomicU64,
@@ -201,7 +202,7 @@ fn run_and_write(
 }
 
 /// `run` stores its simulated time. The progress bar appears only if it takes longer than [`PROGRESS_DELAY`].
-pub fn with_progress<T: Send>(scenario: &ScenarioFile, run: impl FnOnce(&AtomicU64) -> T + Send) -> T {
+pub fn with_progress<T: Send>(scenario: &Scenario, run: impl FnOnce(&AtomicU64) -> T + Send) -> T {
     let now_ns = AtomicU64::new(0);
     std::thread::scope(|scope| {
         let running = scope.spawn(|| run(&now_ns));

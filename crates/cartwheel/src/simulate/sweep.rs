@@ -14,7 +14,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Mutex;
 
-use cartwheel_sim::fuzz::Shard;
+use cartwheel_sim::internal::fuzz::Shard;
 
 use self::comparison::ComparisonArgs;
 use self::plan::Plan;
@@ -22,6 +22,7 @@ use self::vary::VariedSetting;
 use super::data_file::frame::{Cell, Frame, json};
 use super::watch::{OrderedLines, Watch};
 use super::{arguments, data_file, watch};
+use crate::common::build::warn_if_slow;
 use crate::common::output::{CommandResult, print_line, print_progress, progress_bar};
 
 #[derive(clap::Args)]
@@ -93,6 +94,7 @@ fn sweep(args: &SweepArgs) -> Result<(), String> {
     args.comparison.check(&plan.columns, lines)?;
     let title = scenario.file_stem().unwrap_or_default().to_string_lossy();
     watch::catch_signals().map_err(|error| error.to_string())?;
+    warn_if_slow();
     let frame = Frame { rows: run_shard(args, &plan), columns: plan.columns, metadata: plan.metadata };
     if frame.rows.is_empty() && watch::signal().is_some() {
         return Ok(());

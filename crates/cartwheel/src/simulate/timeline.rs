@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use cartwheel_plot::{Figure, Panel, Scale, Series, Style};
-use cartwheel_sim::{Report, ScenarioFile, TimelineEntry};
+use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::{Report, TimelineEntry};
 
 use crate::common::files;
 use crate::common::output::print_progress;
@@ -15,13 +16,13 @@ const ENTRIES_PER_SECOND: usize = 4;
 const POINTS_MAX: usize = 60;
 
 /// Each run has the name of its line. The figure ends with the scenario's `duration`.
-pub fn write(path: &Path, scenario: &ScenarioFile, runs: &[(&str, &Report)]) -> Result<(), String> {
+pub fn write(path: &Path, scenario: &Scenario, runs: &[(&str, &Report)]) -> Result<(), String> {
     files::write(path, &figure(scenario, runs).to_string())?;
     print_progress(&format!("plot          {}", path.display()));
     Ok(())
 }
 
-fn figure(scenario: &ScenarioFile, runs: &[(&str, &Report)]) -> Figure {
+fn figure(scenario: &Scenario, runs: &[(&str, &Report)]) -> Figure {
     let entries = (scenario.duration.ns() * ENTRIES_PER_SECOND as u64).div_ceil(1_000_000_000) as usize;
     let per_point = entries.div_ceil(POINTS_MAX);
     let panel = |title: &str, y, of: fn(&[TimelineEntry]) -> f64| {

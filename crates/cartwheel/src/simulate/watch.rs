@@ -6,7 +6,8 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use cartwheel_sim::{Observers, Report, ScenarioFile};
+use cartwheel_sim::Report;
+use cartwheel_sim::internal::{Observers, Scenario};
 use indicatif::ProgressBar;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::{flag, low_level};
@@ -58,7 +59,7 @@ impl Watch {
     }
 
     /// Returns `None` if a signal has stopped the campaign.
-    pub fn run(&self, name: &str, scenario: &ScenarioFile, seed: u64) -> Option<Report> {
+    pub fn run(&self, name: &str, scenario: &Scenario, seed: u64) -> Option<Report> {
         if signal().is_some() {
             return None;
         }

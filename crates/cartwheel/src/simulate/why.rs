@@ -1,7 +1,8 @@
 //! Explains a failure for the commands that report one.
 
-use cartwheel_sim::cause::{Cause, Effort};
-use cartwheel_sim::{Report, ScenarioFile};
+use cartwheel_sim::Report;
+use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::internal::cause::{Cause, Effort};
 
 use super::arguments::threads;
 use super::watch;
@@ -17,7 +18,7 @@ pub struct WhyArgs {
 
 impl WhyArgs {
     /// Returns `None` if nothing is broken.
-    pub fn explain(self, scenario: &ScenarioFile, report: &Report) -> Option<Cause> {
+    pub fn explain(self, scenario: &Scenario, report: &Report) -> Option<Cause> {
         let bar = progress_bar(None, "{spinner} asking why: {pos} runs, {elapsed}; --why-seeds 0 skips this");
         let may_continue = || {
             bar.inc(1);

@@ -76,7 +76,7 @@ fn each_output_of_a_red_campaign_explains_the_failure_and_repeats_it() {
         assert!(description.as_str().contains(part.as_str().unwrap()), "{description:?} lacks {part}");
     }
 
-    let stderr = text(output.stderr);
+    let stderr = crate::messages(&output.stderr);
     let (found, annotations) = stderr.split_at(stderr.find("::error ").unwrap());
     assert!(found.contains(&format!("found         seed 0: {cause}")), "{found}");
     assert!(found.lines().all(|line| line.starts_with("found ")), "no progress: {found}");

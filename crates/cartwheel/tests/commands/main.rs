@@ -5,8 +5,15 @@ mod empty_folder;
 mod failed_writes;
 mod fuzz;
 mod sweep;
+mod unoptimized;
 
 /// `CARTWHEEL_BINARY` selects another build, such as an optimized one.
 fn binary() -> String {
     std::env::var("CARTWHEEL_BINARY").unwrap_or_else(|_| env!("CARGO_BIN_EXE_cartwheel").to_owned())
+}
+
+/// Returns the text of standard error without the warning of an unoptimized build.
+fn messages(stderr: &[u8]) -> String {
+    let text = String::from_utf8_lossy(stderr);
+    text.split_inclusive('\n').filter(|line| !line.starts_with(unoptimized::WARNING)).collect()
 }

@@ -7,11 +7,12 @@ use super::exchange::{LEAVES_PER_STEP, NODES_PER_STEP};
 use super::tree::{TreeHash, TreeNode};
 use crate::cx::Cx;
 use crate::id::{NodeId, OpId};
+use crate::internal::{Message, StorageOp};
 use crate::key::Key;
-use crate::message::{AntiEntropyMessage, Message};
+use crate::message::AntiEntropyMessage;
 use crate::pending_storage::Waiter;
 use crate::ring::Partition;
-use crate::storage::{StorageError, StorageOp};
+use crate::storage::StorageError;
 use crate::version::Digest;
 
 /// The server needs no state, because each question contains everything for its answer.

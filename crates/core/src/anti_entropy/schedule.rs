@@ -5,9 +5,9 @@ use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::boundary::Event;
 use crate::cx::Cx;
 use crate::id::NodeId;
+use crate::internal::Event;
 use crate::ring::{Partition, Phase};
 
 /// The delay between two exchanges while this node must fetch partitions.

@@ -23,15 +23,16 @@ use core::time::Duration;
 
 use super::Caller;
 use super::put::{PutRequest, answer_caller};
-use crate::boundary::{Answer, ClientError, Event};
+use crate::boundary::{Answer, ClientError};
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::deque_map::DequeMap;
 use crate::flaw::Flaw;
 use crate::id::{NodeId, OpId};
+use crate::internal::{Event, Message};
 use crate::invariants::{Inspection, ends};
 use crate::key::Key;
-use crate::message::{ForwardMessage, LivenessMessage, Message, ReplicaMessage};
+use crate::message::{ForwardMessage, LivenessMessage, ReplicaMessage};
 use crate::peer_requests::Requester;
 use crate::time::Instant;
 use crate::version::{Dot, Siblings};

@@ -29,21 +29,20 @@ use alloc::vec::Vec;
 
 use self::merge::{PartBuilder, Source};
 use self::plan::{UncoveredPartition, plan};
-use crate::boundary::Output;
 use crate::bucket::Bucket;
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
 use crate::id::{CallId, NodeId, OpId};
+use crate::internal::{Message, Output, StorageOp};
 use crate::invariants::{Inspection, ends};
 use crate::listing::{
     ENTRIES_PER_PAGE_MAX, Entry, EntryPage, LISTINGS_MAX, Listing, ListingError, ListingMessage,
     ListingReply, OneValueBuckets, Part, Query, Refusal, Scan, TIMEOUT,
 };
-use crate::message::Message;
 use crate::pending_storage::Waiter;
 use crate::ring::Partition;
-use crate::storage::{StorageError, StorageOp};
+use crate::storage::StorageError;
 use crate::time::Instant;
 
 /// The timeout of a repeated request, as a multiple of `replica_timeout`.

@@ -11,8 +11,9 @@ use super::quorum::Needs;
 use crate::cx::{Cx, WAITING_VALUE_BYTES_MAX};
 use crate::deadlines::Timer;
 use crate::id::{NodeId, OpId, RequestId};
+use crate::internal::Message;
 use crate::invariants::{Inspection, SCAN_ENTRIES_MAX, ends};
-use crate::message::{ForwardMessage, Message};
+use crate::message::ForwardMessage;
 use crate::time::Instant;
 
 #[derive(Debug, Default)]

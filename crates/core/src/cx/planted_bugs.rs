@@ -2,8 +2,9 @@
 
 use crate::flaw::UNFENCED;
 use crate::id::{NodeId, OpId, StoreId};
+use crate::internal::Message;
 use crate::key::Key;
-use crate::message::{Message, ReplicaMessage};
+use crate::message::ReplicaMessage;
 use crate::time::WallTime;
 use crate::version::{Actor, Siblings};
 

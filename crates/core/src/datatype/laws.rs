@@ -13,7 +13,8 @@ use super::{
     State,
 };
 use crate::id::{NodeId, RequestId, StoreId};
-use crate::replica::{Record, Update, Write, WriteContent};
+use crate::internal::{Record, Update};
+use crate::replica::{Write, WriteContent};
 use crate::time::WallTime;
 use crate::version::{Actor, Context, Dot, Expiry, Policy, Value, VersionVector};
 

@@ -13,8 +13,8 @@ use crate::config::Config;
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::id::NodeId;
+use crate::internal::Message;
 use crate::invariants::Inspection;
-use crate::message::Message;
 use crate::time::Instant;
 
 #[derive(Debug)]

@@ -9,7 +9,8 @@ use alloc::string::String;
 
 use super::Cluster;
 use crate::id::NodeId;
-use crate::message::{LivenessMessage, Message};
+use crate::internal::Message;
+use crate::message::LivenessMessage;
 
 /// Returns `name` without the number of its generation.
 pub fn base_name(name: &str) -> &str {
@@ -62,7 +63,8 @@ impl Callee {
 
     /// Another generation takes only the messages by which both sides learn who the members are. It must not store or vote in
     /// the place of the intended one.
-    pub fn takes(self, message: &Message) -> bool {
+    #[doc(hidden)]
+    pub fn accepts(self, message: &Message) -> bool {
         self == Self::Intended
             || matches!(message, Message::Membership(_) | Message::Liveness(LivenessMessage::Ping))
     }
@@ -100,8 +102,8 @@ mod tests {
             let name = |base, number: u8| generations(base).nth(usize::from(number % 3)).unwrap();
             let callee = Callee::of(&name("n4", called), &name("n4", own)).unwrap();
             let read = Message::Replica(ReplicaMessage::Read { op: OpId(1), key: Key::new(b"b", b"k") });
-            callee.takes(&Message::Liveness(LivenessMessage::Ping))
-                && callee.takes(&read) == (called % 3 == own % 3)
+            callee.accepts(&Message::Liveness(LivenessMessage::Ping))
+                && callee.accepts(&read) == (called % 3 == own % 3)
                 && Callee::of(&name("n4", called), &name("n5", own)).is_none()
         }
     }

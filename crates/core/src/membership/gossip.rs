@@ -31,16 +31,16 @@ use super::startup::{
     PEERS_ASKED_MAX, PeerData, StartupCheck, StartupState, boot_that_held_more, has_remaining_data,
 };
 use super::store_copies::NotReadyReason;
-use crate::boundary::{AdminReply, Event, Output};
+use crate::boundary::AdminReply;
 use crate::cx::{Cx, Env};
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
 use crate::id::{CallId, NodeId};
+use crate::internal::{Event, Message, Output, StorageOp};
 use crate::invariants::Inspection;
-use crate::message::{MembershipMessage, Message};
+use crate::message::MembershipMessage;
 use crate::pending_storage::Waiter;
 use crate::ring::{Partition, Phase, RingVersion};
-use crate::storage::StorageOp;
 use crate::time::Instant;
 
 /// The number of peers to which a node sends a new state.

@@ -8,7 +8,8 @@ use alloc::vec::Vec;
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::id::NodeId;
-use crate::message::{LivenessMessage, Message};
+use crate::internal::Message;
+use crate::message::LivenessMessage;
 use crate::node_map::NodeMap;
 use crate::time::Instant;
 

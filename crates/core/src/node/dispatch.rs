@@ -17,14 +17,13 @@ use crate::datatype::Mutation;
 use crate::deadlines::Timer;
 use crate::flaw::{Flaw, UNFENCED};
 use crate::id::{NodeId, OpId};
+use crate::internal::Message;
 use crate::key::Key;
 use crate::listing::ListingError;
 use crate::membership::{
     self, Cluster, Feature, Plan, PlanError, StartupState, WorkInProgress, are_equal_for_drivers,
 };
-use crate::message::{
-    AntiEntropyMessage, LivenessMessage, Message, ReapMessage, ReplicaError, ReplicaMessage,
-};
+use crate::message::{AntiEntropyMessage, LivenessMessage, ReapMessage, ReplicaError, ReplicaMessage};
 use crate::overload::Work;
 use crate::peer_requests::Requester;
 use crate::pending_storage::Waiter;

@@ -10,8 +10,9 @@ use crate::coordinator::{Caller, PutRequest, answer_caller};
 use crate::cx::Cx;
 use crate::flaw::Flaw;
 use crate::id::{NodeId, OpId, RequestId};
+use crate::internal::Message;
 use crate::key::Key;
-use crate::message::{ForwardMessage, Message};
+use crate::message::ForwardMessage;
 use crate::replica::{Write, WriteContent};
 use crate::version::{Context, Expiry};
 

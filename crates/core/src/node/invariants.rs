@@ -88,10 +88,10 @@ impl Machines {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::boundary::Outbox;
     use crate::cx::Env;
     use crate::deadlines::Deadlines;
     use crate::id::NodeId;
+    use crate::internal::Outbox;
     use crate::replica::test_node::TestNode;
     use crate::time::{Instant, Now, WallTime};
 

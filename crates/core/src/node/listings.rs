@@ -1,10 +1,10 @@
 //! Passes the requests and messages of listings to the coordinator or to the replica's part.
 
 use super::Machines;
-use crate::boundary::Output;
 use crate::coordinator::LocalScan;
 use crate::cx::Cx;
 use crate::id::NodeId;
+use crate::internal::Output;
 use crate::listing::{ListingError, ListingMessage, ListingOp, ListingReply, ListingRequest, Query};
 
 impl Machines {

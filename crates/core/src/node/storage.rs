@@ -4,14 +4,14 @@ use alloc::vec::Vec;
 
 use super::Machines;
 use crate::anti_entropy::ExchangeServer;
-use crate::boundary::Event;
 use crate::cx::Cx;
 use crate::flaw::Flaw;
+use crate::internal::{Change, Event, Message, StorageCompletion, Update};
 use crate::key::Key;
-use crate::message::{Message, ReapMessage, ReplicaError};
+use crate::message::{ReapMessage, ReplicaError};
 use crate::pending_storage::{UnsyncedUpdate, Waiter};
-use crate::replica::{Change, Reaper, ReplicaServer, Update, UpdateError};
-use crate::storage::{RecordSummary, StorageCompletion, StorageError, Ticket};
+use crate::replica::{Reaper, ReplicaServer, UpdateError};
+use crate::storage::{RecordSummary, StorageError, Ticket};
 use crate::version::{Digest, Siblings};
 
 impl Machines {

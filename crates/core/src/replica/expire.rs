@@ -6,10 +6,10 @@
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
+use crate::internal::{StorageOp, Update};
 use crate::invariants::Inspection;
 use crate::pending_storage::Waiter;
-use crate::replica::Update;
-use crate::storage::{Page, StorageError, StorageOp};
+use crate::storage::{Page, StorageError};
 use crate::time::WallTime;
 
 /// The maximum number of records in one step.

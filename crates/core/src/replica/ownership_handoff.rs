@@ -20,19 +20,18 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::background::{Admission, LastStep};
-use crate::boundary::Event;
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
 use crate::id::{NodeId, OpId};
+use crate::internal::{Event, Message, StorageOp, Update};
 use crate::invariants::{Inspection, ends};
 use crate::key::Key;
-use crate::message::{Message, ReplicaError, ReplicaMessage};
+use crate::message::{ReplicaError, ReplicaMessage};
 use crate::peer_requests::Requester;
 use crate::pending_storage::Waiter;
-use crate::replica::Update;
 use crate::ring::{Partition, RingVersion};
-use crate::storage::{Page, StorageError, StorageOp};
+use crate::storage::{Page, StorageError};
 use crate::time::Instant;
 use crate::version::Siblings;
 

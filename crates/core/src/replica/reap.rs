@@ -33,18 +33,17 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use super::record::Stamp;
-use crate::boundary::Event;
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
 use crate::id::{NodeId, OpId};
+use crate::internal::{Event, Message, StorageOp, Update};
 use crate::invariants::Inspection;
 use crate::key::Key;
-use crate::message::{Message, ReapMessage};
+use crate::message::ReapMessage;
 use crate::pending_storage::Waiter;
-use crate::replica::Update;
 use crate::ring::RingVersion;
-use crate::storage::{Page, RecordSummary, StorageError, StorageOp};
+use crate::storage::{Page, RecordSummary, StorageError};
 use crate::time::Instant;
 use crate::version::Digest;
 

@@ -14,16 +14,15 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::boundary::Event;
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::id::{NodeId, OpId};
+use crate::internal::{Event, Message, Update};
 use crate::invariants::{Inspection, ends};
 use crate::key::Key;
-use crate::message::{Message, ReplicaError, ReplicaMessage};
+use crate::message::{ReplicaError, ReplicaMessage};
 use crate::peer_requests::Requester;
 use crate::pending_storage::Waiter;
-use crate::replica::Update;
 use crate::ring::RingVersion;
 use crate::storage::StorageError;
 use crate::version::Siblings;

@@ -19,7 +19,7 @@ use core::hash::{Hash, Hasher};
 
 use xxhash_rust::xxh3::xxh3_128;
 
-pub(crate) use self::stamp::Stamp;
+pub use self::stamp::Stamp;
 pub use self::update::{Change, LastHintAction, Update, UpdateError};
 use crate::datatype::Mutation;
 use crate::id::{NodeId, RequestId};
@@ -31,8 +31,10 @@ pub struct Record {
     /// The state of the key. This is the only part that the node sends to other nodes.
     pub siblings: Siblings,
     /// The last dot that *this store* issued for the key. It allows the store to continue the count of that actor.
-    /// `None`: a merge created the record. A [stamp](Self::is_stamped) takes this place too.
+    /// `None`: a merge created the record, or it was stamped since.
     pub last_dot: Option<Dot>,
+    /// The last stamp since `last_dot` was issued. It [counts](Self::is_stamped) only while the state is the stamped one.
+    pub stamp: Option<Stamp>,
     /// The homes that still miss the state of this record: one hint for each. The list is sorted and has no duplicates.
     pub hints: Vec<NodeId>,
 }

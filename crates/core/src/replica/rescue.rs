@@ -17,15 +17,16 @@ use core::ops::RangeInclusive;
 
 use crate::cx::Cx;
 use crate::id::{NodeId, OpId, StoreId};
+use crate::internal::{Message, StorageOp};
 use crate::invariants::Inspection;
 use crate::key::Key;
 use crate::membership::Cluster;
-use crate::message::{Message, ReplicaMessage};
+use crate::message::ReplicaMessage;
 use crate::peer_requests::Requester;
 use crate::pending_storage::Waiter;
 use crate::replica::transfer_time;
 use crate::ring::Partition;
-use crate::storage::{Page, StorageError, StorageOp};
+use crate::storage::{Page, StorageError};
 use crate::time::{Instant, WallTime};
 use crate::version::{Dot, Siblings, Version};
 

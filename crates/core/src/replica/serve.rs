@@ -3,12 +3,12 @@
 use crate::cx::Cx;
 use crate::flaw::{Flaw, UNFENCED};
 use crate::id::{NodeId, OpId};
+use crate::internal::{Message, StorageOp, Update};
 use crate::key::Key;
-use crate::message::{Message, ReplicaError, ReplicaMessage};
+use crate::message::{ReplicaError, ReplicaMessage};
 use crate::overload::Work;
 use crate::pending_storage::Waiter;
-use crate::replica::Update;
-use crate::storage::{StorageError, StorageOp};
+use crate::storage::StorageError;
 use crate::version::{Digest, Siblings};
 
 /// The server has no state: each pending storage request carries what the reply needs.

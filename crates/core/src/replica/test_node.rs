@@ -5,17 +5,15 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::boundary::{Event, Outbox, Output};
 use crate::config::{Boot, Config};
 use crate::cx::{Cx, Env};
 use crate::deadlines::Timer;
 use crate::id::{NodeId, OpId, RequestId, StoreId};
+use crate::internal::{Change, Event, Message, Outbox, Output, StorageOp, Update};
 use crate::key::Key;
 use crate::membership::{Cluster, MemberStatus};
-use crate::message::{Message, ReplicaMessage};
-use crate::replica::{Change, Update};
+use crate::message::ReplicaMessage;
 use crate::ring::{Partition, Ring};
-use crate::storage::StorageOp;
 use crate::time::{Instant, Now, WallTime};
 use crate::version::{Actor, Dot, Expiry, Siblings, Value, Version, VersionVector};
 
@@ -204,5 +202,5 @@ pub(crate) fn data(bytes: usize) -> Value {
 }
 
 pub(crate) fn changed(siblings: &Siblings) -> Change {
-    Change { siblings: siblings.clone(), dot: None, newly_owed: Vec::new() }
+    Change { siblings: siblings.clone(), dot: None, stamp: None, newly_owed: Vec::new() }
 }

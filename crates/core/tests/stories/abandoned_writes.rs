@@ -1,8 +1,9 @@
 //! Tests writes that reach the disk or the other homes after their client has given up.
 
 use cartwheel_core::id::RequestId;
+use cartwheel_core::internal::Event;
 use cartwheel_core::version::Context;
-use cartwheel_core::{Event, Key, Quorum};
+use cartwheel_core::{Key, Quorum};
 
 use crate::lab::{TestCluster, key};
 use crate::{LONG, SHORT};

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use cartwheel_core::datatype::{Op, SetOp};
-use cartwheel_core::message::{Message, ReplicaMessage};
+use cartwheel_core::internal::Message;
+use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::version::Context;
 use cartwheel_core::{ClientError, ClientOp, Condition, Quorum, ReadOptions, WriteOptions};
 

@@ -1,7 +1,8 @@
 //! Tests that a forwarded put takes effect once, whatever happens to its messages and to its coordinator.
 
 use cartwheel_core::id::RequestId;
-use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
+use cartwheel_core::internal::Message;
+use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
 use cartwheel_core::version::{Context, Expiry};
 use cartwheel_core::{ClientError, Quorum};
 

@@ -8,17 +8,16 @@ use std::time::Duration;
 
 use cartwheel_core::bucket::{Bucket, Props};
 use cartwheel_core::id::{CallId, NodeId, RequestId, StoreId};
+use cartwheel_core::internal::{Event, Input, Message, Node, Outbox, Output, Record, StorageCompletion};
 use cartwheel_core::listing::{Entry, Listing, ListingError, ListingOp, ListingRequest, Part};
 use cartwheel_core::membership::{Cluster, Contact, LastBoot};
-use cartwheel_core::message::Message;
-use cartwheel_core::replica::Record;
 use cartwheel_core::ring::{Ring, RingEpoch};
-use cartwheel_core::storage::{StorageCompletion, StorageError, Ticket};
+use cartwheel_core::storage::{StorageError, Ticket};
 use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::version::{Context, Siblings, Value};
 use cartwheel_core::{
     AdminOp, AdminRequest, Answer, Boot, ClientError, ClientOp, ClientReply, ClientRequest, ClockReading,
-    Config, Event, Input, Key, Node, NodeInput, Outbox, Output, Quorum, ReadOptions, Status, WriteOptions,
+    Config, Key, Quorum, ReadOptions, Status, WriteOptions,
 };
 
 const PARTITIONS: u32 = 64;
@@ -347,7 +346,7 @@ impl TestCluster {
     pub fn read_clocks(&mut self, node: u64) {
         for peer in (1..=self.nodes.len() as u64).filter(|peer| *peer != node) {
             let reading = ClockReading::new(NodeId(peer), self.clock(node), self.clock(peer).wall);
-            self.handle(node, NodeInput::Clock(reading));
+            self.handle(node, Input::Clock(reading));
         }
         self.advance(Duration::ZERO);
     }
@@ -541,10 +540,10 @@ impl TestCluster {
         }
     }
 
-    fn handle(&mut self, node: u64, input: impl Into<NodeInput>) {
+    fn handle(&mut self, node: u64, input: Input) {
         let mut outbox = Outbox::new();
         let now = self.clock(node);
-        self.nodes.get_mut(&node).unwrap().handle_input(now, input.into(), &mut outbox);
+        self.nodes.get_mut(&node).unwrap().handle(now, input.into(), &mut outbox);
         self.nodes[&node].check_invariants();
         self.carry_out(node, &mut outbox);
     }

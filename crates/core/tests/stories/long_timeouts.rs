@@ -1,8 +1,9 @@
 //! Tests requests that may wait far longer than the background work of the nodes.
 
 use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::Message;
 use cartwheel_core::membership::{Change, Share};
-use cartwheel_core::message::{Message, ReplicaMessage};
+use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{AdminOp, ClientError, ClientOp, Quorum, WriteOptions};
 

@@ -24,9 +24,10 @@ mod starts;
 mod types;
 
 use cartwheel_core::datatype::{Op, SetOp};
-use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
+use cartwheel_core::internal::{Event, Message};
+use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
 use cartwheel_core::version::{Actor, Context, Dot, Value};
-use cartwheel_core::{ClientError, ClientOp, Condition, Event, Quorum, UnmetCondition, WriteOptions};
+use cartwheel_core::{ClientError, ClientOp, Condition, Quorum, UnmetCondition, WriteOptions};
 use std::time::Duration;
 
 use lab::TestCluster;

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use cartwheel_core::bucket::{Bucket, Props};
 use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::Event;
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{AdminOp, Event, Quorum, WriteOptions};
+use cartwheel_core::{AdminOp, Quorum, WriteOptions};
 
 use crate::LONG;
 use crate::lab::{TestCluster, key, key_in};

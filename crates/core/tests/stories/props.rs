@@ -1,7 +1,8 @@
 use cartwheel_core::bucket::{Bucket, Props};
+use cartwheel_core::internal::Event;
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{
-    AdminOp, ClientError, Event, InvalidRequest, Key, Quorum, QuorumKind, ReadOptions, WriteOptions,
+    AdminOp, ClientError, InvalidRequest, Key, Quorum, QuorumKind, ReadOptions, WriteOptions,
 };
 
 use crate::lab::{TestCluster, key};

@@ -1,7 +1,8 @@
 //! Tests that puts succeed while homes, coordinators or disks fail.
 
+use cartwheel_core::internal::Event;
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{ClientError, Event, Quorum, WriteOptions};
+use cartwheel_core::{ClientError, Quorum, WriteOptions};
 
 use crate::lab::{TestCluster, key};
 use crate::{LONG, SHORT};

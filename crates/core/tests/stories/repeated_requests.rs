@@ -2,9 +2,10 @@
 
 use cartwheel_core::datatype::Op;
 use cartwheel_core::id::CallId;
-use cartwheel_core::message::{ForwardMessage, Message};
+use cartwheel_core::internal::{Event, Message};
+use cartwheel_core::message::ForwardMessage;
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{ClientError, ClientOp, Event, Key, Quorum, WriteOptions};
+use cartwheel_core::{ClientError, ClientOp, Key, Quorum, WriteOptions};
 
 use crate::LONG;
 use crate::lab::{self, TestCluster};

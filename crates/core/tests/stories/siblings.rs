@@ -1,8 +1,9 @@
 //! Tests the size limits for the siblings of a key, and for data types.
 
 use cartwheel_core::datatype::{Op, Refusal, SetOp};
+use cartwheel_core::internal::Event;
 use cartwheel_core::version::Context;
-use cartwheel_core::{ClientError, ClientOp, Event, Quorum, WriteOptions};
+use cartwheel_core::{ClientError, ClientOp, Quorum, WriteOptions};
 
 use crate::lab::{TestCluster, key};
 use crate::{LONG, SHORT};

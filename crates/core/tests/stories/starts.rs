@@ -1,9 +1,10 @@
 //! Tests nodes that start with a new, old or damaged disk.
 
 use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::Event;
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{Event, Key, Quorum};
+use cartwheel_core::{Key, Quorum};
 use std::time::Duration;
 
 use crate::LONG;

@@ -2,11 +2,12 @@
 
 use std::ops::ControlFlow;
 
-use cartwheel_core::storage::{StorageCompletion, Ticket};
+use cartwheel_core::internal::{Input, StorageCompletion};
+use cartwheel_core::storage::Ticket;
 use cartwheel_core::version::{Siblings, Value};
-use cartwheel_core::{ClientOp, Input, NodeInput, ReadOptions};
+use cartwheel_core::{ClientOp, ReadOptions};
 use cartwheel_flight::{BootRecording, Item, Limits, Outcome, Segment, Values, find, re_execute, redact};
-use cartwheel_sim::swarm;
+use cartwheel_sim::internal::swarm;
 
 use crate::simulated::{RecordedRun, UNLIMITED, record_file, record_simulation};
 
@@ -55,7 +56,7 @@ fn every_boot_re_executes_with_equal_outputs_if_only_hashes_are_recorded() {
 #[ignore = "second tier: slow"]
 fn boots_with_large_data_types_re_execute() {
     for (seed, values) in [(0, Values::Whole), (1, Values::Whole), (2, Values::Hashes)] {
-        let run = record_file(&swarm::large_data_types_file(seed), seed, values, UNLIMITED, &mut |_, _| None);
+        let run = record_file(&swarm::large_data_types(seed), seed, values, UNLIMITED, &mut |_, _| None);
         let outcomes: Vec<Outcome> = boots(&run).iter().map(execute_again).collect();
         assert!(outcomes.iter().all(|it| it.is_equal() && it.notes.is_empty()), "seed {seed}: {outcomes:?}");
         assert_eq!(outcomes.iter().map(|outcome| outcome.executed).sum::<u64>(), run.inputs);
@@ -65,14 +66,14 @@ fn boots_with_large_data_types_re_execute() {
 #[test]
 fn each_segment_has_the_bases_of_its_differences() {
     let limits = Limits { bytes_max: 256 << 10, free_min: 0 };
-    let run = record_file(&swarm::large_data_types_file(0), 0, Values::Whole, limits, &mut |_, _| None);
+    let run = record_file(&swarm::large_data_types(0), 0, Values::Whole, limits, &mut |_, _| None);
     let mut large_values = 0;
     for entry in std::fs::read_dir(run.dir.path().join("n1/flight")).expect("listed") {
         let segment = Segment::open(&entry.expect("listed").path()).expect("a segment");
         let is_later = segment.head.place > 0;
         for item in segment {
             let Item::Input(_, recorded) = item else { panic!("{item:?}") };
-            if let NodeInput::Base(Input::Peer { message, .. }) = &recorded.input {
+            if let Input::Peer { message, .. } = &recorded.input {
                 large_values += usize::from(is_later && cartwheel_wire::AmendmentWriter::amends(message));
             }
         }
@@ -109,7 +110,7 @@ fn a_recording_of_hashes_contains_no_values() {
     for boot in boots(&run) {
         re_execute(&boot, None, &mut |moment| {
             if let Some(Input::Storage(StorageCompletion::Applied { result: Ok(Ok(change)), .. })) =
-                moment.input.and_then(NodeInput::to_base).as_deref()
+                moment.input.and_then(Input::traced).as_deref()
             {
                 check(&change.siblings);
             }
@@ -150,7 +151,7 @@ fn a_changed_input_is_found_and_named() {
         let mut number = 0;
         let reading = BootRecording { birth: None, ..boot.clone() };
         re_execute(&reading, None, &mut |moment| {
-            if matches!(moment.input.and_then(NodeInput::to_base).as_deref(), Some(Input::Client(request)) if request.call == changed)
+            if matches!(moment.input.and_then(Input::traced).as_deref(), Some(Input::Client(request)) if request.call == changed)
             {
                 index = Some(number);
             }

@@ -6,9 +6,9 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 
 use cartwheel_core::id::{NodeId, StoreId};
-use cartwheel_core::{Input, NodeInput};
+use cartwheel_core::internal::Input;
 use cartwheel_flight::{BootStart, Limits, Origin, RecordOutcome, Recorder, Values};
-use cartwheel_sim::{NodeStep, Observers, Scenario, ScenarioFile, StepCause};
+use cartwheel_sim::internal::{NodeStep, Observers, Scenario, StepCause};
 use tempfile::TempDir;
 
 pub const UNLIMITED: Limits = Limits { bytes_max: 1 << 40, free_min: 0 };
@@ -44,7 +44,7 @@ pub fn record_simulation(
 }
 
 pub fn record_file(
-    scenario: &ScenarioFile,
+    scenario: &Scenario,
     seed: u64,
     values: Values,
     limits: Limits,
@@ -66,11 +66,11 @@ pub fn record_file(
         StepCause::Input(input) => {
             let (recorder, input_count) = recorders.get_mut(&node).expect("the node has a recorder");
             *input_count += 1;
-            let replacement = input.to_base().and_then(|input| replace(inputs, &input)).map(NodeInput::Base);
+            let replacement = input.traced().and_then(|input| replace(inputs, &input));
             let input = replacement.as_ref().unwrap_or(input);
             // A real node also passes the bytes of its peers' messages.
             let bytes = match input {
-                NodeInput::Base(Input::Peer { message, .. }) => Some(cartwheel_wire::encode_message(message)),
+                Input::Peer { message, .. } => Some(cartwheel_wire::encode_message(message)),
                 _ => None,
             };
             recorder.record_input(now, input, bytes.as_ref());
@@ -80,7 +80,6 @@ pub fn record_file(
                 recorders.values_mut().for_each(|(recorder, input_count)| write_out(recorder, *input_count));
             }
         }
-        _ => panic!("a step cannot be recorded: {cause:?}"),
     };
     let mut observers = Observers::default();
     observers.on_node_step = Some(&mut record);

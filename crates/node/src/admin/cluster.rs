@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::hash::Hash;
 
-use cartwheel_core::Node;
 use cartwheel_core::canonical::CanonicalBytes;
 use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::Node;
 use cartwheel_core::membership::{Change, Cluster, Departure, Plan, PlanError, Share};
 use cartwheel_core::ring::{Partition, Phase};
 use serde::{Deserialize, Serialize};

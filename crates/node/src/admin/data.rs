@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use cartwheel_core::Key;
 use cartwheel_core::bucket::Bucket;
-use cartwheel_core::replica::Record;
+use cartwheel_core::internal::Record;
 use cartwheel_core::version::{Siblings, Value};
 use cartwheel_riak::content::Content;
 use cartwheel_riak::index::find_too_long;

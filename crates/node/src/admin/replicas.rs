@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::replica::Record;
+use cartwheel_core::internal::Record;
 use cartwheel_core::version::{Dot, Policy, Siblings, Value, Version, VersionVector};
 use cartwheel_riak::content::Content;
 use percent_encoding::percent_decode_str;

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use cartwheel_core::Boot;
+use cartwheel_core::internal::{Node, Outbox, StorageCompletion};
 use cartwheel_core::membership::{BootId, Cluster, MemberStatus, base_name};
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::{Boot, Node, Outbox};
 use cartwheel_riak::index;
 use cartwheel_store::{
     Identity, Indexing, OpenError, OpenedStore, RebuildReport, ScrubSettings, Store, StoreHandle,

@@ -3,9 +3,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use cartwheel_core::Event;
-use cartwheel_core::replica::Update;
-use cartwheel_core::storage::StorageOp;
+use cartwheel_core::internal::{Event, StorageOp, Update};
 use cartwheel_core::time::Instant;
 use serde::{Deserialize, Serialize};
 
@@ -142,7 +140,11 @@ impl CounterHistory {
         match op {
             StorageOp::Read { .. } => self.total.store_reads += 1,
             StorageOp::Apply {
-                update: Update::Coordinate { .. } | Update::CoordinateWithin { .. } | Update::Merge { .. },
+                update:
+                    Update::Coordinate { .. }
+                    | Update::CoordinateWithin { .. }
+                    | Update::Merge { .. }
+                    | Update::Stamp { .. },
                 ..
             } => self.total.store_writes += 1,
             _ => {}

@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel_core::ClockReading;
 use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::Message;
 use cartwheel_core::membership::Callee;
-use cartwheel_core::message::Message;
 use cartwheel_wire::{AmendmentReader, DecodeError, is_amendment};
 use tokio::io::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -151,7 +151,7 @@ async fn read_messages<R: tokio::io::AsyncRead + Unpin>(
             Err(error) => return error.to_string(),
         };
         match amendments.decode_message(payload.clone()) {
-            Ok(message) if !callee.takes(&message) => {}
+            Ok(message) if !callee.accepts(&message) => {}
             Ok(message) => {
                 // The messages of one read have arrived at the same time.
                 if let Some(connected) = connected.filter(|_| reader.take_has_received()) {

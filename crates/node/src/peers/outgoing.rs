@@ -16,7 +16,8 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::message::{MembershipMessage, Message};
+use cartwheel_core::internal::Message;
+use cartwheel_core::message::MembershipMessage;
 use cartwheel_wire::AmendmentWriter;
 use queue::Queue;
 use tokio::io::{AsyncWrite, AsyncWriteExt};

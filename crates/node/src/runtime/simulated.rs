@@ -9,7 +9,7 @@ use std::pin::Pin;
 use std::task::Poll;
 use std::time::Duration;
 
-use cartwheel_core::storage::StorageCompletion;
+use cartwheel_core::internal::StorageCompletion;
 use cartwheel_store::{OpenedStore, Step, StoreHandle, Worker};
 use tokio::net::TcpStream;
 use tokio::sync::watch;

@@ -1,5 +1,6 @@
+use cartwheel_core::internal::Input;
 use cartwheel_core::membership::PlanError;
-use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Input};
+use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
 use tokio::sync::oneshot;
 
 use super::Server;

@@ -1,10 +1,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::Event;
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::ring::Token;
-use cartwheel_core::{Event, Key};
 use tokio::time::Instant;
 
 /// Events of single requests are logged only at the levels `debug` and `trace`.

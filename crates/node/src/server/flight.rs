@@ -4,8 +4,9 @@
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use cartwheel_core::Boot;
+use cartwheel_core::internal::{Input, Output};
 use cartwheel_core::time::{Instant, Now};
-use cartwheel_core::{Boot, NodeInput, Output};
 use cartwheel_flight::{BootStart, Limits, Origin, RecordOutcome, Recorder, Values, default_bytes_max};
 use serde::{Deserialize, Serialize};
 
@@ -60,7 +61,7 @@ impl Flight {
         Self { recorder, ..Self::default() }
     }
 
-    pub fn record_input(&mut self, now: Now, input: &NodeInput, bytes: Option<&Bytes>) {
+    pub fn record_input(&mut self, now: Now, input: &Input, bytes: Option<&Bytes>) {
         if let Some(recorder) = &mut self.recorder {
             recorder.record_input(now, input, bytes);
         }

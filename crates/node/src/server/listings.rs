@@ -1,5 +1,5 @@
-use cartwheel_core::Input;
 use cartwheel_core::id::CallId;
+use cartwheel_core::internal::Input;
 use cartwheel_core::listing::{Listing, ListingError, ListingOp, ListingReply, ListingRequest, Part};
 use tokio::sync::{mpsc, oneshot};
 

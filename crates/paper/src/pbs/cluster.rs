@@ -12,15 +12,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_core::id::{CallId, NodeId, RequestId, StoreId};
-use cartwheel_core::message::{Message, ReplicaMessage};
-use cartwheel_core::replica::Record;
+use cartwheel_core::internal::{
+    Input, Message, Node, Outbox, Output, Record, StorageCompletion, StorageOp, StorageRequest,
+};
+use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::ring::{Ring, RingEpoch};
-use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{
-    Answer, Boot, ClientOp, ClientRequest, Config, Input, Key, Node, Outbox, Output, Quorum, ReadOptions,
-    RepairMechanisms, WriteOptions,
+    Answer, Boot, ClientOp, ClientRequest, Config, Key, Quorum, ReadOptions, RepairMechanisms, WriteOptions,
 };
 
 use super::Model;

@@ -34,10 +34,9 @@ pub use self::suspects::{Effort, Suspects};
 use self::trail::{Event, Trail};
 use super::report::{CONVERGE, Guarantee, Report};
 use super::trace::Recording;
-pub use crate::base_scenario::{explain, with_listed_faults};
-use crate::scenario::{Fault, Promise, Scenario, Span};
-use crate::shrink::{Failure, Symptom};
-use crate::{Observers, ScenarioFile};
+use crate::internal::shrink::{Failure, Symptom};
+use crate::internal::{Fault, Observers, Promise, Scenario};
+use crate::scenario::Span;
 
 const CHAIN_MAX: usize = 5;
 const SETTLE_MIN: Span = Span::from_ms(30_000);
@@ -142,15 +141,14 @@ pub fn shows(report: &Report, symptom: Symptom) -> bool {
     symptom.is_in(report) || (symptom == Symptom::LostWrite && report.lost_writes > 0)
 }
 
-#[doc(hidden)]
-impl ScenarioFile {
+impl Scenario {
     /// Returns the same run with its random faults listed, so that each can be taken away.
     pub fn with_listed_faults(&self, seed: u64) -> Self {
         let fault = match self.nemesis {
-            Some(_) => self.run_and_spell_out(seed).1.base.fault,
+            Some(_) => self.run_and_spell_out(seed).1.fault,
             None => self.fault.clone(),
         };
-        self.with_base(Scenario { seed: Some(seed), fault, nemesis: None, ..self.base.clone() })
+        Self { seed: Some(seed), fault, nemesis: None, ..self.clone() }.into_variant()
     }
 
     /// Explains the run that gave `report`. It returns `None` if nothing is broken.
@@ -163,7 +161,7 @@ impl ScenarioFile {
         if effort.seeds != Some(0) {
             let loses_write = failure == Failure::Symptom(Symptom::LostWrite);
             let fails = |scenario: &Scenario, seed| {
-                let report = self.with_base(scenario.clone()).run(seed);
+                let report = scenario.run(seed);
                 failure.is_in(&report) || (loses_write && report.lost_writes > 0)
             };
             let (mut scenario, events) = (self.with_listed_faults(report.seed), report.events);
@@ -192,7 +190,12 @@ impl ScenarioFile {
 
 impl Cause {
     /// `run` repeats the run, and passes on the parts of its recording. The memory does not grow with the events of other keys.
-    pub fn of_run(report: &Report, symptom: Symptom, run: impl FnOnce(&mut dyn FnMut(Recording))) -> Self {
+    #[doc(hidden)]
+    pub fn of_repeated_run(
+        report: &Report,
+        symptom: Symptom,
+        run: impl FnOnce(&mut dyn FnMut(Recording)),
+    ) -> Self {
         Self::of_trail(&Trail::new(report, Failure::Symptom(symptom), |add| run(&mut |part| add(&part))))
     }
 

@@ -2,14 +2,14 @@
 
 mod text;
 
-use cartwheel_core::Node;
+use cartwheel_core::Status;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Member;
 use serde::{Deserialize, Serialize};
 
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
 #[doc(hidden)]
-pub use crate::former_names::{HintsFor, UnderWay};
+pub use crate::compat::former_names::{HintsFor, UnderWay};
 use crate::scenario::Span;
 
 /// Selects the part of the state to show.
@@ -162,8 +162,8 @@ pub struct View {
 }
 
 impl View {
-    pub fn of(node: &Node) -> Self {
-        let status = node.status();
+    /// Returns the view of the node with this status.
+    pub fn of_status(status: Status<'_>) -> Self {
         let (suspected, down) = (status.suspected(), status.down());
         let member = |(name, member): (&NodeId, &Member)| MemberView {
             node: name.to_string(),

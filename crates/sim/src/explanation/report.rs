@@ -20,11 +20,11 @@ pub use self::pairs::FeaturePairs;
 pub use self::requests::{Failures, Quantiles, Requests};
 pub(crate) use self::text::describe_copies;
 use super::timeline::TimelineEntry;
+pub use crate::compat::checks::{Counter, Promise};
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
 #[doc(hidden)]
-pub use crate::former_names::Broken;
-use crate::scenario::Scenario;
-pub use crate::scenario::{Counter, Promise};
+pub use crate::compat::former_names::Broken;
+use crate::internal::{self, Scenario};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Violations {
@@ -112,6 +112,7 @@ pub struct Report {
     pub measurements: Measurements,
     /// The largest number of versions that a get found.
     pub siblings_max: u32,
+    /// The events that have happened. Newer ones are in [`Measurements::further_counters`].
     pub counters: BTreeMap<Counter, u64>,
     pub hints_left: u64,
     pub unfinished: Vec<String>,
@@ -183,9 +184,8 @@ impl Report {
         let lost = || self.lost.first().cloned();
         let unexpected = lost().filter(|_| self.misses(LOSSES));
         let broken = || {
-            let examples =
-                self.promises.iter().filter_map(|(promise, of)| Some((promise, of.examples.first()?)));
-            examples.map(|(promise, example)| format!("{promise}: {example}")).next()
+            let mut promises = self.violations_by_promise();
+            promises.find_map(|(promise, broken)| Some(format!("{promise}: {}", broken.examples.first()?)))
         };
         let diverged =
             || self.wrongly_diverged().first().map(|diverged| format!("replicas of {} differ", diverged.key));
@@ -198,8 +198,8 @@ impl Report {
         let diverged =
             self.wrongly_diverged().iter().map(|diverged| format!("Replicas of {} differ.", diverged.key));
         let unfinished = self.unfinished.iter().map(|what| format!("Unfinished: {what}."));
-        let broken = self.promises.iter().flat_map(|(promise, broken)| {
-            broken.examples.iter().map(move |example| format!("{promise}: {example}"))
+        let broken = self.violations_by_promise().flat_map(|(promise, broken)| {
+            broken.examples.into_iter().map(move |example| format!("{promise}: {example}"))
         });
         let guarantees = self.judgement.convictions().flat_map(|(guarantee, ruling)| {
             ruling.examples().iter().map(move |example| format!("{guarantee}: {example}"))
@@ -215,17 +215,12 @@ impl Report {
 
     /// Returns the number of requests that were due. A missed visit counts as one, although it was never sent.
     pub fn operations(&self) -> u64 {
-        self.gets.attempted + self.puts.attempted + self.count(Counter::MissedVisits)
+        self.gets.attempted + self.puts.attempted + self.count_of(internal::Counter::MissedVisits)
     }
 
     /// Returns whether the run misses the expectation with this name.
     pub(crate) fn misses(&self, name: &str) -> bool {
         self.expectations.iter().any(|expected| !expected.holds && expected.what.starts_with(name))
-    }
-
-    /// Returns 0 if the event never happened.
-    pub fn count(&self, counter: Counter) -> u64 {
-        self.counters.get(&counter).copied().unwrap_or(0)
     }
 
     /// Replicas may differ if the scenario repairs nothing.
@@ -260,11 +255,15 @@ impl Report {
             found.extend(at_most(DIVERGED_KEYS, self.diverged_keys, expect.diverged_keys_max));
         }
         found.extend(
-            expect.stale_reads_max.and_then(|max| at_most(STALE_READS, self.count(Counter::StaleReads), max)),
+            expect
+                .stale_reads_max
+                .and_then(|max| at_most(STALE_READS, self.count_of(internal::Counter::StaleReads), max)),
         );
         found.extend(at_most("hints left", self.hints_left, 0));
         found.extend(at_most("things unfinished", self.unfinished.len() as u64, 0));
-        for (promise, broken) in self.promises.iter().filter(|(it, _)| self.has_checked(&it.to_string())) {
+        for (promise, broken) in
+            self.violations_by_promise().filter(|(it, _)| self.has_checked(&it.to_string()))
+        {
             found.extend(at_most(&format!("{promise} broken"), broken.count, 0));
         }
         for (guarantee, ruling) in self.judgement.rulings().filter(|(_, ruling)| ruling.cases() > 0) {
@@ -276,7 +275,7 @@ impl Report {
             found.push(Expectation { what, holds: actual >= min });
         }
         let happened = expect.happened.iter();
-        found.extend(happened.map(|(counter, min)| at_least(&counter.name(), self.count(*counter), *min)));
+        found.extend(happened.map(|(counter, min)| at_least(&counter.name(), self.count_of(*counter), *min)));
         found
     }
 }

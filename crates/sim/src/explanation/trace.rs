@@ -3,7 +3,7 @@
 mod chrome;
 mod datatype;
 pub(crate) mod describe;
-mod fault_name;
+pub(crate) mod fault_name;
 pub(crate) mod fields;
 mod format;
 mod jsonl;
@@ -14,18 +14,15 @@ mod shiviz;
 
 use std::hash::{Hash, Hasher};
 
-use cartwheel_core::Input;
 use cartwheel_core::canonical::CanonicalBytes;
-use cartwheel_core::message::Message;
+use cartwheel_core::internal::{Input, Message};
 #[doc(hidden)]
 pub use datatype::operation as operation_in_words;
 pub use datatype::value as data_type_in_words;
-pub use describe::{fault as fault_in_words, text_of};
+pub use describe::text_of;
 pub(crate) use describe::{
     request_name, siblings as siblings_in_words, value as value_in_words, version as version_in_words,
 };
-#[doc(hidden)]
-pub use fault_name::fault_name;
 pub use format::{Format, TraceWriter, UnknownFormat};
 pub use merge::{MergedTrace, TraceFilter, TraceMerger};
 pub use recording::Recording;
@@ -33,9 +30,13 @@ pub(crate) use recording::{Lane, MessageOutcome, MessagePurpose, MessageTrace, S
 pub use shiviz::SHIVIZ_PARSER;
 use xxhash_rust::xxh3::xxh3_128;
 
+pub use crate::compat::faults::fault_in_words;
+#[doc(hidden)]
+pub use crate::compat::faults::fault_name;
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
 #[doc(hidden)]
-pub use crate::former_names::{Shown, Testimony, Witness};
+pub use crate::compat::former_names::{Shown, Testimony, Witness};
+pub use crate::compat::trace::size;
 
 /// The minimum number of input bytes that are hashed at once. A few bytes at a time would take much longer.
 const HASHED_BYTES_MIN: usize = 4_096;
@@ -52,7 +53,7 @@ pub struct TraceDigest {
 
 impl TraceDigest {
     /// Returns the size of the input, in bytes.
-    pub fn add(&mut self, now_ns: u64, node: u32, input: &Input) -> u64 {
+    pub(crate) fn push(&mut self, now_ns: u64, node: u32, input: &Input) -> u64 {
         if self.bytes.as_slice().len() >= HASHED_BYTES_MIN {
             let before = self.value();
             self.bytes.clear();
@@ -71,7 +72,7 @@ impl TraceDigest {
 }
 
 /// Returns the approximate size of `message` on the network: its data without encoding, and a small frame.
-pub fn size(message: &Message) -> u64 {
+pub(crate) fn message_size(message: &Message) -> u64 {
     let mut size = Size(24);
     message.hash(&mut size);
     size.0
@@ -111,7 +112,7 @@ mod tests {
         let ping = Input::Peer { from: NodeId(2), message: Message::Liveness(LivenessMessage::Ping) };
         let digest = |now, node, input: &Input| {
             let mut trace = TraceDigest::default();
-            trace.add(now, node, input);
+            trace.push(now, node, input);
             trace.value()
         };
         let value = digest(5, 1, &ping);

@@ -11,8 +11,8 @@ use std::ops::RangeInclusive;
 use cartwheel_check::{Internals, Outage, Part, Peaks};
 use cartwheel_core::storage::Ticket;
 
+use crate::internal::Scenario;
 use crate::node_index::NodeIndex;
-use crate::scenario::{FurtherKeys, Scenario};
 
 #[derive(Clone, Copy, Debug)]
 pub enum Access {
@@ -43,9 +43,9 @@ struct Queue {
 }
 
 impl DiskQueues {
-    pub fn new(scenario: &Scenario, further: &FurtherKeys) -> Self {
+    pub fn new(scenario: &Scenario) -> Self {
         let (cluster, timeout_ns) = (&scenario.cluster, scenario.cluster.request_timeout.ns());
-        let wait_max = further.cluster.storage_wait_max.filter(|wait| !wait.is_zero());
+        let wait_max = scenario.further.cluster.storage_wait_max.filter(|wait| !wait.is_zero());
         Self {
             timeout_ns,
             long_ns: wait_max.map_or(timeout_ns / 5, |wait| wait.ns().min(timeout_ns)) / 8,

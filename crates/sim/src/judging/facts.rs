@@ -3,17 +3,17 @@
 use std::ops::Range;
 
 use cartwheel_check::{Internals, Outage, Part};
+use cartwheel_core::Key;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::message::{ForwardMessage, MembershipMessage, Message, ReplicaMessage};
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::{Event, Input, Key, Output};
+use cartwheel_core::internal::{Event, Input, Message, Output, StorageOp};
+use cartwheel_core::message::{ForwardMessage, MembershipMessage, ReplicaMessage};
 
 use super::disk_queues::{Access, DiskQueues};
 use super::limits::HintRoom;
 use super::oracle::ClusterSnapshot;
 use super::service::ServiceRecord;
+use crate::internal::{Fault, Scenario};
 use crate::node_index::NodeIndex;
-use crate::scenario::{Fault, FurtherKeys, Scenario};
 use crate::simulator::lookup::Lookup;
 
 #[derive(Debug, Default)]
@@ -63,12 +63,12 @@ struct PeerFacts {
 }
 
 impl Facts {
-    pub fn new(scenario: &Scenario, further: &FurtherKeys) -> Self {
+    pub fn new(scenario: &Scenario) -> Self {
         let cluster = &scenario.cluster;
         let nodes = (cluster.nodes + cluster.spares) as usize;
         let node = NodeFacts { peers: vec![PeerFacts::default(); nodes], ..NodeFacts::default() };
         Self {
-            queues: DiskQueues::new(scenario, further),
+            queues: DiskQueues::new(scenario),
             hang_ns: cluster.request_timeout.ns() / 6,
             service: ServiceRecord::new(scenario),
             nodes: vec![node; nodes],

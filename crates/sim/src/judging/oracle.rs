@@ -52,12 +52,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use cartwheel_check::{Violation, ViolationKind, WriteId};
 use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::{NodeId, RequestId};
+use cartwheel_core::internal::{Event, Input, Message, Output, StorageCompletion, StorageOp};
 use cartwheel_core::listing::ListingMessage;
-use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
+use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
 use cartwheel_core::ring::Partition;
-use cartwheel_core::storage::{StorageCompletion, StorageOp, Ticket};
+use cartwheel_core::storage::Ticket;
 use cartwheel_core::version::Policy;
-use cartwheel_core::{Answer, ClientError, ClientOp, ClientReply, Event, Input, InvalidRequest, Key, Output};
+use cartwheel_core::{Answer, ClientError, ClientOp, ClientReply, InvalidRequest, Key};
 pub(crate) use cluster_snapshot::{ClusterSnapshot, Rings};
 pub use dots::NodeStart;
 pub(crate) use findings::Findings;
@@ -93,8 +94,8 @@ use self::version_drops::VersionDrops;
 use super::facts::{Facts, KeyFact};
 use super::request_samples::RequestSamples;
 use crate::explanation::words::{join, seconds};
+use crate::internal::{Promise, Scenario};
 use crate::node_index::NodeIndex;
-use crate::scenario::{FurtherKeys, Promise, Scenario};
 use crate::simulator::lookup::Lookup;
 use crate::simulator::nodes::disk::Loss;
 
@@ -158,20 +159,20 @@ pub(crate) struct Oracle {
 }
 
 impl Oracle {
-    pub fn new(scenario: &Scenario, further: &FurtherKeys) -> Self {
+    pub fn new(scenario: &Scenario) -> Self {
         let cluster = &scenario.cluster;
         let policy = if cluster.last_write_wins { Policy::LastWriteWins } else { Policy::KeepSiblings };
         let ignores_owners = matches!(scenario.flaw, Some(Flaw::AmnesiaReusesActor | Flaw::ActorFromClock));
         Self {
             findings: Findings::new(policy),
             node_outages: NodeOutages::new(cluster.nodes + cluster.spares),
-            facts: Facts::new(scenario, further),
+            facts: Facts::new(scenario),
             dots: DotOracle::new(ignores_owners),
             hints: HintOracle::new(DeliveryLimit::of(scenario)),
             data_types: DataTypeOracle::new(scenario),
             undo: UndoOracle::new(scenario),
             expiry: ExpiryOracle::new(scenario),
-            ledger: LedgerOracle::new(scenario, further),
+            ledger: LedgerOracle::new(scenario),
             listing: ListingOracle::new(scenario),
             hints_suffice: HintsSufficeOracle::new(scenario),
             ..Self::default()
@@ -293,6 +294,7 @@ impl Oracle {
         let node = node.id();
         self.is_serving_peer = false;
         match input {
+            Input::GetForWrite(_) | Input::Clock(_) => unreachable!("oracles get the traced form of inputs"),
             Input::Client(request) if self.ledger.judges(&request.key) => {
                 self.findings.one_value.on_use(snapshot, node, &request.key);
             }

@@ -7,7 +7,7 @@ use cartwheel_check::{Violation, ViolationKind, WriteId};
 use crate::explanation::report::{AVAILABILITY, STALE_READS};
 use crate::explanation::trace::request_name;
 use crate::explanation::words::seconds;
-use crate::scenario::{Counter, ExpectSpec};
+use crate::internal::{Counter, ExpectSpec};
 use crate::simulator::workload::{Clients, FinishedRequest};
 
 #[derive(Debug, Default)]
@@ -62,7 +62,7 @@ impl RequestSamples {
     /// Returns the first stale read, and a failure from the middle of those with the most frequent reason. If more visits were
     /// missed, the slowest request stands for what has kept their clients busy.
     pub fn violations(&self, clients: &Clients) -> impl Iterator<Item = Violation> {
-        let missed = clients.counters().get(&Counter::MissedVisits).copied().unwrap_or(0);
+        let missed = clients.counts().get(&Counter::MissedVisits).copied().unwrap_or(0);
         let frequent = self.failures.iter().max_by_key(|(_, (count, _))| *count);
         let typical =
             frequent.filter(|(_, (count, _))| *count >= missed).map(|(outcome, (count, samples))| {

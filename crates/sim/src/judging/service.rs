@@ -2,7 +2,7 @@
 
 use cartwheel_check::{Load, ServiceLog};
 
-use crate::scenario::Scenario;
+use crate::internal::Scenario;
 
 /// After a fault, a cluster has this many times `request_timeout` to get back to its load: 15 s with the defaults of real nodes.
 const RECOVERY_TIMEOUTS: u64 = 3;

@@ -7,9 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use toml::{Table, Value};
 
-use super::{
-    ClusterSpec, ExpectSpec, KindSpec, Probability, RequestMix, Scenario, ScenarioError, ScenarioFile, Span,
-};
+use super::{ClusterSpec, KindSpec, Probability, RequestMix, ScenarioError, Span};
+use crate::internal::{ExpectSpec, Scenario};
 
 /// A real node adds these two defaults to those of the core.
 const SIBLINGS_BYTES_MAX: u64 = 16 << 20;
@@ -56,25 +55,24 @@ fn cluster_defaults() -> Table {
     defaults
 }
 
-impl ScenarioFile {
+impl Scenario {
     /// Works like [`Self::parse`] and [`Scenario::for_application`], with the timeouts and limits of a real node as defaults.
-    #[doc(hidden)]
     pub fn parse_for_application(file: &str, text: &str) -> Result<Self, ScenarioError> {
         #[derive(Deserialize)]
         struct Named {
             cluster: std::collections::BTreeMap<String, serde::de::IgnoredAny>,
         }
-        let Self { mut base, mut further, origin } = Self::parse(file, text)?;
-        if further.has_leader() {
+        let mut scenario = Self::parse(file, text)?;
+        if scenario.has_leader() {
             let message = "leader; allowed for an application: leaderless".into();
             return Err(ScenarioError::at_key(file, text, "cluster.replication".into(), message));
         }
         let named = cartwheel_toml::parse::<Named>(text).expect("the file has a cluster").cluster;
-        let real = ClusterSpec::of_application(base.cluster.nodes);
+        let real = ClusterSpec::of_application(scenario.cluster.nodes);
         macro_rules! unless_named {
             ($($key:ident),*) => {$(
                 if !named.contains_key(stringify!($key)) {
-                    base.cluster.$key = real.$key;
+                    scenario.cluster.$key = real.$key;
                 }
             )*};
         }
@@ -88,26 +86,22 @@ impl ScenarioFile {
         );
         // A real node too retains no tombstones if it is told when to reap them.
         let retention = if named.contains_key("reap_after") { Span::default() } else { TOMBSTONE_RETENTION };
-        further.cluster.tombstone_retention.get_or_insert(retention);
-        let workload = &mut further.workload;
+        scenario.further.cluster.tombstone_retention.get_or_insert(retention);
+        let workload = &mut scenario.further.workload;
         (workload.file, workload.routing, workload.backoff, workload.backoff_max) = Default::default();
         (workload.value_bytes, workload.value_bytes_sigma) = Default::default();
-        Ok(Self { base: base.for_application(), further, origin })
+        Ok(scenario.for_application())
     }
 
     /// Returns the text from which [`Self::parse_for_application`] reads this scenario again.
-    #[doc(hidden)]
     pub fn to_file_for_application(&self) -> String {
         let mut defaults = self.default_values();
         defaults.insert("cluster".into(), Value::Table(cluster_defaults()));
-        self.text(&self.further, &defaults)
+        self.text(&defaults)
     }
-}
 
-impl Scenario {
     /// Keeps the cluster, the faults, and the number and the pauses of the clients. Everything that is about the built-in workload
     /// goes.
-    #[doc(hidden)]
     pub fn for_application(mut self) -> Self {
         let never = Probability::default();
         if let KindSpec::Ycsb { .. } | KindSpec::DataTypes { .. } = self.workload.kind {

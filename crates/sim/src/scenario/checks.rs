@@ -6,7 +6,8 @@ use std::ops::RangeInclusive;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::{InvalidRequest, Quorum, id::NodeId};
 
-use super::{DiskSpec, Fault, PlantedBug, Promise, Scenario, Span};
+use super::{DiskSpec, PlantedBug, Span};
+use crate::internal::{Fault, Promise, Scenario};
 
 const NODES_MAX: u32 = 1_000;
 
@@ -165,7 +166,7 @@ impl Scenario {
         let Some(nemesis) = &self.nemesis else { return Ok(()) };
         let weights = nemesis.weights();
         if weights.iter().all(|(_, _, weight)| *weight == 0) {
-            let names = weights.map(|(_, name, _)| name).join(", ");
+            let names = Vec::from_iter(weights.iter().map(|(_, name, _)| *name)).join(", ");
             return Err(("nemesis".into(), format!("no fault has a weight; allowed: {names} above 0")));
         }
         check_interval("nemesis.every", nemesis.every)?;

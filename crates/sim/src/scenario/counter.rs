@@ -162,7 +162,7 @@ impl Counter {
     /// Campaigns use these as the rare events that a run can reach.
     pub const ALL: &'static [Self] = <Self as VariantArray>::VARIANTS;
     /// The counters of injected faults and of the losses that they cause, rather than of reactions of the cluster.
-    pub const FAULTS: [Self; 47] = [
+    pub const FAULTS: &'static [Self] = &[
         Self::Crashes,
         Self::UnsyncedUpdatesLost,
         Self::Partitions,

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Counter, Probability};
+use super::Probability;
+use crate::internal::Counter;
 
 /// The section `[expect]`. By default, no acknowledged write may be lost, and the replicas of each key must be equal
 /// at the end.

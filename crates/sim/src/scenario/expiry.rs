@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Scenario;
 use super::checks::check_range;
+use crate::internal::Scenario;
 
 /// The section `[expiry]`. All times are whole seconds, and 0 stands for ever.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,170 +1,136 @@
-//! Defines all keys of a scenario file. [`Scenario`] and its sections cannot get further fields, because programs write them out.
+//! The top level of a scenario file.
 
-use std::ops::{Deref, DerefMut};
-
+use cartwheel_core::flaw::Flaw;
+use cartwheel_core::read_policy::{CustomReadPolicy, ReadPolicy};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    LeaderReads, Origin, PlantedBug, RateChange, Replication, RequestFile, Routing, Scenario, SlowDisk, Span,
+    AppVisit, ClockSpec, ClusterSpec, DiskSpec, ExpirySpec, FurtherKeys, ListingSpec, MuseumSpec,
+    NetworkSpec, Origin, ReadPolicySpec, Span, VisitSpec, WorkloadSpec, ZoneSpec, millis,
 };
+use crate::internal::{DiskDamage, ExpectSpec, Fault, NemesisSpec};
 
-/// The whole content of a scenario file. The fields of [`Scenario`] can be used like its own.
-///
-/// Run it with its own methods. A function that takes a `&Scenario`, such as [`crate::run`], does not see the further keys.
-///
-/// ```
-/// // Each seed of the swarm draws a scenario, which can be saved as a file.
-/// let drawn = cartwheel_sim::swarm::file(7);
-/// let saved = cartwheel_sim::ScenarioFile::parse("drawn.toml", &drawn.to_file())?;
-/// assert_eq!(saved.cluster.nodes, drawn.cluster.nodes);
-/// # Ok::<(), cartwheel_sim::ScenarioError>(())
-/// ```
-#[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
-pub struct ScenarioFile {
-    /// [`Scenario::parse`] accepts only these keys.
-    pub base: Scenario,
-    /// A file has these keys in the same sections as the others.
+/// The whole content of a scenario file.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Scenario {
+    /// By convention, this is the name of the file without `.toml`.
+    pub name: String,
+    /// The purpose of the scenario. The list of scenarios and the HTML report show it.
+    pub about: String,
+    /// The seed for all random choices. The command line can override it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seed: Option<u64>,
+    /// The time during which clients work and faults happen.
+    pub duration: Span,
+    /// The time within which the cluster must converge after all faults have ended.
+    pub settle: Span,
+    /// After the cluster has converged, its nodes must find nothing to do for this time, although all keys are read.
+    #[serde(default, skip_serializing_if = "Span::is_zero_ref")]
+    pub rest: Span,
+    /// At this interval, the judges rule on the writes that no node holds any more, and the run forgets them. With 0, it
+    /// remembers all writes until its end.
+    #[serde(default = "millis::<10_000>", skip_serializing_if = "is_ten_seconds")]
+    pub judge_every: Span,
+    /// Only `nodes` is required in this section. All other settings have defaults.
+    pub cluster: ClusterSpec,
+    /// Without `[[zone]]` sections, all nodes are equally far from each other, and every client reaches every node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub zone: Vec<ZoneSpec>,
+    /// By default, links have a median latency of 0.5 ms, and lose no messages.
+    #[serde(default)]
+    pub network: NetworkSpec,
+    /// The same settings apply to all nodes.
+    #[serde(default)]
+    pub disk: DiskSpec,
+    /// By default, all clocks are exact.
+    #[serde(default)]
+    pub clock: ClockSpec,
+    /// The name of this section includes the kind of the workload, such as `[workload.cart]`.
+    pub workload: WorkloadSpec,
+    /// If this list is empty, the visits are chosen at random, as `workload` describes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub visit: Vec<VisitSpec>,
+    /// These are the visits of a shrunk application. Only its own test can run them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub app_visit: Vec<AppVisit>,
+    /// Each `[[fault]]` section of the file adds one fault at a fixed time.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fault: Vec<Fault>,
+    /// Without this section, no faults happen at random times.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub nemesis: Option<NemesisSpec>,
+    /// Without this section, no client lists keys or buckets while faults happen.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub listing: Option<ListingSpec>,
+    /// Without this section, no value of the workload expires.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expiry: Option<ExpirySpec>,
+    /// By default, no acknowledged write may be lost, and all replicas must converge.
+    #[serde(default)]
+    pub expect: ExpectSpec,
+    /// The planted bug that this scenario must detect. Without the bug, no promise may be broken.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub museum: Option<MuseumSpec>,
+    /// The planted bug that all nodes of this run have. Only `--flaw` sets this.
+    #[serde(skip)]
+    pub flaw: Option<Flaw>,
+    /// A program can set a read policy of its own here. It replaces `cluster.read_policy`.
+    #[serde(skip)]
+    pub custom_read_policy: Option<CustomReadPolicy>,
+    /// The keys that a file has in the sections above, but for which their released types have no field.
+    #[serde(skip)]
     pub further: FurtherKeys,
-    /// Only a file that a command has written has one.
+    /// The build and the run from which a command has written the file.
+    #[serde(skip)]
     pub origin: Option<Origin>,
 }
 
-/// The keys for which [`Scenario`] has no field. Each is `None` if the file does not set it.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-#[non_exhaustive]
-pub struct FurtherKeys {
-    /// These settings apply to all nodes.
-    pub cluster: FurtherClusterKeys,
-    /// These settings apply to every kind of workload.
-    pub workload: FurtherWorkloadKeys,
-    /// These settings apply to single disks.
-    pub disk: FurtherDiskKeys,
-    /// [`ScenarioFile::with_bug`] sets this for a bug that is no `Flaw`.
-    #[serde(skip)]
-    pub(crate) bug: Option<PlantedBug>,
-}
-
-/// The further keys of the section `[disk]`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct FurtherDiskKeys {
-    /// These disks take longer than the others.
-    pub slow: Option<Vec<SlowDisk>>,
-}
-
-/// The further keys of the section `[workload]`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct FurtherWorkloadKeys {
-    /// One in this many puts and deletes has the condition that the key is as its client knows it. With 0, none has.
-    pub conditional_every: Option<u32>,
-    /// Beside the workload, further keys get requests of every kind, with exports and imports. This is the mean pause between
-    /// two tasks on one of them. With 0, there are no such keys.
-    pub ledger_every: Option<Span>,
-    /// By default, any node of the client's zone gets the first attempt of a request.
-    pub routing: Option<Routing>,
-    /// A client waits up to this long before its first retry, and up to twice as long before each further one.
-    pub backoff: Option<Span>,
-    /// No pause before a retry is longer. The default is 32 times `backoff`.
-    pub backoff_max: Option<Span>,
-    /// Values are padded to this size.
-    pub value_bytes: Option<u32>,
-    /// Sizes are log-normal with this sigma, and `value_bytes` is their median.
-    pub value_bytes_sigma: Option<f64>,
-    /// The `rate` of an open loop holds until the first of these.
-    pub rate_changes: Option<Vec<RateChange>>,
-    /// The requests come from this CSV or Parquet file.
-    pub file: Option<String>,
-    /// [`ScenarioFile::set_requests`] sets this.
-    #[serde(skip)]
-    pub(crate) requests: Option<RequestFile>,
-}
-
-/// The further keys of the section `[cluster]`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct FurtherClusterKeys {
-    /// By default, fallbacks without the key fill the quorum of a get whose other homes cannot be reached.
-    pub fallbacks_fill_reads: Option<bool>,
-    /// A node refuses new work while its store has a queue of this length. With 0, there is no such limit. The default is
-    /// that of a real node.
-    pub storage_wait_max: Option<Span>,
-    /// Tombstones stay this long after all nodes have agreed on them. The default is 0.
-    pub tombstone_retention: Option<Span>,
-    /// The only founder keeps its configuration, and listens this long before it founds a cluster on an empty disk. By default it does
-    /// not wait, and an operator lists the other members in its configuration.
-    pub founding_wait: Option<Span>,
-    /// If `true`, operators neither commit nor cancel while that would need a node which cannot be reached, and restart a
-    /// node only if `ok-to-stop` agrees.
-    pub careful_operators: Option<bool>,
-    /// If `true`, a new node takes the name and the address of one that has gone.
-    pub reuses_names: Option<bool>,
-    /// The default is `leaderless`.
-    pub replication: Option<Replication>,
-    /// A group elects another leader after 1 to 1.5 times this long without a heartbeat of its leader. The default is 500 ms.
-    pub election_timeout: Option<Span>,
-    /// The default is `log`.
-    pub leader_reads: Option<LeaderReads>,
-}
-
-impl FurtherKeys {
-    /// Each key is listed with its section. The reader refuses a key that is missing here.
-    pub(super) const PATHS: &[(&str, &str)] = &[
-        ("cluster", "fallbacks_fill_reads"),
-        ("cluster", "storage_wait_max"),
-        ("cluster", "tombstone_retention"),
-        ("cluster", "founding_wait"),
-        ("cluster", "careful_operators"),
-        ("cluster", "reuses_names"),
-        ("cluster", "replication"),
-        ("cluster", "election_timeout"),
-        ("cluster", "leader_reads"),
-        ("workload", "conditional_every"),
-        ("workload", "ledger_every"),
-        ("workload", "routing"),
-        ("workload", "backoff"),
-        ("workload", "backoff_max"),
-        ("workload", "value_bytes"),
-        ("workload", "value_bytes_sigma"),
-        ("workload", "rate_changes"),
-        ("workload", "file"),
-        ("disk", "slow"),
-    ];
-}
-
-impl ScenarioFile {
-    /// Returns a variant of this scenario, such as a shrunk one, with the same further keys, as far as it has their nodes and times.
-    pub fn with_base(&self, base: Scenario) -> Self {
-        let (mut further, nodes) = (self.further.clone(), base.cluster.nodes + base.cluster.spares);
-        if let Some(disks) = &mut further.disk.slow {
-            disks.retain(|disk| disk.node <= nodes && disk.at <= base.duration);
+impl Scenario {
+    /// Completes a variant of a scenario, such as a shrunk one: drops the origin, and the further keys about nodes and times that
+    /// the variant no longer has.
+    #[must_use]
+    pub fn into_variant(mut self) -> Self {
+        let nodes = self.cluster.nodes + self.cluster.spares;
+        if let Some(disks) = &mut self.further.disk.slow {
+            disks.retain(|disk| disk.node <= nodes && disk.at <= self.duration);
         }
-        if let Some(changes) = &mut further.workload.rate_changes {
-            changes.retain(|change| change.at <= base.duration);
+        if let Some(changes) = &mut self.further.workload.rate_changes {
+            changes.retain(|change| change.at <= self.duration);
         }
-        Self { base, further, origin: None }
+        Self { origin: None, ..self }
+    }
+
+    pub(crate) fn read_policy(&self) -> ReadPolicy {
+        match (self.custom_read_policy, self.cluster.read_policy) {
+            (Some(custom), _) => ReadPolicy::Custom(custom),
+            (None, ReadPolicySpec::AllAtOnce) => ReadPolicy::AllAtOnce,
+            (None, ReadPolicySpec::Hedged) => {
+                let after = self.cluster.hedge_after;
+                ReadPolicy::Hedged { after: (!after.is_zero()).then(|| after.duration()) }
+            }
+        }
+    }
+
+    /// Returns the listed faults. Those in `then` take the place of their `after` fault, and their `at` is a delay.
+    pub fn all_faults(&self) -> impl Iterator<Item = &Fault> {
+        self.fault.iter().flat_map(Fault::parts)
+    }
+
+    /// Returns whether a fault that needs an old copy of a running node's disk is listed, or can be drawn by the nemesis.
+    pub fn may_restore_disks(&self) -> bool {
+        let is_copy = |fault: &Fault| {
+            matches!(fault, Fault::RestoreDisk { .. } | Fault::StartCopy { .. } | Fault::CopyBeside { .. })
+                || matches!(fault, Fault::RestoreCluster { back, .. } if !back.is_zero())
+                || matches!(fault, Fault::DamageDisk { what: DiskDamage::Block | DiskDamage::Table, .. })
+        };
+        let draws_copies = |nemesis: NemesisSpec| {
+            nemesis.restore_disk + nemesis.start_copy + nemesis.copy_beside + nemesis.damage_disk > 0
+        };
+        self.all_faults().any(is_copy) || self.nemesis.is_some_and(draws_copies)
     }
 }
 
-/// Leaves the further keys at their defaults.
-impl From<Scenario> for ScenarioFile {
-    fn from(base: Scenario) -> Self {
-        Self { base, further: FurtherKeys::default(), origin: None }
-    }
-}
-
-impl Deref for ScenarioFile {
-    type Target = Scenario;
-
-    fn deref(&self) -> &Scenario {
-        &self.base
-    }
-}
-
-impl DerefMut for ScenarioFile {
-    fn deref_mut(&mut self) -> &mut Scenario {
-        &mut self.base
-    }
+fn is_ten_seconds(span: &Span) -> bool {
+    *span == millis::<10_000>()
 }

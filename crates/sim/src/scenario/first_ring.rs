@@ -10,7 +10,8 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Share;
 use cartwheel_core::ring::{HOMES_MAX, PREFERENCE_LIST_MAX, Partition, Ring, RingEpoch, RingError};
 
-use super::{ClusterSpec, Scenario};
+use super::ClusterSpec;
+use crate::internal::Scenario;
 use crate::node_index::NodeIndex;
 
 impl Scenario {
@@ -119,7 +120,7 @@ mod tests {
     use super::*;
 
     fn first_ring(cluster: ClusterSpec) -> Ring {
-        Scenario { cluster, zone: Vec::new(), ..crate::swarm::scenario(0) }.first_ring().unwrap()
+        Scenario { cluster, zone: Vec::new(), ..crate::internal::swarm::scenario(0) }.first_ring().unwrap()
     }
 
     #[test]

@@ -3,9 +3,8 @@
 use cartwheel_core::Quorum;
 use serde::{Deserialize, Serialize};
 
-use super::{
-    ContextSpec, DiskSpec, FurtherKeys, KindSpec, Probability, QuorumSpec, ReadPolicySpec, ScenarioFile, Span,
-};
+use super::{ContextSpec, DiskSpec, FurtherKeys, KindSpec, Probability, QuorumSpec, ReadPolicySpec, Span};
+use crate::internal::Scenario;
 
 const FAULTS: [&str; 11] = [
     "crash",
@@ -50,16 +49,10 @@ pub enum LeaderReads {
     Local,
 }
 
-impl FurtherKeys {
-    pub(crate) fn has_leader(&self) -> bool {
-        self.cluster.replication == Some(Replication::Leader)
-    }
-}
-
-impl ScenarioFile {
+impl Scenario {
     /// Returns whether `cluster.replication` is `leader`.
     pub fn has_leader(&self) -> bool {
-        self.further.has_leader()
+        self.further.cluster.replication == Some(Replication::Leader)
     }
 
     pub(crate) fn election_timeout(&self) -> Span {

@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::checks::check_range;
-use super::{ArrivalSpec, FurtherWorkloadKeys, KindSpec, RequestFile, ScenarioFile, Span, TypeSpec};
+use super::{ArrivalSpec, FurtherWorkloadKeys, KindSpec, RequestFile, Span, TypeSpec};
+use crate::internal::Scenario;
 
 /// A real node accepts no larger key with all its siblings.
 pub(crate) const VALUE_BYTES_MAX: u32 = 16 << 20;
@@ -37,7 +38,7 @@ pub struct RateChange {
 }
 
 impl RateChange {
-    /// [`ScenarioFile::parse`] checks the values.
+    /// [`Scenario::parse`] checks the values.
     pub fn new(at: Span, rate: f64, over: Span) -> Self {
         Self { at, rate, over }
     }
@@ -87,14 +88,14 @@ impl DiskSpeeds {
     }
 }
 
-impl ScenarioFile {
+impl Scenario {
     /// Attaches the content of `workload.file`, whose keys become those of the workload. Without it, a run of such a scenario is red.
     pub fn set_requests(&mut self, requests: RequestFile) -> Result<(), String> {
         let keys = requests.key_count();
         let listed = self.visit.iter().map(|visit| visit.cart + 1).max();
-        self.base.workload.keys = listed.map_or(keys, |listed| keys.min(self.workload.keys).max(listed));
+        self.workload.keys = listed.map_or(keys, |listed| keys.min(self.workload.keys).max(listed));
         self.further.workload.requests = Some(requests);
-        self.base.check().map_err(|(key, message)| format!("{key}: {message}"))
+        self.check().map_err(|(key, message)| format!("{key}: {message}"))
     }
 
     /// An error consists of the key, and a message with the allowed values.

@@ -2,7 +2,7 @@
 //!
 //! The origin is a comment. So every release can read the file, and the files of a55af26b have an origin too.
 
-use super::ScenarioFile;
+use crate::internal::Scenario;
 use crate::{BUILD, Report};
 
 const WRITTEN_BY: &str = "Written by cartwheel ";
@@ -84,7 +84,7 @@ impl Origin {
     }
 }
 
-impl ScenarioFile {
+impl Scenario {
     /// Works like [`Self::to_file`], with the seed and the [`Origin`] of `report`, which must come from a run of this scenario.
     pub fn to_file_of(&self, report: &Report) -> String {
         let mut file = self.clone();

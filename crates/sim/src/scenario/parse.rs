@@ -7,7 +7,8 @@ use std::path::Path;
 
 use cartwheel_toml::{Defaults, Mistake, find_line};
 
-use super::{FurtherKeys, Origin, Scenario, ScenarioFile};
+use super::{FurtherKeys, Origin};
+use crate::internal::Scenario;
 
 /// The error is printed as `FILE:LINE: KEY: MESSAGE`. The line and the key are omitted if they are unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -36,7 +37,11 @@ impl ScenarioError {
         Self { file: file.to_string(), line: find_line(text, &key), key, message }
     }
 
-    fn of_mistake(file: &str, text: &str, mistake: Mistake) -> Self {
+    pub(crate) fn without_line(self) -> Self {
+        Self { line: None, ..self }
+    }
+
+    pub(crate) fn of_mistake(file: &str, text: &str, mistake: Mistake) -> Self {
         match mistake {
             Mistake::Syntax { line, message } => Self {
                 file: file.to_string(),
@@ -49,7 +54,7 @@ impl ScenarioError {
     }
 }
 
-impl ScenarioFile {
+impl Scenario {
     /// Checks the values like [`Self::parse`]. An unreadable file gives an error without a line or a key.
     pub fn load(path: &Path) -> Result<Self, ScenarioError> {
         Self::parse(&path.display().to_string(), &read(path)?)
@@ -64,10 +69,10 @@ impl ScenarioFile {
             table: "workload.registers",
             keys: "keys = 1_000_000\nrate = 1",
         };
-        let (base, further) = cartwheel_toml::parse_split(text, FurtherKeys::PATHS, &defaults)
+        let (scenario, further): (Self, _) = cartwheel_toml::parse_split(text, FurtherKeys::PATHS, &defaults)
             .map_err(|mistake| ScenarioError::of_mistake(file, text, mistake))?;
-        let base = Scenario::checked(base, file, text)?;
-        let scenario = Self { origin: Origin::read(text, base.seed.unwrap_or(1)), base, further };
+        let origin = Origin::read(text, scenario.seed.unwrap_or(1));
+        let scenario = Self { further, origin, ..scenario }.checked(file, text)?;
         let checked = scenario.check_load().and_then(|()| scenario.check_leader());
         checked.map_err(|(key, message)| ScenarioError::at_key(file, text, key, message))?;
         Ok(scenario)
@@ -75,32 +80,10 @@ impl ScenarioFile {
 
     /// Reads and checks a table that was read from `file` and then changed. Errors therefore contain no line numbers.
     pub fn of_table(file: &str, table: &toml::Table) -> Result<Self, ScenarioError> {
-        Self::parse(file, &table.to_string()).map_err(|error| ScenarioError { line: None, ..error })
-    }
-}
-
-impl Scenario {
-    /// Works like [`ScenarioFile::load`], but refuses the [`FurtherKeys`].
-    pub fn load(path: &Path) -> Result<Self, ScenarioError> {
-        Self::parse(&path.display().to_string(), &read(path)?)
+        Self::parse(file, &table.to_string()).map_err(ScenarioError::without_line)
     }
 
-    /// Works like [`ScenarioFile::parse`], but refuses the [`FurtherKeys`].
-    pub fn parse(file: &str, text: &str) -> Result<Self, ScenarioError> {
-        Self::parse_unchecked(file, text)?.checked(file, text)
-    }
-
-    /// Works like [`ScenarioFile::of_table`], but refuses the [`FurtherKeys`].
-    #[expect(clippy::needless_pass_by_value, reason = "callers of earlier releases pass the table itself")]
-    pub fn of_table(file: &str, table: toml::Table) -> Result<Self, ScenarioError> {
-        Self::parse(file, &table.to_string()).map_err(|error| ScenarioError { line: None, ..error })
-    }
-
-    pub(super) fn parse_unchecked(file: &str, text: &str) -> Result<Self, ScenarioError> {
-        cartwheel_toml::parse(text).map_err(|mistake| ScenarioError::of_mistake(file, text, mistake))
-    }
-
-    fn checked(self, file: &str, text: &str) -> Result<Self, ScenarioError> {
+    pub(crate) fn checked(self, file: &str, text: &str) -> Result<Self, ScenarioError> {
         self.check().map_err(|(key, message)| ScenarioError::at_key(file, text, key, message))?;
         Ok(self)
     }
@@ -116,7 +99,7 @@ fn check_section_for_file(file: &str, text: &str) -> Result<(), ScenarioError> {
     Ok(())
 }
 
-fn read(path: &Path) -> Result<String, ScenarioError> {
+pub(crate) fn read(path: &Path) -> Result<String, ScenarioError> {
     std::fs::read_to_string(path).map_err(|error| ScenarioError {
         file: path.display().to_string(),
         line: None,
@@ -178,7 +161,7 @@ think = { fixed = { value = "5ms" } }
     fn error_after(from: &str, to: &str) -> String {
         let text = GOOD.replace(from, to);
         assert_ne!(text, GOOD);
-        ScenarioFile::parse("a.toml", &text).unwrap_err().to_string()
+        Scenario::parse("a.toml", &text).unwrap_err().to_string()
     }
 
     #[test]
@@ -253,7 +236,6 @@ think = { fixed = { value = "5ms" } }
         assert!(value.starts_with("a.toml:8: cluster.storage_wait_max: invalid type"), "{value}");
         let typo = with("storage_wait = '5s'");
         assert!(typo.contains("`hints`, `fallbacks_fill_reads`, `storage_wait_max`"), "{typo}");
-        assert!(GOOD.replace("nodes = 3", "nodes = 3\nstorage_wait_max = '5s'").parse::<Scenario>().is_err());
     }
 
     #[test]
@@ -261,7 +243,7 @@ think = { fixed = { value = "5ms" } }
         let kind = |section: &str| {
             let start = GOOD.find("[workload.cart]").unwrap();
             let text = format!("{}[workload.{section}\n", &GOOD[..start]);
-            ScenarioFile::parse("a.toml", &text).unwrap_err().to_string()
+            Scenario::parse("a.toml", &text).unwrap_err().to_string()
         };
         let think = "think = { fixed = { value = \"5ms\" } }";
         assert_eq!(

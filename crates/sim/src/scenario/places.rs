@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Latency, PublishedLatencies, Scenario};
+use super::{Latency, PublishedLatencies};
+use crate::internal::Scenario;
 
 /// A `[[zone]]` section. Nodes and clients that no zone lists go to the zones by turns.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

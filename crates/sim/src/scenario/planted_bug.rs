@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use cartwheel_core::flaw::Flaw;
 
-use super::{FurtherKeys, Scenario, ScenarioFile};
+use crate::internal::Scenario;
 
 /// Only `--flaw` or a program sets a planted bug. No scenario file contains one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,10 +22,6 @@ impl PlantedBug {
     /// Returns the bugs that `cartwheel museum` shows.
     pub fn shown() -> impl Iterator<Item = Self> {
         Flaw::ALL.iter().copied().map(Self::Core).chain([Self::OverloadFeedsItself])
-    }
-
-    pub(crate) fn of(scenario: &Scenario, further: &FurtherKeys) -> Option<Self> {
-        scenario.flaw.map(Self::Core).or(further.bug)
     }
 
     /// Returns the name on the command line and in scenario files.
@@ -51,11 +47,11 @@ impl FromStr for PlantedBug {
     }
 }
 
-impl ScenarioFile {
+impl Scenario {
     /// Plants a bug in all nodes, or removes it.
     pub fn with_bug(mut self, bug: Option<PlantedBug>) -> Self {
         self.flaw = if let Some(PlantedBug::Core(flaw)) = bug { Some(flaw) } else { None };
-        self.further.bug = bug.filter(|_| self.base.flaw.is_none());
+        self.further.bug = bug.filter(|_| self.flaw.is_none());
         self
     }
 
@@ -66,6 +62,6 @@ impl ScenarioFile {
 
     /// Returns the bug that all nodes of a run have.
     pub fn bug(&self) -> Option<PlantedBug> {
-        PlantedBug::of(self, &self.further)
+        self.flaw.map(PlantedBug::Core).or(self.further.bug)
     }
 }

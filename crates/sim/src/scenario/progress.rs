@@ -1,6 +1,7 @@
 //! Refuses scenarios in which clients make visits without end, because simulated time does not advance.
 
-use super::{ArrivalSpec, KindSpec, Latency, Mix, Scenario, Span, WorkloadSpec};
+use super::{ArrivalSpec, KindSpec, Latency, Mix, Span, WorkloadSpec};
+use crate::internal::Scenario;
 
 /// With a shorter time for each visit, a simulated second would take hours.
 const VISIT_TIME_MIN: Span = Span::from_us(1);

@@ -39,30 +39,14 @@ pub enum Promise {
 }
 
 impl Promise {
-    /// The promises of every run. `Merged` is only for data types, `NoUndo` for buckets with a single value, and
+    /// All promises, in the order of their definition.
+    pub const ALL: &'static [Self] = Self::VARIANTS;
+
+    /// Returns whether every run has this promise. `Merged` is only for data types, `NoUndo` for buckets with a single value, and
     /// `Expires` for scenarios with expiry.
-    pub const ALL: [Self; 20] = [
-        Self::DotUnique,
-        Self::ClockMonotone,
-        Self::OncePerRequest,
-        Self::DurableAck,
-        Self::QuorumTruth,
-        Self::Regular,
-        Self::Overlap,
-        Self::Placement,
-        Self::HandoffSafe,
-        Self::RingConverge,
-        Self::TreeTruth,
-        Self::HintLive,
-        Self::SiblingBound,
-        Self::NoResurrect,
-        Self::RefusedNotDone,
-        Self::ListingTruth,
-        Self::ContextTruth,
-        Self::HintsSuffice,
-        Self::AtRest,
-        Self::NewHomesWhole,
-    ];
+    pub fn is_universal(self) -> bool {
+        !matches!(self, Self::Merged | Self::NoUndo | Self::Expires)
+    }
 
     /// Returns whether the promise applies to all keys of a bucket with `policy`. Otherwise, it has an exemption for the
     /// writes that such a bucket drops.

@@ -2,30 +2,24 @@
 
 use toml::{Table, Value};
 
-use super::{FurtherKeys, KindSpec, Scenario, ScenarioFile};
+use super::KindSpec;
+use crate::internal::Scenario;
 
 /// The sections in which default values are omitted.
 const SECTIONS: [&str; 6] = ["cluster", "network", "disk", "clock", "workload", "expect"];
 
-impl ScenarioFile {
+impl Scenario {
     /// Returns the text of the file. Reading it gives this scenario again, without `museum`.
     pub fn to_file(&self) -> String {
-        self.text(&self.further, &self.default_values())
+        self.text(&self.default_values())
     }
 
     /// Works like [`Self::to_file`], but also writes the values that are defaults.
     pub fn to_file_with_defaults(&self) -> String {
-        self.text(&self.further, &Table::new())
-    }
-}
-
-impl Scenario {
-    /// Returns the text of a scenario file. Reading it gives this scenario again, without `museum`.
-    pub fn to_file(&self) -> String {
-        self.text(&FurtherKeys::default(), &self.default_values())
+        self.text(&Table::new())
     }
 
-    pub(super) fn text(&self, further: &FurtherKeys, defaults: &Table) -> String {
+    pub(super) fn text(&self, defaults: &Table) -> String {
         // A `Table` cannot hold integers from 2^63 on. So write the seed separately, and cap the limits, which no run
         // reaches.
         let mut scenario = Self { seed: None, ..self.clone() };
@@ -36,7 +30,7 @@ impl Scenario {
             *limit = (*limit).min(i64::MAX as u64);
         }
         let mut whole = table(&scenario);
-        for (section, keys) in Table::try_from(further).unwrap_or_default() {
+        for (section, keys) in Table::try_from(&self.further).unwrap_or_default() {
             if let (Some(Value::Table(values)), Value::Table(keys)) = (whole.get_mut(&section), keys) {
                 values.extend(keys);
             }
@@ -80,7 +74,7 @@ impl Scenario {
         );
         // The required settings have no default, so they are always written.
         let mut defaults =
-            Self::parse_unchecked("", &minimum).map(|defaults| table(&defaults)).unwrap_or_default();
+            cartwheel_toml::parse(&minimum).map(|defaults| table(&defaults)).unwrap_or_default();
         let workload =
             defaults.get_mut("workload").and_then(|kinds| kinds.get_mut(self.workload.kind.name()));
         if let Some(Value::Table(workload)) = workload {

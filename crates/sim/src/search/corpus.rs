@@ -15,10 +15,7 @@ use std::sync::Arc;
 pub use mutate::mutate;
 
 use crate::explanation::report::Report;
-#[expect(deprecated, reason = "programs for earlier releases use the old name")]
-#[doc(hidden)]
-pub use crate::former_names::Kept;
-use crate::scenario::{Counter, Scenario, ScenarioFile};
+use crate::internal::{Counter, Scenario};
 use crate::simulator::streams::{Component, Streams};
 
 pub const GENERATION: usize = 64;
@@ -44,14 +41,18 @@ pub struct KeptScenario {
 
 #[derive(Debug)]
 struct Origin {
-    scenario: ScenarioFile,
+    scenario: Scenario,
     report: Report,
+}
+
+/// Returns the name of the file for a scenario that was the first to bring `counter` to 2 to the `power`.
+pub(crate) fn file_name(counter: Counter, power: u32) -> String {
+    format!("{}-{}.toml", counter.name(), 1_u64 << power)
 }
 
 impl KeptScenario {
     pub fn file_name(&self) -> String {
-        let (counter, power) = self.first_to;
-        format!("{}-{}.toml", counter.name(), 1_u64 << power)
+        file_name(self.first_to.0, self.first_to.1)
     }
 }
 
@@ -68,11 +69,11 @@ impl Corpus {
         files.sort();
         let mut corpus = Self::default();
         for file in files {
-            match ScenarioFile::load(&file) {
+            match Scenario::load(&file) {
                 Ok(scenario) => {
                     let report = scenario.run(scenario.seed.unwrap_or(1));
-                    corpus.keep(&report.counters.clone(), false, || {
-                        (scenario.base.clone(), Origin { scenario, report })
+                    corpus.keep(&report.counts(), false, || {
+                        (scenario.clone().into_variant(), Origin { scenario, report })
                     });
                 }
                 Err(error) => corpus.skipped.push(error.to_string()),
@@ -97,11 +98,7 @@ impl Corpus {
     }
 
     /// Returns the scenario for `seed`: either `fresh`, or a mutation of a kept one.
-    pub fn scenario(&self, seed: u64, fresh: impl FnOnce(u64) -> Scenario) -> Scenario {
-        self.file(seed, fresh(seed).into()).base
-    }
-
-    pub(super) fn file(&self, seed: u64, fresh: ScenarioFile) -> ScenarioFile {
+    pub fn scenario(&self, seed: u64, fresh: Scenario) -> Scenario {
         let mut stream = Streams::new(seed).stream(Component::Mutation);
         if self.kept.is_empty() || stream.below(2) == 0 {
             return fresh;
@@ -109,24 +106,16 @@ impl Corpus {
         let chosen = stream.index(self.kept.len());
         let donor = &self.kept[stream.index(self.kept.len())].scenario;
         let mutant = mutate(&self.kept[chosen].scenario, donor, &mut stream);
-        self.origins[chosen].scenario.with_base(mutant).with_bug(fresh.bug())
+        mutant.into_variant().with_bug(fresh.bug())
     }
 
     /// Ends a generation: keeps the scenarios that reached something new, in the order of their seeds.
     pub fn learn(&mut self, ran: &BTreeMap<u64, BTreeMap<Counter, u64>>, of_seed: impl Fn(u64) -> Scenario) {
-        self.learn_files(ran, |seed| of_seed(seed).into());
-    }
-
-    pub(super) fn learn_files(
-        &mut self,
-        ran: &BTreeMap<u64, BTreeMap<Counter, u64>>,
-        of_seed: impl Fn(u64) -> ScenarioFile,
-    ) {
         for (seed, reached) in ran {
             self.keep(reached, true, || {
                 let scenario = of_seed(*seed);
                 let (report, spelled_out) = scenario.run_and_spell_out(*seed);
-                (spelled_out.with_flaw(None).base, Origin { scenario, report })
+                (spelled_out.with_flaw(None), Origin { scenario, report })
             });
         }
     }
@@ -150,7 +139,7 @@ impl Corpus {
     /// Skips the scenarios of earlier campaigns, and returns the number of files.
     pub fn write_new(&self, dir: &Path) -> Result<usize, String> {
         for (kept, origin) in self.new_ones() {
-            let text = origin.scenario.with_base(Scenario::clone(&kept.scenario)).to_file_of(&origin.report);
+            let text = kept.scenario.to_file_of(&origin.report);
             let path = dir.join(kept.file_name());
             // If the process is killed, it must not leave half a scenario.
             let partial = path.with_extension("partial");
@@ -162,7 +151,7 @@ impl Corpus {
         Ok(self.new_ones().count())
     }
 
-    /// Reads the files of [`Self::write_new`] back, and [checks](ScenarioFile::check_copy) one at each step.
+    /// Reads the files of [`Self::write_new`] back, and [checks](Scenario::check_copy) one at each step.
     pub fn check_new(&self, dir: &Path) -> impl Iterator<Item = (PathBuf, Result<(), String>)> {
         self.new_ones().map(move |(kept, origin)| {
             let path = dir.join(kept.file_name());

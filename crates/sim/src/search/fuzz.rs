@@ -10,9 +10,7 @@ use cartwheel_check::Judgement;
 
 use super::corpus::{Corpus, GENERATION};
 use crate::explanation::report::Report;
-#[doc(hidden)]
-pub use crate::former_names::OnFailure;
-use crate::scenario::{Counter, Scenario, ScenarioFile};
+use crate::internal::{Counter, Scenario};
 
 /// The results of a campaign: the runs of many seeds.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -63,22 +61,10 @@ impl Shard {
     }
 }
 
-/// Runs `scenario(seed)` for each of `seeds`, on `threads` threads.
+/// Calls `run` for each of `seeds`, on `threads` threads. The campaign ends when that returns `None`, and such a seed does not count.
 ///
 /// `progress` gets the report of each run, and returns whether to continue. The number of threads does not matter.
 pub fn fuzz(
-    seeds: impl Iterator<Item = u64> + Send,
-    threads: usize,
-    on_failure: FailurePolicy,
-    scenario: impl Fn(u64) -> Scenario + Sync,
-    progress: impl Fn(&Report) -> bool + Sync,
-) -> Campaign {
-    fuzz_by(seeds, threads, on_failure, |seed| Some(crate::run(&scenario(seed), seed)), progress)
-}
-
-/// Runs seeds like [`fuzz`], each by `run`. The campaign ends when that returns `None`, and such a seed does not count.
-#[doc(hidden)]
-pub fn fuzz_by(
     seeds: impl Iterator<Item = u64> + Send,
     threads: usize,
     on_failure: FailurePolicy,
@@ -124,21 +110,7 @@ pub fn fuzz_by(
 /// The seeds run in generations. For each seed, `corpus` provides a scenario: a new one from `fresh`, or a mutant of an
 /// earlier one. After each generation, the corpus keeps the scenarios that reached something new.
 pub fn fuzz_with_corpus(
-    seeds: impl Iterator<Item = u64>,
-    threads: usize,
-    on_failure: FailurePolicy,
-    corpus: &mut Corpus,
-    fresh: impl Fn(u64) -> Scenario + Sync,
-    progress: impl Fn(&Report) -> bool + Sync,
-) -> Campaign {
-    let run = |scenario: &Scenario, seed| Some(crate::run(scenario, seed));
-    fuzz_with_corpus_by(seeds, threads, on_failure, corpus, fresh, run, progress)
-}
-
-/// Runs seeds like [`fuzz_with_corpus`], each by `run`, as [`fuzz_by`] does.
-#[doc(hidden)]
-pub fn fuzz_with_corpus_by(
-    seeds: impl Iterator<Item = u64>,
+    mut seeds: impl Iterator<Item = u64>,
     threads: usize,
     on_failure: FailurePolicy,
     corpus: &mut Corpus,
@@ -146,24 +118,7 @@ pub fn fuzz_with_corpus_by(
     run: impl Fn(&Scenario, u64) -> Option<Report> + Sync,
     progress: impl Fn(&Report) -> bool + Sync,
 ) -> Campaign {
-    let fresh = |seed| fresh(seed).into();
-    let run = |scenario: &ScenarioFile, seed| run(scenario, seed);
-    fuzz_files_with_corpus(seeds, threads, on_failure, corpus, fresh, run, progress).0
-}
-
-/// Works like [`fuzz_with_corpus_by`], and also returns the failed mutants with their further keys.
-#[doc(hidden)]
-pub fn fuzz_files_with_corpus(
-    mut seeds: impl Iterator<Item = u64>,
-    threads: usize,
-    on_failure: FailurePolicy,
-    corpus: &mut Corpus,
-    fresh: impl Fn(u64) -> ScenarioFile + Sync,
-    run: impl Fn(&ScenarioFile, u64) -> Option<Report> + Sync,
-    progress: impl Fn(&Report) -> bool + Sync,
-) -> (Campaign, BTreeMap<u64, ScenarioFile>) {
     let mut whole = Campaign::default();
-    let mut mutants = BTreeMap::new();
     let continues = AtomicBool::new(true);
     while continues.load(Ordering::Relaxed) {
         let generation: Vec<u64> = seeds.by_ref().take(GENERATION).collect();
@@ -171,32 +126,28 @@ pub fn fuzz_files_with_corpus(
             break;
         }
         let known = corpus.clone();
-        let of_seed = |seed| known.file(seed, fresh(seed));
+        let of_seed = |seed| known.scenario(seed, fresh(seed));
         let counters_by_seed = Mutex::new(BTreeMap::new());
         let run = |seed| {
             let report = run(&of_seed(seed), seed);
             continues.fetch_and(report.is_some(), Ordering::Relaxed);
             report
         };
-        let campaign = fuzz_by(generation.into_iter(), threads, on_failure, run, |report| {
+        let campaign = fuzz(generation.into_iter(), threads, on_failure, run, |report| {
             counters_by_seed
                 .lock()
                 .expect("no thread has panicked with the lock")
-                .insert(report.seed, report.counters.clone());
+                .insert(report.seed, report.counts());
             let continue_after = progress(report);
             continues.fetch_and(continue_after, Ordering::Relaxed);
             continue_after
         });
-        corpus.learn_files(
-            &counters_by_seed.into_inner().expect("no thread has panicked with the lock"),
-            of_seed,
-        );
+        corpus.learn(&counters_by_seed.into_inner().expect("no thread has panicked with the lock"), of_seed);
         let has_failed = !campaign.failures.is_empty();
         for Report { seed, .. } in &campaign.failures {
             let scenario = of_seed(*seed);
             if scenario != fresh(*seed) {
-                whole.mutants.insert(*seed, scenario.base.clone());
-                mutants.insert(*seed, scenario);
+                whole.mutants.insert(*seed, scenario);
             }
         }
         whole.join(campaign);
@@ -204,7 +155,7 @@ pub fn fuzz_files_with_corpus(
             break;
         }
     }
-    (whole, mutants)
+    whole
 }
 
 impl Campaign {
@@ -235,7 +186,7 @@ impl Campaign {
             simulated_ns: report.simulated_ns.into(),
             events: report.events,
             acked_writes: report.acked_writes,
-            happened: report.counters.clone(),
+            happened: report.counts(),
             judgement: report.judgement.clone(),
             failures: if report.expectations_hold { Vec::new() } else { vec![report] },
             mutants: BTreeMap::new(),

@@ -8,14 +8,15 @@ use std::sync::Mutex;
 use cartwheel_core::flaw::Flaw;
 use serde::{Deserialize, Serialize};
 
-use super::fuzz::{FailurePolicy, fuzz_by};
+use super::fuzz::{FailurePolicy, fuzz};
 use super::shrink::Symptom;
-pub use crate::base_scenario::show;
+#[expect(deprecated, reason = "programs for earlier releases call it")]
+pub use crate::compat::deprecated::show;
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
 #[doc(hidden)]
-pub use crate::former_names::{Found, museum::Shown};
-use crate::scenario::{PlantedBug, ScenarioFile};
-use crate::swarm;
+pub use crate::compat::former_names::{Found, museum::Shown};
+use crate::internal::{Scenario, swarm};
+use crate::scenario::PlantedBug;
 
 /// A comparison of the oracles that must detect a planted bug with those that did.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,7 +45,7 @@ pub struct SearchResult {
     pub sim_seconds: f64,
 }
 
-impl ScenarioFile {
+impl Scenario {
     /// Runs the scenario of a planted bug without the bug and with it. It returns `None` if the scenario names no
     /// planted bug.
     pub fn show_planted_bug(&self) -> Option<PlantedBugResult> {
@@ -76,10 +77,10 @@ pub fn find_bug(
     progress: impl Fn() + Sync,
 ) -> Option<SearchResult> {
     let simulated_ns = Mutex::new(BTreeMap::new());
-    let run = |seed| Some(swarm::file(seed).with_bug(Some(bug)).run(seed));
+    let run = |seed| Some(swarm::scenario(seed).with_bug(Some(bug)).run(seed));
     let mut from = 0;
     loop {
-        let campaign = fuzz_by(from..seeds_max, threads, FailurePolicy::Stop, run, |report| {
+        let campaign = fuzz(from..seeds_max, threads, FailurePolicy::Stop, run, |report| {
             simulated_ns
                 .lock()
                 .expect("no thread has panicked with the lock")
@@ -88,7 +89,7 @@ pub fn find_bug(
             true
         });
         let seed = campaign.failures.first()?.seed;
-        if swarm::file(seed).run(seed).expectations_hold {
+        if swarm::scenario(seed).run(seed).expectations_hold {
             let simulated_ns = simulated_ns.into_inner().expect("no thread has panicked with the lock");
             let ns: u128 = simulated_ns.range(..=seed).map(|(_, ns)| u128::from(*ns)).sum();
             return Some(SearchResult { seeds: seed + 1, sim_seconds: ns as f64 / 1e9 });

@@ -1,9 +1,10 @@
 //! Checks that a written scenario repeats the run for which it was written.
 
-use crate::shrink::Symptom;
-use crate::{Report, ScenarioFile};
+use crate::Report;
+use crate::internal::Scenario;
+use crate::internal::shrink::Symptom;
 
-impl ScenarioFile {
+impl Scenario {
     /// Reads and runs `text`, which was written for the run of this scenario that gave `report`. The run gets the planted bug
     /// and the read policy of this scenario, which no file contains. An error says in words what differs.
     pub fn check_copy(&self, text: &str, report: &Report) -> Result<(), String> {

@@ -1,6 +1,6 @@
 //! Turns a failing run into the smallest scenario that fails in the same way.
 //!
-//! First, the run becomes an explicit scenario ([`ScenarioFile::run_and_spell_out`]): all visits and faults are data. The remaining
+//! First, the run becomes an explicit scenario ([`Scenario::run_and_spell_out`]): all visits and faults are data. The remaining
 //! random numbers depend only on their event, so removing a visit does not change those of all others.
 //!
 //! Then the steps of `shrink/steps.rs` try to remove or simplify everything, the largest parts first, until no step
@@ -12,7 +12,7 @@
 //! by simulated events, so small candidates get many, and the result does not depend on the machine.
 
 mod aimed;
-pub(crate) mod application;
+pub mod application;
 mod ddmin;
 mod failure;
 mod steps;
@@ -23,23 +23,10 @@ use std::collections::BTreeMap;
 pub use failure::Failure;
 pub use symptom::Symptom;
 
-pub use crate::base_scenario::shrink;
 use crate::explanation::report::Report;
-#[expect(deprecated, reason = "programs for earlier releases use the old names")]
-#[doc(hidden)]
-pub use crate::former_names::Shrunk;
-use crate::scenario::{ExpectSpec, Probability, Scenario, ScenarioFile, Span};
+use crate::internal::{ExpectSpec, Scenario};
+use crate::scenario::{Probability, Span};
 use crate::simulator::nemesis::Budget;
-
-#[derive(Clone, Debug)]
-pub struct ShrinkResult {
-    /// The smallest scenario that was found, with its seed.
-    pub scenario: Scenario,
-    pub report: Report,
-    /// The symptom that it shares with the first run.
-    pub symptom: Symptom,
-    pub runs: u64,
-}
 
 /// The smallest run that was found.
 #[derive(Clone, Debug)]
@@ -53,17 +40,9 @@ pub struct ShrunkRun {
     pub runs: u64,
 }
 
-impl ScenarioFile {
-    /// Works like [`Self::shrink_failure`], but only for a run that has a [`Symptom`].
-    pub fn shrink(&self, seed: u64, may_continue: &dyn Fn() -> bool) -> Option<ShrinkResult> {
-        let symptom = Symptom::of(&self.run(seed))?;
-        let ShrunkRun { scenario, report, runs, .. } = self.shrink_failure(seed, may_continue)?;
-        Some(ShrinkResult { scenario, report, symptom, runs })
-    }
-
+impl Scenario {
     /// Shrinks the scenario, which fails with `seed`, until nothing more can be removed or `may_continue` returns false.
-    /// It returns the smallest scenario found so far, or `None` if the run has a leader or no [`Failure`]. The further keys stay
-    /// as they are: [`Self::with_base`] adds them to the result.
+    /// It returns the smallest scenario found so far, or `None` if the run has a leader or no [`Failure`].
     pub fn shrink_failure(&self, seed: u64, may_continue: &dyn Fn() -> bool) -> Option<ShrunkRun> {
         if self.has_leader() {
             return None;
@@ -74,7 +53,7 @@ impl ScenarioFile {
         let (check, mechanism) = (failure.check(&report), self.chain(&report)?.mechanism);
         let needs_bug = self.bug().is_some() && explicit.is_green_without_bug(seed);
         let mut trial = |candidate: &Scenario, seed| {
-            let candidate = self.with_base(candidate.clone());
+            let candidate = candidate.clone().into_variant();
             let report = candidate.run(seed);
             let fails = failure.is_in(&report) && failure.check(&report) == check;
             let fails = fails && candidate.chain(&report).is_some_and(|cause| cause.mechanism == mechanism);
@@ -83,13 +62,18 @@ impl ScenarioFile {
         let (fails, explicit_report) = trial(&explicit, seed);
         if !fails {
             // Only the scenario itself is known to fail.
-            let scenario = Scenario { seed: Some(seed), ..self.base.clone() };
+            let scenario = Scenario { seed: Some(seed), ..self.clone() }.into_variant();
             return Some(ShrunkRun { scenario, report, failure, runs: 2 });
         }
-        let mut search = Search::new(explicit.base, explicit_report, &mut trial, may_continue);
+        let mut search = Search::new(explicit, explicit_report, &mut trial, may_continue);
         search.repeat(steps::round);
         let Search { best, report, runs, seed, .. } = search;
-        Some(ShrunkRun { scenario: Scenario { seed: Some(seed), ..best }, report, failure, runs: runs + 1 })
+        Some(ShrunkRun {
+            scenario: Scenario { seed: Some(seed), ..best }.into_variant(),
+            report,
+            failure,
+            runs: runs + 1,
+        })
     }
 
     fn is_green_without_bug(&self, seed: u64) -> bool {

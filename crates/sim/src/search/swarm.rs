@@ -24,19 +24,20 @@ mod shared_stream;
 mod upheaval;
 mod workload;
 
-use crate::scenario::{Probability, Scenario, ScenarioFile, TypeSpec};
+use crate::internal::Scenario;
+use crate::scenario::{Probability, TypeSpec};
 use crate::simulator::streams::{Component, Stream, Streams};
 
 const DATA_TYPES: [TypeSpec; 3] = [TypeSpec::Counter, TypeSpec::Set, TypeSpec::Map];
 
 /// Returns the scenario of `seed`. Its faults stay within the budget, so every red verdict is a bug.
-pub fn file(seed: u64) -> ScenarioFile {
+pub fn scenario(seed: u64) -> Scenario {
     draw(seed, None)
 }
 
 /// Returns the scenario of `seed` with a counter, sets or maps as its workload. The scenario has no deletes, and no
 /// buckets with a single value.
-pub fn data_types_file(seed: u64) -> ScenarioFile {
+pub fn data_types(seed: u64) -> Scenario {
     let mut scenario = draw(seed, Some(DATA_TYPES[(seed % 3) as usize]));
     scenario.name = "data-types-swarm".into();
     scenario
@@ -44,28 +45,17 @@ pub fn data_types_file(seed: u64) -> ScenarioFile {
 
 /// Returns the scenario of `seed` with sets or maps whose elements are so long that the values are
 /// [large](cartwheel_core::datatype::DataType::is_large).
-pub fn large_data_types_file(seed: u64) -> ScenarioFile {
+pub fn large_data_types(seed: u64) -> Scenario {
     let mut scenario = draw(seed, Some(DATA_TYPES[1 + (seed % 2) as usize]));
     large_values::draw(&mut Streams::new(seed).of_swarm_subject(14), &mut scenario);
     scenario.name = "large-data-types-swarm".into();
     scenario
 }
 
-/// Returns [`file()`] without its further keys.
-pub fn scenario(seed: u64) -> Scenario {
-    file(seed).base
-}
-
-/// Returns [`data_types_file`] without its further keys.
-pub fn data_types(seed: u64) -> Scenario {
-    data_types_file(seed).base
-}
-
 /// If `data_type` is given, it is the workload.
-fn draw(seed: u64, data_type: Option<TypeSpec>) -> ScenarioFile {
+fn draw(seed: u64, data_type: Option<TypeSpec>) -> Scenario {
     let streams = Streams::new(seed);
-    let mut scenario =
-        ScenarioFile::from(shared_stream::draw(&mut streams.stream(Component::Swarm), data_type));
+    let mut scenario = shared_stream::draw(&mut streams.stream(Component::Swarm), data_type);
     expiry::draw(&mut streams.stream(Component::Expiry), &mut scenario);
     expiry::draw_renewals(&mut streams.of_swarm_subject(3), &mut scenario);
     expiry::draw_leases(&mut streams.of_swarm_subject(4), &mut scenario);

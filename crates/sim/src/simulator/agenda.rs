@@ -4,8 +4,8 @@ pub(super) mod event_seeds;
 pub(super) mod queue;
 
 use cartwheel_core::id::CallId;
-use cartwheel_core::message::Message;
-use cartwheel_core::storage::{StorageRequest, Ticket};
+use cartwheel_core::internal::{Message, StorageRequest};
+use cartwheel_core::storage::Ticket;
 use cartwheel_core::{Answer, ClientError, ClientRequest};
 
 use self::event_seeds::{DiskWork, EventPlace, EventSeed, EventSeeds, Subject};
@@ -16,8 +16,8 @@ use super::faults::fault_log::Origin;
 use super::nodes::clock_readings::ClockEvent;
 use super::streams::{Draws, Streams};
 use crate::explanation::report::Traffic;
+use crate::internal::{Fault, Scenario};
 use crate::node_index::NodeIndex;
-use crate::scenario::{Fault, Scenario};
 
 /// Events with a `start` are void after the node's next start.
 ///

@@ -6,8 +6,9 @@ mod failures;
 pub(super) mod listings;
 
 use cartwheel_core::id::CallId;
+use cartwheel_core::internal::Input;
 use cartwheel_core::listing::{ListingOp, ListingRequest};
-use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Input, NodeInput};
+use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest};
 
 use self::calls::{Call, call_expires_ns};
 use super::Simulator;
@@ -15,8 +16,9 @@ use super::agenda::Event;
 use super::agenda::event_seeds::{EventPlace, Subject};
 use super::workload::{AttemptFailure, NextStep, OutgoingRequest};
 use crate::explanation::report::Feature;
+use crate::internal::Counter;
 use crate::node_index::NodeIndex;
-use crate::scenario::{Counter, Span};
+use crate::scenario::Span;
 
 impl Simulator<'_> {
     pub fn begin_visit(&mut self, client: usize) {
@@ -105,7 +107,7 @@ impl Simulator<'_> {
         match is_ledger_get
             || self.host.as_mut().is_some_and(|host| host.gets_for_write.remove(&request.call))
         {
-            true => self.handle(node, NodeInput::GetForWrite(request)),
+            true => self.handle(node, Input::GetForWrite(request)),
             false => self.handle(node, Input::Client(request)),
         }
     }

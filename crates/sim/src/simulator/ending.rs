@@ -11,9 +11,9 @@ mod pending_work;
 use std::time::Duration;
 
 use cartwheel_core::id::{CallId, RequestId};
+use cartwheel_core::internal::Input;
 use cartwheel_core::read_policy::ReadPolicy;
-use cartwheel_core::{ClientOp, ClientRequest, Input, Quorum, ReadOptions};
-use strum::VariantArray;
+use cartwheel_core::{ClientOp, ClientRequest, Quorum, ReadOptions};
 
 use self::final_reads::FinalReads;
 use self::pace::Pace;
@@ -21,9 +21,9 @@ use self::pending_work::{EXPIRING, STORAGE_REQUESTS, work_in_cluster};
 use super::Simulator;
 use super::agenda::Event;
 use crate::explanation::report::Report;
+use crate::internal::Promise;
 use crate::judging::promises;
 use crate::node_index::NodeIndex;
-use crate::scenario::Promise;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -248,12 +248,12 @@ impl Simulator<'_> {
         judgement.violations.extend(violations);
         let findings = &self.oracle.findings;
         findings.exemptions.iter().for_each(|(exemption, uses)| judgement.exempt(*exemption, *uses));
-        let report = Report {
+        let counts = self.meter.take_counts();
+        let mut report = Report {
             judgement,
             build: crate::BUILD.into(),
             missed_faults: self.faults.log.missed_faults(),
-            oracles: Promise::VARIANTS.iter().map(|it| (it.to_string(), findings.ruling(*it))).collect(),
-            promises: promises(self.scenario, &self.oracle),
+            oracles: Promise::ALL.iter().map(|it| (it.to_string(), findings.ruling(*it))).collect(),
             scenario: self.scenario.name.clone(),
             seed,
             flaw: self.bug.map(|bug| bug.to_string()),
@@ -270,6 +270,8 @@ impl Simulator<'_> {
             lost: self.checkpoints.lost.examples,
             ..self.meter.into_report(self.agenda.now())
         };
+        report.set_counts(&counts);
+        report.set_violations(&promises(self.scenario, &self.oracle));
         report.judge(verdict, self.scenario, self.clients.keys().len() as u64)
     }
 

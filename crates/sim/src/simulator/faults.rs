@@ -20,8 +20,9 @@ use super::network::LinkFault;
 use super::nodes::Nodes;
 use super::nodes::process::Process;
 use super::streams::Streams;
+use crate::internal::{Fault, Scenario};
 use crate::node_index::NodeIndex;
-use crate::scenario::{Fault, Scenario, Span};
+use crate::scenario::Span;
 
 const NO_SUCH_NODE: Strike = Err("the node had not been started yet, or was destroyed");
 

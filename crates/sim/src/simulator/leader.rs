@@ -40,12 +40,13 @@ use super::streams::Streams;
 use super::workload::Clients;
 use crate::explanation::report::{Report, Traffic};
 use crate::explanation::timeline::Timeline;
+use crate::internal::{Counter, Fault, Scenario};
 use crate::node_index::NodeIndex;
-use crate::scenario::{Counter, DiskSpeeds, Fault, ScenarioFile};
+use crate::scenario::DiskSpeeds;
 
 const CHECK_INTERVAL_NS: u64 = 100_000_000;
 
-pub(super) fn simulate<'a>(scenario: &'a ScenarioFile, seed: u64, observers: Observers<'a>) -> Report {
+pub(super) fn simulate<'a>(scenario: &'a Scenario, seed: u64, observers: Observers<'a>) -> Report {
     if let Err((key, message)) = scenario.check_leader() {
         panic!("{key}: {message}");
     }
@@ -74,7 +75,7 @@ enum Event {
 }
 
 struct Run<'a> {
-    scenario: &'a ScenarioFile,
+    scenario: &'a Scenario,
     observers: Observers<'a>,
     streams: Streams,
     now_ns: u64,
@@ -114,9 +115,9 @@ impl Meter {
 }
 
 impl<'a> Run<'a> {
-    fn new(scenario: &'a ScenarioFile, streams: Streams, observers: Observers<'a>) -> Self {
+    fn new(scenario: &'a Scenario, streams: Streams, observers: Observers<'a>) -> Self {
         let (groups, nodes) = (Groups::of(scenario), scenario.cluster.nodes as usize);
-        let mut clients = Clients::with_keys(scenario, &scenario.further.workload, streams);
+        let mut clients = Clients::with_visits(scenario, streams);
         clients.expect_no_siblings();
         clients.forgets_visits = observers.on_explicit_scenario.is_none();
         clients.learn_ring(&groups.ring);

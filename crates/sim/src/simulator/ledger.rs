@@ -21,9 +21,10 @@ use super::agenda::Event;
 use super::streams::{Component, Stream, Streams};
 use super::workload::AttemptFailure;
 use crate::explanation::report::Feature;
+use crate::internal::Scenario;
 use crate::judging::oracle::ledger::Intent;
 use crate::node_index::NodeIndex;
-use crate::scenario::{FurtherKeys, Scenario, Span};
+use crate::scenario::Span;
 
 const POLL_NS: u64 = 10_000_000;
 /// An owner who wants to import just after a reaping waits no longer than this.
@@ -77,7 +78,7 @@ enum Task {
 }
 
 impl Ledger {
-    pub fn new(scenario: &Scenario, further: &FurtherKeys, streams: Streams) -> Self {
+    pub fn new(scenario: &Scenario, streams: Streams) -> Self {
         let owner = |((key, kind), client)| Owner {
             key,
             kind,
@@ -89,8 +90,8 @@ impl Ledger {
             sent: None,
             response: None,
         };
-        let owners = entries::keys(scenario, further).into_iter().zip(FIRST_CLIENT..).map(owner).collect();
-        Self { owners, every_ns: further.workload.ledger_every.map_or(0, Span::ns), listing: None }
+        let owners = entries::keys(scenario).into_iter().zip(FIRST_CLIENT..).map(owner).collect();
+        Self { owners, every_ns: scenario.further.workload.ledger_every.map_or(0, Span::ns), listing: None }
     }
 
     pub fn keys(&self) -> impl Iterator<Item = &Key> {

@@ -10,9 +10,8 @@ pub use self::budget::Budget;
 pub(super) use self::budget::lossy_nodes;
 use self::budget::{NO_LOSS_LEFT, fewest_homes};
 use self::follow_up::FollowUp;
-use crate::scenario::{
-    ClusterSpec, DiskDamage, Fault, FaultKind, NemesisSpec, Scenario, Span, Stall, Trigger,
-};
+use crate::internal::{DiskDamage, Fault, FaultKind, NemesisSpec, Scenario, Stall, Trigger};
+use crate::scenario::{ClusterSpec, Span};
 use crate::simulator::streams::{Component, Stream, Streams};
 
 /// The fault that was drawn, or the reason why there is none.

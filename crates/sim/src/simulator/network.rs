@@ -6,12 +6,13 @@ mod pending_requests;
 
 use std::collections::BTreeMap;
 
-use cartwheel_core::message::{Message, ReplicaMessage};
+use cartwheel_core::internal::Message;
+use cartwheel_core::message::ReplicaMessage;
 
 use self::message_role::Role;
 use self::outages::LinkOutages;
 pub(super) use self::pending_requests::PendingRequests;
-use crate::explanation::trace::size;
+use crate::explanation::trace::message_size;
 use crate::node_index::NodeIndex;
 use crate::scenario::{Latency, NetworkSpec, Sites};
 use crate::simulator::agenda::event_seeds::{EventPlace, EventSeed, EventSeeds, Subject};
@@ -105,7 +106,7 @@ impl Network {
         let seed = self.seed(now_ns, (from, to), message);
         let is_of_request = matches!(message, Message::Replica(_) | Message::Forward(_));
         self.carry(now_ns, (from, to), Envelope { seed, leg: Leg::of(message), is_of_request }, || {
-            size(message)
+            message_size(message)
         })
     }
 
@@ -350,9 +351,13 @@ mod tests {
             ..NetworkSpec::default()
         };
         let mut network = Network::new(spec, Sites::default(), 2, Streams::new(1));
-        let transmission_ns = size(&PING) * 1_000 / 1_024;
+        let transmission_ns = message_size(&PING) * 1_000 / 1_024;
         assert_eq!(delays_ms(&mut network, &PING), [1 + transmission_ns]);
-        assert_eq!(delays_ms(&mut network, &PING), [1 + 2 * size(&PING) * 1_000 / 1_024], "behind the first");
+        assert_eq!(
+            delays_ms(&mut network, &PING),
+            [1 + 2 * message_size(&PING) * 1_000 / 1_024],
+            "behind the first"
+        );
         network.heal(1);
         assert_eq!(delays_ms(&mut network, &PING), [1]);
     }

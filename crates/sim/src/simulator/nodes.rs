@@ -13,11 +13,11 @@ mod storage;
 
 use std::ops::{Index, IndexMut};
 
+use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::{Node, Outbox, StorageOp, StorageRequest};
 use cartwheel_core::ring::Ring;
-use cartwheel_core::storage::{StorageOp, StorageRequest};
 use cartwheel_core::version::Siblings;
-use cartwheel_core::{Key, Node, Outbox};
 
 use self::names::Names;
 use self::process::Process;
@@ -25,9 +25,9 @@ use super::agenda::{Agenda, Event};
 use super::network::Network;
 use super::streams::{Component, Streams};
 use super::workload::Truth;
+use crate::internal::Scenario;
 use crate::judging::oracle::{ClusterSnapshot, Rings};
 use crate::node_index::NodeIndex;
-use crate::scenario::{FurtherKeys, Scenario};
 
 pub(crate) struct Nodes {
     processes: Vec<Process>,
@@ -41,10 +41,10 @@ pub(crate) struct Nodes {
 }
 
 impl Nodes {
-    pub fn new(scenario: &Scenario, further: &FurtherKeys, streams: Streams) -> Self {
+    pub fn new(scenario: &Scenario, streams: Streams) -> Self {
         let cluster = &scenario.cluster;
         let ring = scenario.first_ring().expect("a checked scenario has a first ring");
-        let config = process::config(scenario, further, ring.clone());
+        let config = process::config(scenario, ring.clone());
         let process = |node| Process::new(node, scenario, &config, streams);
         Self {
             processes: NodeIndex::all((cluster.nodes + cluster.spares) as usize).map(process).collect(),

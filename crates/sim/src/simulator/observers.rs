@@ -8,8 +8,9 @@ pub(super) mod snapshot;
 use std::borrow::Borrow;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use cartwheel_core::internal::{Input, Output};
 use cartwheel_core::time::{Instant, Now};
-use cartwheel_core::{Boot, Config, Input, NodeConfig, NodeInput, Output};
+use cartwheel_core::{Boot, NodeConfig};
 
 use self::recorder::Recorder;
 use super::agenda::{Agenda, Event};
@@ -18,27 +19,9 @@ use super::nodes::Nodes;
 use super::workload::Clients;
 use crate::explanation::operations::OperationRow;
 use crate::explanation::trace::Recording;
-use crate::scenario::{FurtherKeys, Scenario};
+use crate::internal::Scenario;
 
-/// No observer changes a run. Start with `default()`, and set the fields that you need.
-///
-/// ```
-/// # let scenario = cartwheel_sim::ScenarioFile::parse("calm.toml", r#"
-/// #     name = "calm"
-/// #     about = "Nothing fails."
-/// #     duration = "1s"
-/// #     settle = "30s"
-/// #     cluster = { nodes = 3 }
-/// #     workload.cart = { clients = 2, carts = 2, think = { fixed = { value = "50ms" } } }
-/// # "#).unwrap();
-/// let mut operations = 0;
-/// let mut count = |_: &cartwheel_sim::OperationRow| operations += 1;
-/// let mut observers = cartwheel_sim::Observers::default();
-/// observers.on_operation = Some(&mut count);
-/// let report = scenario.run_observed(1, observers);
-/// assert!(operations >= report.acked_writes);
-/// assert_eq!(report.trace_digest, scenario.run(1).trace_digest);
-/// ```
+/// The callbacks and flags through which a caller follows a run. None of them changes it.
 #[derive(Default)]
 #[non_exhaustive]
 pub struct Observers<'a> {
@@ -54,15 +37,12 @@ pub struct Observers<'a> {
     pub wants_whole_recording: bool,
     /// This gets every start and every input of every node, with its outputs. That is enough to execute a node again.
     pub on_node_step: Option<&'a mut dyn FnMut(NodeStep<'_>)>,
-    /// This gets the same steps, as far as [`Config`] and [`Input`] can express them.
-    pub on_node_event: Option<&'a mut dyn FnMut(NodeEvent<'_>)>,
-    /// This gets the [explicit scenario](crate::run_and_spell_out) at the end. Its memory grows with the run.
+    /// This gets the [explicit scenario](Scenario::run_and_spell_out) at the end. Its memory grows with the run.
     pub on_explicit_scenario: Option<&'a mut dyn FnMut(Scenario)>,
 }
 
 /// One call of a node's core.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct NodeStep<'a> {
     /// Nodes are counted from 0.
     pub node: u32,
@@ -74,26 +54,9 @@ pub struct NodeStep<'a> {
 }
 
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub enum StepCause<'a> {
     Start(&'a NodeConfig, &'a Boot),
-    Input(&'a NodeInput),
-}
-
-/// An event of a node, with its time, its outputs, and the next timeout. Nodes are counted from 0.
-#[derive(Clone, Copy, Debug)]
-pub enum NodeEvent<'a> {
-    /// This is the first event after each start of the node.
-    Born {
-        node: u32,
-        config: &'a Config,
-        boot: &'a Boot,
-        now: Now,
-        outputs: &'a [Output],
-        next: Option<Instant>,
-    },
-    /// The input can be a message, a request, a result of the store, or a timeout.
-    Heard { node: u32, now: Now, input: &'a Input, outputs: &'a [Output], next: Option<Instant> },
+    Input(&'a Input),
 }
 
 /// The observers of a run, with the recording that they have not got yet.
@@ -103,16 +66,11 @@ pub(crate) struct Audience<'a> {
 }
 
 impl<'a> Audience<'a> {
-    pub fn new(
-        observers: Observers<'a>,
-        (scenario, further): (&Scenario, &FurtherKeys),
-        nodes: &Nodes,
-        clients: &Clients,
-    ) -> Self {
+    pub fn new(observers: Observers<'a>, scenario: &Scenario, nodes: &Nodes, clients: &Clients) -> Self {
         let recorder = observers.on_recording.is_some().then(|| {
             let ring = nodes.latest_ring().with_founding_n(scenario.cluster.n);
             Box::new(Recorder::new(
-                (scenario, further),
+                scenario,
                 nodes.count() as u32,
                 clients.clients() as u32,
                 (ring, nodes.rings.n),
@@ -126,24 +84,12 @@ impl<'a> Audience<'a> {
     }
 
     pub fn wants_steps(&self) -> bool {
-        self.observers.on_node_step.is_some() || self.observers.on_node_event.is_some()
+        self.observers.on_node_step.is_some()
     }
 
     pub fn pass_step_on(&mut self, step: NodeStep<'_>) {
         if let Some(on_step) = &mut self.observers.on_node_step {
             on_step(step);
-        }
-        let Some(on_event) = &mut self.observers.on_node_event else { return };
-        let NodeStep { node, now, cause, outputs, next } = step;
-        match cause {
-            StepCause::Start(config, boot) => {
-                on_event(NodeEvent::Born { node, config, boot, now, outputs, next });
-            }
-            StepCause::Input(input) => {
-                if let Some(input) = &input.to_base() {
-                    on_event(NodeEvent::Heard { node, now, input, outputs, next });
-                }
-            }
         }
     }
 

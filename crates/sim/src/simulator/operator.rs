@@ -6,8 +6,9 @@ pub(super) mod settings;
 mod stops;
 
 use cartwheel_core::bucket::Props;
+use cartwheel_core::internal::Input;
 use cartwheel_core::membership::{Change, Departure};
-use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Input};
+use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
 
 use self::membership::MembershipTask;
 use self::plans::PlanTask;
@@ -19,8 +20,9 @@ use super::faults::fault_log::{FaultLog, Origin, Strike};
 use super::nodes::Nodes;
 use super::observers::meter::Meter;
 use crate::explanation::report::Feature;
+use crate::internal::{Counter, Fault, Scenario};
 use crate::node_index::NodeIndex;
-use crate::scenario::{Counter, Fault, FurtherKeys, share};
+use crate::scenario::share;
 
 const RETRY_NS: u64 = 200_000_000;
 
@@ -45,10 +47,10 @@ pub(crate) struct Console<'a> {
 pub(crate) type Command = (NodeIndex, AdminRequest);
 
 impl Operator {
-    pub fn new(further: &FurtherKeys) -> Self {
+    pub fn new(scenario: &Scenario) -> Self {
         Self {
-            is_careful: further.cluster.careful_operators == Some(true),
-            reuses_names: further.cluster.reuses_names == Some(true),
+            is_careful: scenario.further.cluster.careful_operators == Some(true),
+            reuses_names: scenario.further.cluster.reuses_names == Some(true),
             ..Self::default()
         }
     }

@@ -12,7 +12,7 @@ use rand_core::{Rng, SeedableRng, TryRng};
 
 #[expect(deprecated, reason = "programs for earlier releases use the old name")]
 #[doc(hidden)]
-pub use crate::former_names::Mixer;
+pub use crate::compat::former_names::Mixer;
 pub use crate::scenario::Chance;
 
 /// Nodes and clients are counted from 0.

@@ -45,4 +45,4 @@ pub use write_set::WriteSet;
 
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
 #[doc(hidden)]
-pub use crate::former_names::{Ask, Next, Places};
+pub use crate::compat::former_names::{Ask, Next, Places};

@@ -2,10 +2,11 @@
 
 use std::path::Path;
 
-use cartwheel_sim::cause::{Cause, Effort, explain, with_listed_faults};
+use cartwheel_sim::Report;
+use cartwheel_sim::internal::cause::{Cause, Effort};
+use cartwheel_sim::internal::{Scenario, swarm};
 use cartwheel_sim::report::{Exemption, ViolationKind};
 use cartwheel_sim::trace::{Format, Recording};
-use cartwheel_sim::{Report, Scenario, ScenarioFile, run, run_recorded, swarm};
 use serde_json::Value;
 
 const EFFORT: Effort<'static> = Effort { seeds: None, threads: 2, may_continue: &|| true };
@@ -44,7 +45,7 @@ fn planted(name: &str) -> Scenario {
 fn each_chain_tells_the_mechanism_and_names_events_of_the_trace() {
     for (name, mechanism) in MECHANISMS {
         let scenario = planted(name);
-        let (report, recording) = run_recorded(&scenario, scenario.seed.unwrap_or(1));
+        let (report, recording) = scenario.run_recorded(scenario.seed.unwrap_or(1));
         let cause = Cause::of_recording(&report, &recording).unwrap();
         assert!(cause.to_string().contains(mechanism) && cause.sentences.len() <= 5, "{name}: {cause}");
         check_events(name, &cause, &recording);
@@ -186,9 +187,9 @@ const FAILURES: [(&str, &[&str], &[&str]); 25] = [
 ];
 
 /// Returns a scenario in `cause/`, and the report of its first seed that fails.
-pub fn failing(name: &str) -> (ScenarioFile, Report) {
+pub fn failing(name: &str) -> (Scenario, Report) {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/sim/cause/{name}.toml"));
-    let scenario = ScenarioFile::load(&file).unwrap();
+    let scenario = Scenario::load(&file).unwrap();
     let report = (1..=8).map(|seed| scenario.run(seed)).find(|report| !report.expectations_hold);
     (scenario, report.unwrap_or_else(|| panic!("{name} does not fail")))
 }
@@ -235,7 +236,7 @@ fn a_violation_has_its_facts_and_json_has_none() {
 fn other_seeds_decide_which_fault_it_takes() {
     let last = |name| {
         let scenario = planted(name);
-        let cause = explain(&scenario, &run(&scenario, 1), &EFFORT).unwrap();
+        let cause = scenario.explain(&scenario.run(1), &EFFORT).unwrap();
         cause.sentences.last().unwrap().text.clone()
     };
     assert!(last("amnesia-reuses-actor").starts_with("It takes the fault at 4.000 s (n1 loses 1 record): "));
@@ -246,7 +247,7 @@ fn other_seeds_decide_which_fault_it_takes() {
 fn two_writes_with_one_dot_are_not_blamed_on_clocks() {
     let mut scenario = planted("amnesia-reuses-actor");
     scenario.visit.drain(1..3);
-    let (report, recording) = run_recorded(&scenario, 1);
+    let (report, recording) = scenario.run_recorded(1);
     let cause = Cause::of_recording(&report, &recording).unwrap().to_string();
     assert!(cause.contains("names two writes") && !cause.contains("last-write-wins"), "{cause}");
 }
@@ -254,7 +255,7 @@ fn two_writes_with_one_dot_are_not_blamed_on_clocks() {
 #[test]
 fn a_green_run_has_no_cause() {
     let scenario = Scenario { flaw: None, ..planted("amnesia-reuses-actor") };
-    assert!(explain(&scenario, &run(&scenario, 1), &EFFORT).is_none());
+    assert!(scenario.explain(&scenario.run(1), &EFFORT).is_none());
 }
 
 #[test]
@@ -263,8 +264,8 @@ fn listing_the_random_faults_does_not_change_a_run() {
     for seed in 0..12 {
         let scenario = swarm::scenario(seed);
         assert_eq!(
-            run(&with_listed_faults(&scenario, seed), seed).trace_digest,
-            run(&scenario, seed).trace_digest,
+            scenario.with_listed_faults(seed).run(seed).trace_digest,
+            scenario.run(seed).trace_digest,
             "{seed}"
         );
     }

@@ -2,11 +2,11 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use cartwheel_sim::internal::swarm;
 use cartwheel_sim::trace::Format;
-use cartwheel_sim::{run_recorded, swarm};
 
 fn trace_run(seed: u64) -> Vec<Value> {
-    let (_, recording) = run_recorded(&swarm::scenario(seed), seed);
+    let (_, recording) = swarm::scenario(seed).run_recorded(seed);
     let mut file = Vec::new();
     recording.write(Format::Chrome, &mut file).unwrap();
     let whole: Value = serde_json::from_slice(&file).unwrap();

@@ -1,21 +1,21 @@
 //! The same seed must give the same digest, on every machine and with any number of threads.
 
-use cartwheel_sim::fuzz::{FailurePolicy, fuzz};
-use cartwheel_sim::{ScenarioFile, run, run_and_spell_out, swarm};
+use cartwheel_sim::internal::fuzz::{FailurePolicy, fuzz};
+use cartwheel_sim::internal::{Scenario, swarm};
 
 /// The expected digests of swarm seeds. Every change of the core's behaviour changes them, whether it was intended or
 /// not. `just digests` accepts an intended change. A platform or a build profile with other digests is a bug.
 const FROZEN: &str = include_str!("../../../../ci/digests.txt");
 
 fn digest(seed: u64) -> String {
-    swarm::file(seed).run(seed).trace_digest
+    swarm::scenario(seed).run(seed).trace_digest
 }
 
 #[test]
 fn equal_seeds_give_equal_reports_and_different_seeds_different_ones() {
-    let first = run(&swarm::scenario(7), 7);
-    assert_eq!(first, run(&swarm::scenario(7), 7));
-    assert_ne!(first.trace_digest, run(&swarm::scenario(7), 8).trace_digest);
+    let first = swarm::scenario(7).run(7);
+    assert_eq!(first, swarm::scenario(7).run(7));
+    assert_ne!(first.trace_digest, swarm::scenario(7).run(8).trace_digest);
 }
 
 #[test]
@@ -27,7 +27,7 @@ fn the_number_of_threads_does_not_matter() {
             seen.lock().unwrap().push((report.seed, report.trace_digest.clone()));
             true
         };
-        fuzz(0..20, threads, FailurePolicy::KeepGoing, swarm::scenario, note);
+        fuzz(0..20, threads, FailurePolicy::KeepGoing, |seed| Some(swarm::scenario(seed).run(seed)), note);
         let mut seen = seen.into_inner().unwrap();
         seen.sort();
         seen
@@ -39,10 +39,10 @@ fn the_number_of_threads_does_not_matter() {
 #[ignore = "second tier: slow"]
 fn the_explicit_scenario_of_a_run_repeats_the_run() {
     for seed in 0..10 {
-        let (report, explicit) = run_and_spell_out(&swarm::scenario(seed), seed);
+        let (report, explicit) = swarm::scenario(seed).run_and_spell_out(seed);
         assert!(!explicit.visit.is_empty() && explicit.nemesis.is_none());
         let text = toml::to_string(&explicit).unwrap();
-        let again = run(&text.parse().unwrap(), seed);
+        let again = cartwheel_sim::internal::Scenario::parse("scenario", &text).unwrap().run(seed);
         assert_eq!(again.trace_digest, report.trace_digest, "swarm seed {seed}");
     }
 }
@@ -54,9 +54,9 @@ fn explicit_scenarios_repeat_runs_of_all_workloads() {
     let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sim-scenarios/workloads");
     for entry in std::fs::read_dir(directory).unwrap() {
         let file = entry.unwrap().path();
-        let scenario = ScenarioFile::load(&file).unwrap_or_else(|error| panic!("{error}"));
+        let scenario = Scenario::load(&file).unwrap_or_else(|error| panic!("{error}"));
         let (report, explicit) = scenario.run_and_spell_out(5);
-        let again = ScenarioFile::parse("explicit", &explicit.to_file()).unwrap().run(5);
+        let again = Scenario::parse("explicit", &explicit.to_file()).unwrap().run(5);
         assert_eq!(again.trace_digest, report.trace_digest, "{}", file.display());
     }
 }

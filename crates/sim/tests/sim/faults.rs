@@ -1,8 +1,8 @@
 //! Checks that faults count only if they have struck, and that the budget follows the healing of the cluster.
 
-use cartwheel_sim::nemesis::Budget;
-use cartwheel_sim::report::Counter;
-use cartwheel_sim::{Report, Scenario, ScenarioFile, run};
+use cartwheel_sim::Report;
+use cartwheel_sim::internal::nemesis::Budget;
+use cartwheel_sim::internal::{Counter, Scenario};
 
 /// `rest` continues the section `[cluster]`.
 fn scenario(rest: &str) -> Scenario {
@@ -18,14 +18,14 @@ fn with_faults(cluster: &str, faults: &[&str]) -> Scenario {
 }
 
 fn count(report: &Report, counter: Counter) -> u64 {
-    report.counters.get(&counter).copied().unwrap_or(0)
+    report.count_of(counter)
 }
 
 #[test]
 fn careful_operators_commit_nothing_while_a_member_is_down() {
     let faults =
         ["crash = { at = '500ms', lasts = '1500ms', node = 3 }", "raise_n = { at = '600ms', n = 3 }"];
-    let mut file = ScenarioFile::from(with_faults("nodes = 3\nn = 2", &faults));
+    let mut file = Scenario::from(with_faults("nodes = 3\nn = 2", &faults));
     for is_careful in [false, true] {
         file.further.cluster.careful_operators = Some(is_careful);
         let report = file.run(1);
@@ -51,7 +51,7 @@ fn a_fault_that_cannot_strike_is_named_and_not_counted() {
         ("sync_errors = { at = '0s', lasts = '1us', node = 1 }", Counter::SyncErrors, "no operation"),
         (&aimed, Counter::AimedFaults, "event never came"),
     ] {
-        let report = run(&with_faults("nodes = 3\nspares = 1", &[fault]), 1);
+        let report = with_faults("nodes = 3\nspares = 1", &[fault]).run(1);
         assert!(matches!(&report.missed_faults[..], [only] if only.contains(reason)), "{fault}: {report}");
         assert!(count(&report, counter) == 0 && report.expectations_hold, "{fault}: {report}");
     }
@@ -59,22 +59,19 @@ fn a_fault_that_cannot_strike_is_named_and_not_counted() {
 
 #[test]
 fn of_two_equal_changes_only_the_first_counts() {
-    let report = run(
-        &with_faults(
-            "nodes = 5",
-            &["leave = { at = '100ms', node = 1 }", "leave = { at = '1900ms', node = 1 }"],
-        ),
-        1,
-    );
+    let report = with_faults(
+        "nodes = 5",
+        &["leave = { at = '100ms', node = 1 }", "leave = { at = '1900ms', node = 1 }"],
+    )
+    .run(1);
     assert_eq!((count(&report, Counter::Leaves), report.missed_faults.len()), (1, 1), "{report}");
 }
 
 #[test]
 fn a_kind_of_the_nemesis_that_the_budget_forbids_is_named() {
-    let report = run(
-        &scenario("nodes = 3\nw = 1\n[nemesis]\nevery = '50ms'\nlasts = '10ms'\nwipe_disk = 1\ncrash = 1"),
-        1,
-    );
+    let report =
+        scenario("nodes = 3\nw = 1\n[nemesis]\nevery = '50ms'\nlasts = '10ms'\nwipe_disk = 1\ncrash = 1")
+            .run(1);
     let is_named = |only: &String| only.starts_with("the nemesis's wipe_disk never struck: the fault budget");
     assert!(matches!(&report.missed_faults[..], [only] if is_named(only)), "{report}");
 }
@@ -104,7 +101,7 @@ fn the_cluster_does_not_heal_while_a_node_cannot_fetch_its_data() {
     let second = "after = { at = '400ms', event = 'healed', then = [{ wipe_disk = { at = '0s', lasts = '10ms', node = 2 } }] }";
     let cut = "partition = { at = '300ms', lasts = '2s', side = [1] }";
     let wipes = |faults: &[&str]| {
-        count(&run(&with_faults("nodes = 3\ngossip_interval = '50ms'", faults), 1), Counter::DiskWipes)
+        count(&with_faults("nodes = 3\ngossip_interval = '50ms'", faults).run(1), Counter::DiskWipes)
     };
     assert_eq!((wipes(&[wipe, second]), wipes(&[wipe, second, cut])), (2, 1));
 }

@@ -1,9 +1,9 @@
 //! Tests that a report counts the requests, latencies and lost writes of clients correctly.
 
+use cartwheel_sim::Report;
+use cartwheel_sim::internal::{Counter, Scenario};
 use cartwheel_sim::replay::Question;
-use cartwheel_sim::report::Counter;
 use cartwheel_sim::scenario::Span;
-use cartwheel_sim::{Report, Scenario, replay, run};
 
 fn scenario(seconds: u32, tables: &str) -> Scenario {
     let text = format!(
@@ -13,7 +13,7 @@ fn scenario(seconds: u32, tables: &str) -> Scenario {
 }
 
 fn report(seconds: u32, tables: &str) -> Report {
-    run(&scenario(seconds, tables), 1)
+    scenario(seconds, tables).run(1)
 }
 
 const THINK: &str = "think = { exponential = { mean = \"20ms\" } }";
@@ -50,8 +50,8 @@ fn reads_of_the_simulator_are_not_counted() {
         [[fault]]\ncrash = {{ at = \"100ms\", lasts = \"2500ms\", node = 3 }}"
     );
     let report = report(3, &tables);
-    assert!(report.count(Counter::ReadRepairs) > 0, "{report}");
-    let counted = [Counter::StaleReads, Counter::SiblingReads].map(|counter| report.count(counter));
+    assert!(report.count_of(Counter::ReadRepairs) > 0, "{report}");
+    let counted = [Counter::StaleReads, Counter::SiblingReads].map(|counter| report.count_of(counter));
     assert_eq!((counted, report.siblings_max), ([0, 0], 0));
 }
 
@@ -68,7 +68,7 @@ fn a_node_that_crashes_while_it_is_down_stays_down_until_the_later_end() {
         let is_up = |ms| {
             let (until, node) = (Some(Span::from_ms(ms)), Some("n3".into()));
             let question = Question { until, node, ..Question::default() };
-            replay(&scenario(8, &tables), 1, &question).expect("the run is longer").0.nodes[0].is_up
+            scenario(8, &tables).replay(1, &question).expect("the run is longer").0.nodes[0].is_up
         };
         assert_eq!(
             [500, 1_500, 3_500, 5_500, 6_500].map(is_up),
@@ -96,7 +96,7 @@ fn last_write_wins_loses_no_write_that_a_later_put_has_overwritten() {
 #[test]
 fn the_loading_phase_of_ycsb_counts_neither_in_latencies_nor_in_the_availability() {
     let report = report(3, &format!("[workload.ycsb]\nmix = \"c\"\nclients = 2\nkeys = 200\n{THINK}"));
-    assert_eq!((report.count(Counter::BlindPuts), report.puts.attempted), (200, 0));
+    assert_eq!((report.count_of(Counter::BlindPuts), report.puts.attempted), (200, 0));
     assert!(report.gets.succeeded > 0);
 }
 
@@ -105,7 +105,7 @@ fn the_loading_phase_of_ycsb_counts_neither_in_latencies_nor_in_the_availability
 #[ignore = "second tier: slow"]
 fn visits_that_never_began_are_counted() {
     let report = report(2, "[workload.registers]\nclients = 2\nkeys = 50\nread = 0\nrate = 2000");
-    let (begun, missed) = (report.puts.attempted, report.count(Counter::MissedVisits));
+    let (begun, missed) = (report.puts.attempted, report.count_of(Counter::MissedVisits));
     assert!(missed > 1_000 && (3_700..4_300).contains(&(begun + missed)), "{begun} + {missed}");
 }
 
@@ -116,5 +116,8 @@ fn the_downtime_of_a_client_does_not_count_as_latency() {
         restart_after = {{ fixed = {{ value = \"2s\" }} }}"
     );
     let report = report(10, &tables);
-    assert!(report.count(Counter::ClientCrashes) > 0 && report.puts.latency.max_us < 1_000_000, "{report}");
+    assert!(
+        report.count_of(Counter::ClientCrashes) > 0 && report.puts.latency.max_us < 1_000_000,
+        "{report}"
+    );
 }

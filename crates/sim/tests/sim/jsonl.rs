@@ -2,22 +2,22 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use cartwheel_sim::internal::swarm;
 use cartwheel_sim::trace::Format;
-use cartwheel_sim::{run, run_recorded, swarm};
 
 #[test]
 #[ignore = "second tier: slow"]
 fn recording_does_not_change_a_run() {
     for seed in 0..8 {
         let scenario = swarm::scenario(seed);
-        let (report, _) = run_recorded(&scenario, seed);
-        assert_eq!(report, run(&scenario, seed), "swarm seed {seed}");
+        let (report, _) = scenario.run_recorded(seed);
+        assert_eq!(report, scenario.run(seed), "swarm seed {seed}");
     }
 }
 
 #[test]
 fn each_line_is_an_event_and_messages_are_sent_before_they_are_received() {
-    let (report, recording) = run_recorded(&swarm::scenario(5), 5);
+    let (report, recording) = swarm::scenario(5).run_recorded(5);
     let mut file = Vec::new();
     recording.write(Format::JsonLines, &mut file).unwrap();
     let lines: Vec<Value> =

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cartwheel_core::read_policy::{CustomReadPolicy, PlannedRead, ReadChoice};
-use cartwheel_sim::report::{Counter, Traffic};
+use cartwheel_sim::internal::{Counter, Observers, Scenario, swarm};
+use cartwheel_sim::report::Traffic;
 use cartwheel_sim::scenario::Span;
 use cartwheel_sim::trace::{Format, Recording, TraceWriter};
-use cartwheel_sim::{Observers, OperationRow, Report, Scenario, run, run_observed, run_recorded, swarm};
+use cartwheel_sim::{OperationRow, Report};
 
 /// `rest` continues the section `[cluster]`.
 fn scenario(seconds: u32, rest: &str) -> Scenario {
@@ -20,7 +21,7 @@ pub fn with_rows<T>(scenario: &Scenario, keep: impl Fn(&OperationRow<'_>) -> T) 
     let mut on_operation = |row: &OperationRow<'_>| rows.push(keep(row));
     let mut observers = Observers::default();
     observers.on_operation = Some(&mut on_operation);
-    let report = run_observed(scenario, 1, observers);
+    let report = scenario.run_observed(1, observers);
     assert_eq!(report.verdict, "green", "{report}");
     (report, rows)
 }
@@ -38,12 +39,12 @@ fn rows_give_the_figures_of_the_report() {
         let is_stale = row.staleness.is_some_and(|it| it.versions > 0);
         (row.kind == "get", row.outcome == "ok", row.end_us - row.start_us, is_stale)
     });
-    assert_eq!(report.trace_digest, run(&scenario, 1).trace_digest);
+    assert_eq!(report.trace_digest, scenario.run(1).trace_digest);
     let succeeded = rows.iter().filter(|row| row.1).count();
     assert!(succeeded < rows.len());
     assert_eq!(report.availability, succeeded as f64 / rows.len() as f64);
     let stale = rows.iter().filter(|row| row.3).count() as u64;
-    assert!(stale > 0 && stale == report.count(Counter::StaleReads), "{stale}:\n{report}");
+    assert!(stale > 0 && stale == report.count_of(Counter::StaleReads), "{stale}:\n{report}");
     let mut gets: Vec<u64> = rows.iter().filter(|row| row.0 && row.1).map(|row| row.2).collect();
     gets.sort_unstable();
     let at_rank = |percent: usize| gets[(gets.len() * percent).div_ceil(100) - 1];
@@ -69,7 +70,7 @@ fn a_partition_cuts_clients_off_with_their_zone() {
     };
     let (sloppy, strict) = (with(""), with("strict = 1"));
     assert_eq!(sloppy.availability, 1.0, "{sloppy}");
-    assert!(strict.availability < 0.9 && strict.count(Counter::ClientMessagesLost) > 0, "{strict}");
+    assert!(strict.availability < 0.9 && strict.count_of(Counter::ClientMessagesLost) > 0, "{strict}");
 }
 
 #[test]
@@ -77,16 +78,16 @@ fn each_kind_of_message_has_its_own_latency() {
     let kinds = [("latency", 0), ("write", 16), ("ack", 8), ("read", 4), ("response", 2), ("client", 1)];
     let network = kinds.map(|(kind, ms)| format!("{kind}.fixed.value = '{ms}ms'\n")).concat();
     let rest = format!("nodes = 3\n[network]\n{network}{NO_DISKS}{CARTS}");
-    let report = run(&scenario(2, &rest), 1);
+    let report = scenario(2, &rest).run(1);
     assert_eq!((report.gets.latency.p50_us, report.puts.latency.p50_us), (8_000, 26_000));
 }
 
 #[test]
 fn the_first_ring_has_the_listed_homes() {
-    let report = run(&scenario(1, &format!("nodes = 4\nhomes = [[2, 4, 1], [2, 4, 3]]\n{CARTS}")), 1);
+    let report = scenario(1, &format!("nodes = 4\nhomes = [[2, 4, 1], [2, 4, 3]]\n{CARTS}")).run(1);
     let copies: Vec<u64> = report.measurements.nodes.iter().map(|node| node.copies).collect();
     assert_eq!((copies[1], copies[3], copies[0] + copies[2]), (4, 4, 4), "{report}");
-    assert_eq!(report.count(Counter::RingChanges), 0);
+    assert_eq!(report.count_of(Counter::RingChanges), 0);
 }
 
 /// The policy asks one home, and puts the others off for ever.
@@ -107,8 +108,8 @@ fn a_read_policy_saves_messages_but_weakens_no_quorum() {
     let mut own = with("all_at_once");
     own.custom_read_policy = Some(CustomReadPolicy { name: "stingy", plan: stingy });
     let [all, hedged, own] = [with("all_at_once"), with("hedged"), own].map(|scenario| {
-        let report = run(&scenario, 1);
-        assert!(report.expectations_hold && report.count(Counter::StaleReads) == 0, "{report}");
+        let report = scenario.run(1);
+        assert!(report.expectations_hold && report.count_of(Counter::StaleReads) == 0, "{report}");
         assert_eq!(report.availability, 1.0);
         report.measurements.bytes[&Traffic::Gets] as f64 / report.gets.attempted as f64
     });
@@ -119,7 +120,7 @@ fn a_read_policy_saves_messages_but_weakens_no_quorum() {
 #[ignore = "second tier: slow"]
 fn a_run_measures_bytes_detection_and_removals() {
     let faults = "[[fault]]\ncrash = { at = '1s', lasts = '12s', node = 2 }";
-    let report = run(&scenario(12, &format!("nodes = 5\n{CARTS}{faults}")), 1);
+    let report = scenario(12, &format!("nodes = 5\n{CARTS}{faults}")).run(1);
     let measured = &report.measurements;
     assert_eq!(measured.bytes.values().sum::<u64>(), report.bytes_received);
     for traffic in [Traffic::Gets, Traffic::Puts, Traffic::Hints, Traffic::MerkleTrees, Traffic::Gossip] {
@@ -129,10 +130,13 @@ fn a_run_measures_bytes_detection_and_removals() {
     assert!(Some(0) < measured.detect_first_us && measured.detect_first_us <= measured.detect_all_us);
     assert!(measured.converge_us > Some(0), "the node that was down needs its hints");
     assert!(report.first_attempt_availability() < report.availability);
-    assert!((1..report.count(Counter::ItemsRemoved)).contains(&report.count(Counter::RemovalsUndone)));
+    assert!((1..report.count_of(Counter::ItemsRemoved)).contains(&report.count_of(Counter::RemovalsUndone)));
 
-    let alone = run(&scenario(3, &format!("nodes = 5\n{}", CARTS.replace("clients = 6", "clients = 1"))), 1);
-    assert!(alone.count(Counter::ItemsRemoved) > 0 && alone.count(Counter::RemovalsUndone) == 0, "{alone}");
+    let alone = scenario(3, &format!("nodes = 5\n{}", CARTS.replace("clients = 6", "clients = 1"))).run(1);
+    assert!(
+        alone.count_of(Counter::ItemsRemoved) > 0 && alone.count_of(Counter::RemovalsUndone) == 0,
+        "{alone}"
+    );
 }
 
 #[test]
@@ -142,11 +146,15 @@ fn forgetting_old_writes_changes_no_ruling() {
     for setting in ["", "last_write_wins = true"] {
         let whole = scenario(16, &format!("nodes = 4\n{setting}\n{CARTS}delete = 0.05\n{faults}"));
         let [never, often] =
-            [0, 1_000].map(|ms| run(&Scenario { judge_every: Span::from_ms(ms), ..whole.clone() }, 1));
-        assert!(never.count(Counter::Checkpoints) == 0 && often.count(Counter::Checkpoints) > 1, "{often}");
+            [0, 1_000].map(|ms| Scenario { judge_every: Span::from_ms(ms), ..whole.clone() }.run(1));
+        assert!(
+            never.count_of(Counter::Checkpoints) == 0 && often.count_of(Counter::Checkpoints) > 1,
+            "{often}"
+        );
         let essence = |report: &Report| {
             let rulings: Vec<_> = report.judgement.guarantees.values().map(|it| it.violations()).collect();
-            let counts = [Counter::StaleReads, Counter::RemovalsUndone].map(|counter| report.count(counter));
+            let counts =
+                [Counter::StaleReads, Counter::RemovalsUndone].map(|counter| report.count_of(counter));
             (report.trace_digest.clone(), report.acked_writes, report.lost_writes, rulings, counts)
         };
         assert_eq!(essence(&never), essence(&often));
@@ -158,7 +166,7 @@ fn forgetting_old_writes_changes_no_ruling() {
 #[ignore = "second tier: slow"]
 fn a_trace_in_parts_equals_the_whole_one() {
     let scenario = Scenario { duration: Span::from_ms(3_000), ..swarm::scenario(3) };
-    let (_, recording) = run_recorded(&scenario, 3);
+    let (_, recording) = scenario.run_recorded(3);
     for format in [Format::JsonLines, Format::Shiviz] {
         let (mut whole, mut streamed, mut writer, mut parts) =
             (Vec::new(), Vec::new(), TraceWriter::new(format), 0);
@@ -169,7 +177,7 @@ fn a_trace_in_parts_equals_the_whole_one() {
         };
         let mut observers = Observers::default();
         observers.on_recording = Some(&mut on_recording);
-        run_observed(&scenario, 3, observers);
+        scenario.run_observed(3, observers);
         writer.finish(&mut streamed).unwrap();
         assert!(parts > 1 && whole == streamed, "{format:?} in {parts} parts");
     }

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use cartwheel_sim::report::{Counter, Guarantee, Ruling};
+use cartwheel_sim::internal::{Counter, Observers, Scenario};
+use cartwheel_sim::report::{Guarantee, Ruling};
 use cartwheel_sim::scenario::{LeaderReads, Replication};
-use cartwheel_sim::{Observers, OperationRow, Report, ScenarioFile};
+use cartwheel_sim::{OperationRow, Report};
 
 const CARTS: &str = "[workload.cart]\nclients = 6\ncarts = 2\nthink = { exponential = { mean = '20ms' } }\n";
 
@@ -15,20 +16,20 @@ fn text(rest: &str) -> String {
     )
 }
 
-fn scenario(rest: &str) -> ScenarioFile {
-    ScenarioFile::parse("a.toml", &text(rest)).unwrap_or_else(|error| panic!("{error}"))
+fn scenario(rest: &str) -> Scenario {
+    Scenario::parse("a.toml", &text(rest)).unwrap_or_else(|error| panic!("{error}"))
 }
 
-fn green(scenario: &ScenarioFile, seed: u64) -> Report {
+fn green(scenario: &Scenario, seed: u64) -> Report {
     let report = scenario.run(seed);
     assert!(report.expectations_hold && report.has_checked(Report::LINEARIZABLE), "{report}");
-    assert_eq!(report.count(Counter::StaleReads), 0, "{report}");
+    assert_eq!(report.count_of(Counter::StaleReads), 0, "{report}");
     report
 }
 
-fn under_faults() -> ScenarioFile {
+fn under_faults() -> Scenario {
     let text = include_str!("../../../../sim-scenarios/claims/leader-faults.toml");
-    ScenarioFile::parse("leader-faults.toml", text).unwrap()
+    Scenario::parse("leader-faults.toml", text).unwrap()
 }
 
 /// `ci/fuzz.sh` runs 2,000 seeds.
@@ -39,8 +40,8 @@ fn histories_under_random_faults_are_linearizable_and_digests_repeat() {
     for seed in 0..40 {
         let report = green(&scenario, seed);
         assert_eq!(scenario.run(seed), report);
+        counters.extend(report.counts().into_keys());
         digests.insert(report.trace_digest);
-        counters.extend(report.counters.into_keys());
     }
     assert_eq!(digests.len(), 40);
     for counter in [Counter::UnsyncedUpdatesLost, Counter::Pauses, Counter::Flappings, Counter::ClientCrashes]
@@ -54,7 +55,7 @@ fn histories_under_random_faults_are_linearizable_and_digests_repeat() {
 fn puts_without_a_read_take_effect_once_although_they_are_repeated() {
     for workload in ["registers]\nread = 0.5\ndelete = 0.1", "ycsb]\nmix = 'a'", "counters]"] {
         let workload =
-            scenario(&format!("[workload.{workload}\nclients = 30\nkeys = 2\nrate = 100")).base.workload;
+            scenario(&format!("[workload.{workload}\nclients = 30\nkeys = 2\nrate = 100")).workload;
         let mut scenario = under_faults();
         scenario.workload = workload;
         let mut repeated = 0;
@@ -76,7 +77,7 @@ fn a_stale_read_of_a_deposed_leader_is_caught() {
     let report = scenario.run(1);
     assert!(report.verdict == "red" && !report.expectations_hold, "{report}");
     assert!(
-        report.count(Counter::StaleReads) > 0 && report.summary().contains("not linearizable"),
+        report.count_of(Counter::StaleReads) > 0 && report.summary().contains("not linearizable"),
         "{report}"
     );
     assert!(report.oracles[Report::LINEARIZABLE].examples()[0].contains(", although client "), "{report}");
@@ -127,27 +128,33 @@ fn conflicts_take_the_place_of_siblings_and_no_removed_item_returns() {
     let with = scenario.run_observed(1, observers);
     assert_eq!(attempts, with.operations() + with.measurements.conflicts);
     assert!(with.measurements.conflicts > 0 && with.availability == 1.0, "{with}");
-    assert!(with.count(Counter::ItemsRemoved) > 0 && with.count(Counter::RemovalsUndone) == 0, "{with}");
+    assert!(
+        with.count_of(Counter::ItemsRemoved) > 0 && with.count_of(Counter::RemovalsUndone) == 0,
+        "{with}"
+    );
     scenario.further.cluster.replication = Some(Replication::Leaderless);
     let without = scenario.run(1);
-    assert!(without.measurements.conflicts == 0 && without.count(Counter::RemovalsUndone) > 0, "{without}");
+    assert!(
+        without.measurements.conflicts == 0 && without.count_of(Counter::RemovalsUndone) > 0,
+        "{without}"
+    );
 }
 
 #[test]
 fn a_seed_gives_both_designs_the_same_faults_and_visits() {
     let mut scenario = under_faults();
-    scenario.workload = self::scenario("[workload.cart]\nclients = 100\ncarts = 3\nrate = 30").base.workload;
+    scenario.workload = self::scenario("[workload.cart]\nclients = 100\ncarts = 3\nrate = 30").workload;
     for seed in 0..3 {
         let [with, without] = [Replication::Leader, Replication::Leaderless].map(|design| {
             scenario.further.cluster.replication = Some(design);
-            scenario.run_and_spell_out(seed).1.base
+            scenario.run_and_spell_out(seed).1
         });
         assert!(!with.fault.is_empty() && with.fault == without.fault);
     }
     scenario.nemesis = None;
     let [with, without] = [Replication::Leader, Replication::Leaderless].map(|design| {
         scenario.further.cluster.replication = Some(design);
-        let visits = scenario.run_and_spell_out(1).1.base.visit;
+        let visits = scenario.run_and_spell_out(1).1.visit;
         Vec::from_iter(visits.iter().map(|visit| (visit.at, visit.client, visit.cart, visit.does)))
     });
     assert!(with.len() > 50 && with == without);
@@ -177,10 +184,10 @@ fn what_the_design_does_not_model_is_refused_by_name() {
         ("[nemesis]\nevery = '1s'\nlasts = '1s'\njoin = 1", "a.toml:11: nemesis.join: join; allowed"),
     ] {
         let text = text(&format!("{setting}\n{CARTS}"));
-        let error = ScenarioFile::parse("a.toml", &text).unwrap_err().to_string();
+        let error = Scenario::parse("a.toml", &text).unwrap_err().to_string();
         assert!(error.starts_with(start), "{error}");
     }
-    let error = ScenarioFile::parse_for_application("a.toml", &text(CARTS)).unwrap_err();
+    let error = Scenario::parse_for_application("a.toml", &text(CARTS)).unwrap_err();
     assert_eq!(
         error.to_string(),
         "a.toml:7: cluster.replication: leader; allowed for an application: leaderless"

@@ -1,17 +1,18 @@
 //! Tests the figures that clients feel, and the keys that shape the load.
 
-use cartwheel_sim::report::{Counter, Traffic};
+use cartwheel_sim::internal::{Counter, Observers, Scenario};
+use cartwheel_sim::report::Traffic;
 use cartwheel_sim::scenario::{ListedRequest, RequestFile, RequestKind, Span};
-use cartwheel_sim::{Observers, OperationRow, Report, ScenarioFile};
+use cartwheel_sim::{OperationRow, Report};
 
-fn scenario(seconds: u32, tables: &str) -> ScenarioFile {
+fn scenario(seconds: u32, tables: &str) -> Scenario {
     let text = format!(
         "name = 'a'\nabout = ''\nduration = '{seconds}s'\nsettle = '60s'\n[cluster]\nnodes = 5\n{tables}"
     );
-    ScenarioFile::parse("a.toml", &text).unwrap_or_else(|error| panic!("{error}"))
+    Scenario::parse("a.toml", &text).unwrap_or_else(|error| panic!("{error}"))
 }
 
-fn rows<T>(scenario: &ScenarioFile, take: impl Fn(&OperationRow<'_>) -> T) -> (Report, Vec<T>) {
+fn rows<T>(scenario: &Scenario, take: impl Fn(&OperationRow<'_>) -> T) -> (Report, Vec<T>) {
     let mut rows = Vec::new();
     let mut keep = |row: &OperationRow<'_>| rows.push(take(row));
     let mut observers = Observers::default();
@@ -48,7 +49,7 @@ fn the_session_guarantees_are_counted_as_the_rows_show_them_also_if_visits_wait(
     let measured = &report.measurements;
     assert!(own_misses > 0 && measured.read_your_writes_violations >= Some(own_misses), "{report}");
     assert!(steps_back > 0 && measured.monotonic_reads_violations >= Some(steps_back), "{report}");
-    assert!(Some(report.count(Counter::StaleReads)) > measured.read_your_writes_violations);
+    assert!(Some(report.count_of(Counter::StaleReads)) > measured.read_your_writes_violations);
     let strong = scenario(1, &format!("r = 3\n{OVERLOADED}")).run(1).measurements;
     assert_eq!([strong.read_your_writes_violations, strong.monotonic_reads_violations], [Some(0); 2]);
 }
@@ -59,7 +60,7 @@ fn waits_and_missed_visits_count_alike_in_an_open_loop_and_in_its_listed_visits(
     let open = scenario(2, "[workload.cart]\nclients = 2\ncarts = 10\nrate = 2000");
     let (report, taken) = rows(&open, |row| (row.outcome, row.latency_us, row.sent_us - row.start_us));
     let count = |outcome| taken.iter().filter(|row| row.0 == outcome).count() as u64;
-    assert!(count("missed") > 500 && count("missed") == report.count(Counter::MissedVisits));
+    assert!(count("missed") > 500 && count("missed") == report.count_of(Counter::MissedVisits));
     assert_eq!(report.availability, count("ok") as f64 / taken.len() as f64);
     assert_eq!(report.measurements.visits - report.measurements.visits_succeeded, count("missed"));
     assert!(report.gets.latency.p99_us > 1_000_000 && taken.iter().all(|(_, took, waited)| took >= waited));
@@ -130,7 +131,7 @@ fn clients_that_know_the_ring_save_the_forwards() {
         )
         .run(1)
     });
-    assert!(random.count(Counter::Forwards) > 100 && ring.count(Counter::Forwards) == 0, "{ring}");
+    assert!(random.count_of(Counter::Forwards) > 100 && ring.count_of(Counter::Forwards) == 0, "{ring}");
     assert!(ring.puts.latency.p95_us < random.puts.latency.p95_us);
 }
 
@@ -214,5 +215,5 @@ fn the_final_reads_do_not_swamp_slow_disks() {
                   [workload.registers]\nclients = 50\nkeys = 5_000\nread = 0\nrate = 100";
     let report = scenario(20, tables).run(1);
     assert!(report.expectations_hold && report.simulated_ns > 90_000_000_000, "{report}");
-    assert_eq!(report.count(Counter::Suspicions), 0, "{report}");
+    assert_eq!(report.count_of(Counter::Suspicions), 0, "{report}");
 }

@@ -13,6 +13,7 @@ mod load;
 mod mutants;
 mod overload;
 mod page;
+mod released_api;
 mod replay;
 mod scenario_files;
 mod scenarios;

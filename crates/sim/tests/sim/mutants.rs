@@ -1,13 +1,13 @@
-use cartwheel_sim::corpus::mutate;
-use cartwheel_sim::nemesis::Budget;
-use cartwheel_sim::scenario::{Fault, Scenario, Span};
+use cartwheel_sim::internal::corpus::mutate;
+use cartwheel_sim::internal::nemesis::Budget;
+use cartwheel_sim::internal::{Fault, Scenario, swarm};
+use cartwheel_sim::scenario::Span;
 use cartwheel_sim::streams::{Component, Streams};
-use cartwheel_sim::{run_and_spell_out, swarm};
 
 #[test]
 #[ignore = "second tier: slow"]
 fn a_mutated_scenario_is_valid_and_stays_within_the_fault_budget() {
-    let spelled_out = |seed| run_and_spell_out(&swarm::scenario(seed), seed).1;
+    let spelled_out = |seed| swarm::scenario(seed).run_and_spell_out(seed).1;
     let (base, donor) = (spelled_out(3), spelled_out(4));
     let mut changed = 0;
     for seed in 0..50 {

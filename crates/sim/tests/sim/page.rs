@@ -1,15 +1,16 @@
-use cartwheel_sim::report::page::write;
-use cartwheel_sim::scenario::Scenario;
-use cartwheel_sim::{run_recorded, swarm};
+use cartwheel_sim::internal::cause::Cause;
+use cartwheel_sim::internal::{Scenario, swarm};
+use cartwheel_sim::report::page::write_run;
 
 /// Text from a scenario may neither end an HTML element nor begin one.
 #[test]
 fn text_from_a_scenario_is_escaped() {
     let hostile = "</script><!-- <script>alert(1)</script> {{DATA}}";
     let scenario = Scenario { name: hostile.into(), about: hostile.into(), ..swarm::scenario(1) };
-    let (report, recording) = run_recorded(&scenario, 1);
+    let (report, recording) = scenario.run_recorded(1);
     let mut page = Vec::new();
-    write(&scenario, &report, &recording, &mut page).unwrap();
+    write_run(&scenario, &report, Cause::of_recording(&report, &recording).as_ref(), &recording, &mut page)
+        .unwrap();
     let page = String::from_utf8(page).unwrap();
     assert_eq!(page.matches("</script>").count(), 3, "those of the texts, the events and the script");
     let data = page.split("id=\"data\">").nth(1).unwrap().split("</script>").next().unwrap();

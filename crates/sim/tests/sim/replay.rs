@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use cartwheel_core::flaw::Flaw;
+use cartwheel_sim::internal::{Scenario, swarm};
 use cartwheel_sim::replay::{NodeState, Question, ReplayError, Situation};
 use cartwheel_sim::scenario::{KindSpec, Span};
-use cartwheel_sim::{Scenario, replay, run, swarm};
 
 fn amnesia() -> Scenario {
     let file =
@@ -25,7 +25,7 @@ fn writes(node: &NodeState) -> Vec<&str> {
 /// Follows the planted bug step by step: the coordinator has lost the key, and issues the same dot a second time.
 #[test]
 fn the_state_shows_when_a_write_is_lost() {
-    let state_at = |us| replay(&amnesia(), 1, &at(us, Some("cart-0"))).unwrap().0;
+    let state_at = |us| amnesia().replay(1, &at(us, Some("cart-0"))).unwrap().0;
     let before = state_at(4_001_050);
     let held: Vec<Vec<&str>> = before.nodes.iter().map(writes).collect();
     assert_eq!(held, [vec![], vec!["w3"], vec!["w3"]]);
@@ -40,21 +40,20 @@ fn the_state_shows_when_a_write_is_lost() {
     let (ours, theirs) = (&n1.record.as_ref().unwrap().siblings[0], &n2.record.as_ref().unwrap().siblings[0]);
     assert!(ours.dot.ends_with(":1") && theirs.dot.ends_with(":3"), "{} {}", ours.dot, theirs.dot);
 
-    let (end, _) = replay(&amnesia(), 1, &Question::default()).unwrap();
+    let (end, _) = amnesia().replay(1, &Question::default()).unwrap();
     assert!(end.is_over && end.verdict.unwrap().starts_with("red") && end.findings[0].contains("w4"));
     assert!(end.keys[0].agrees && end.keys[0].copies.iter().all(|(_, held)| held == "[w3]"));
 }
 
 #[test]
 fn the_end_of_a_replay_is_the_end_of_the_run() {
-    let (end, _) = replay(&swarm::scenario(3), 3, &Question::default()).unwrap();
-    let report = run(&swarm::scenario(3), 3);
+    let (end, _) = swarm::scenario(3).replay(3, &Question::default()).unwrap();
+    let report = swarm::scenario(3).run(3);
     assert_eq!(
         (end.trace_digest, end.verdict),
         (report.trace_digest.clone(), Some(format!("green: {}", report.summary())))
     );
-    let json =
-        serde_json::to_string(&replay(&swarm::scenario(3), 3, &at(2_000_000, None)).unwrap().0).unwrap();
+    let json = serde_json::to_string(&swarm::scenario(3).replay(3, &at(2_000_000, None)).unwrap().0).unwrap();
     let read: Situation = serde_json::from_str(&json).unwrap();
     assert!(read.nodes.iter().all(|node| node.record.is_none()) && !read.is_over);
 }
@@ -71,7 +70,7 @@ fn the_state_shows_siblings_hints_suspicions_and_messages() {
         let key = format!("{}/{}-0", kind.bucket(0), kind.noun());
         let steps = scenario.duration.ns() / 1_000 / 12;
         for step in 1..12 {
-            let (situation, _) = replay(&scenario, seed, &at(step * steps, Some(&key))).unwrap();
+            let (situation, _) = scenario.replay(seed, &at(step * steps, Some(&key))).unwrap();
             let records: Vec<_> =
                 situation.nodes.iter().map(|node| (node, node.record.as_ref().unwrap())).collect();
             let views = || {
@@ -100,7 +99,7 @@ fn the_state_shows_siblings_hints_suspicions_and_messages() {
 
 #[test]
 fn errors_name_the_valid_choices() {
-    let ask = |question: &Question| replay(&amnesia(), 1, question).map(|_| ()).unwrap_err().to_string();
+    let ask = |question: &Question| amnesia().replay(1, question).map(|_| ()).unwrap_err().to_string();
     assert_eq!(
         ask(&Question { node: Some("n4".into()), ..Question::default() }),
         "--node n4: no such node; allowed: n1 to n3"
@@ -108,6 +107,6 @@ fn errors_name_the_valid_choices() {
     assert_eq!(ask(&at(1, Some("apples"))), "--key apples: no such key; allowed: carts/cart-0");
     let late = ask(&at(99_000_000, None));
     assert!(late.starts_with("--until 99s: the run is over by then; allowed: 0s to 6"), "{late}");
-    let error = replay(&amnesia(), 1, &at(99_000_000, None)).map(|_| ()).unwrap_err();
+    let error = amnesia().replay(1, &at(99_000_000, None)).map(|_| ()).unwrap_err();
     assert!(matches!(error, ReplayError::After { .. }));
 }

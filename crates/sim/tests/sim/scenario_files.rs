@@ -1,11 +1,11 @@
 use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use cartwheel_sim::corpus::mutate;
-use cartwheel_sim::report::Counter;
-use cartwheel_sim::scenario::{ListingSpec, Scenario, Span};
+use cartwheel_sim::Report;
+use cartwheel_sim::internal::corpus::mutate;
+use cartwheel_sim::internal::{Counter, Scenario, swarm};
+use cartwheel_sim::scenario::{ListingSpec, Span};
 use cartwheel_sim::streams::{Component, Streams};
-use cartwheel_sim::{Promise, Report, ScenarioFile, run_and_spell_out, swarm};
 
 #[test]
 fn a_written_scenario_can_be_read_again() {
@@ -13,7 +13,7 @@ fn a_written_scenario_can_be_read_again() {
         let scenario = swarm::scenario(seed);
         assert_eq!(scenario.to_file().parse().as_ref(), Ok(&scenario), "{}", scenario.to_file());
     }
-    let (_, explicit) = run_and_spell_out(&swarm::scenario(3), 3);
+    let (_, explicit) = swarm::scenario(3).run_and_spell_out(3);
     assert_eq!(explicit.to_file().parse(), Ok(explicit));
     let listing = Some(ListingSpec { every: Span::from_ms(100) });
     let rare = Scenario { seed: Some(u64::MAX), rest: Span::from_ms(1), listing, ..swarm::scenario(1) };
@@ -26,10 +26,10 @@ fn a_written_scenario_can_be_read_again() {
 
 const LATE_PUT: &str = include_str!("../../../../sim-scenarios/regressions/put-outlasts-a-checkpoint.toml");
 
-fn check_file(scenario: &ScenarioFile, report: &Report) {
+fn check_file(scenario: &Scenario, report: &Report) {
     let text = scenario.to_file();
     for text in [&text, &scenario.to_file_with_defaults()] {
-        assert_eq!(ScenarioFile::parse("copy", text), Ok(scenario.clone().with_flaw(None)));
+        assert_eq!(Scenario::parse("copy", text), Ok(scenario.clone().with_flaw(None)));
     }
     assert_eq!(scenario.check_copy(&text, report), Ok(()), "{text}");
 }
@@ -39,7 +39,7 @@ fn check_file(scenario: &ScenarioFile, report: &Report) {
 fn any_scenario_has_the_same_digest_after_it_was_written_and_read() {
     static HAS_SHRUNK: AtomicBool = AtomicBool::new(false);
     fn law(seed: u64, fills_reads: Option<bool>, wait_ms: Option<u8>) {
-        let mut drawn = swarm::file(seed);
+        let mut drawn = swarm::scenario(seed);
         let end = drawn.duration.min(Span::from_ms(2_000));
         drawn.duration = end;
         drawn.fault.retain(|fault| fault.at() < end);
@@ -51,15 +51,15 @@ fn any_scenario_has_the_same_digest_after_it_was_written_and_read() {
         check_file(&explicit, &report);
 
         let stream = &mut Streams::new(seed).stream(Component::Mutation);
-        let mutant = explicit.with_base(mutate(&explicit, &explicit, stream));
+        let mutant = mutate(&explicit, &explicit, stream).into_variant();
         check_file(&mutant, &mutant.run(seed));
 
         // Few clusters converge so quickly, so there is usually a failure to shrink.
         drawn.settle = Span::from_us(1);
         let steps = Cell::new(0);
-        let Some(shrunk) = drawn.shrink(seed, &|| steps.replace(steps.get() + 1) < 8) else { return };
+        let Some(shrunk) = drawn.shrink_failure(seed, &|| steps.replace(steps.get() + 1) < 8) else { return };
         HAS_SHRUNK.store(true, Ordering::Relaxed);
-        check_file(&drawn.with_base(shrunk.scenario), &shrunk.report);
+        check_file(&shrunk.scenario, &shrunk.report);
     }
     cartwheel_laws::checker().tests(6).quickcheck(law as fn(u64, Option<bool>, Option<u8>));
     assert!(HAS_SHRUNK.load(Ordering::Relaxed));
@@ -67,18 +67,18 @@ fn any_scenario_has_the_same_digest_after_it_was_written_and_read() {
 
 #[test]
 fn an_explicit_scenario_has_the_checkpoints_of_its_run() {
-    let (report, explicit) = ScenarioFile::parse("late", LATE_PUT).unwrap().run_and_spell_out(1);
-    assert!(report.count(Counter::Checkpoints) > 0);
-    assert_eq!(explicit.run(1).count(Counter::Checkpoints), report.count(Counter::Checkpoints));
+    let (report, explicit) = Scenario::parse("late", LATE_PUT).unwrap().run_and_spell_out(1);
+    assert!(report.count_of(Counter::Checkpoints) > 0);
+    assert_eq!(explicit.run(1).count_of(Counter::Checkpoints), report.count_of(Counter::Checkpoints));
 }
 
 #[test]
 fn a_copy_with_another_run_or_another_verdict_is_noticed() {
-    let scenario = ScenarioFile::parse("late", LATE_PUT).unwrap();
+    let scenario = Scenario::parse("late", LATE_PUT).unwrap();
     let mut report = scenario.run(1);
     let slower = scenario.check_copy(&LATE_PUT.replace("50ms", "51ms"), &report);
     assert!(slower.is_err_and(|why| why.contains(&report.trace_digest)));
     assert!(scenario.check_copy("name = 1", &report).is_err());
-    report.promises.entry(Promise::OncePerRequest).or_default().count = 1;
+    report.promises.entry(cartwheel_sim::Promise::OncePerRequest).or_default().count = 1;
     assert!(scenario.check_copy(LATE_PUT, &report).is_err_and(|why| why.contains("OncePerRequest")));
 }

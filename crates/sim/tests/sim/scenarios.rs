@@ -1,10 +1,10 @@
 use std::path::{Path, PathBuf};
 
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::fuzz::{FailurePolicy, fuzz, fuzz_by};
-use cartwheel_sim::report::Promise;
-use cartwheel_sim::shrink::Symptom;
-use cartwheel_sim::{Report, Scenario, ScenarioFile, run, swarm};
+use cartwheel_sim::Report;
+use cartwheel_sim::internal::fuzz::{FailurePolicy, fuzz};
+use cartwheel_sim::internal::shrink::Symptom;
+use cartwheel_sim::internal::{Promise, Scenario, swarm};
 
 fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sim-scenarios")
@@ -14,8 +14,8 @@ fn load(name: &str) -> Scenario {
     Scenario::load(&directory().join(name)).unwrap_or_else(|error| panic!("{error}"))
 }
 
-fn load_file(file: &Path) -> ScenarioFile {
-    ScenarioFile::load(file).unwrap_or_else(|error| panic!("{error}"))
+fn load_file(file: &Path) -> Scenario {
+    Scenario::load(file).unwrap_or_else(|error| panic!("{error}"))
 }
 
 fn files(directory: &Path) -> Vec<PathBuf> {
@@ -71,7 +71,7 @@ fn every_file_holds_what_it_expects() {
 fn data_types_have_the_result_of_all_operations() {
     for name in ["counter", "set", "map", "random"] {
         let scenario = load(&format!("datatypes/{name}.toml"));
-        let found = fuzz(0..4, 2, FailurePolicy::Stop, |_| scenario.clone(), |_| true);
+        let found = fuzz(0..4, 2, FailurePolicy::Stop, |seed| Some(scenario.run(seed)), |_| true);
         assert!(found.failures.is_empty(), "{}", found.failures[0]);
     }
 }
@@ -82,7 +82,7 @@ fn data_types_have_the_result_of_all_operations() {
 fn an_increment_that_is_counted_twice_is_found() {
     let flaw = Some(Flaw::RetryNewCoordinator);
     let scenario = Scenario { flaw, ..load("datatypes/counter.toml") };
-    let found = fuzz(0..100, 2, FailurePolicy::Stop, |_| scenario.clone(), |_| true);
+    let found = fuzz(0..100, 2, FailurePolicy::Stop, |seed| Some(scenario.run(seed)), |_| true);
     let text = found.failures.first().map(ToString::to_string).unwrap_or_default();
     assert!(text.contains("Merged"), "{text}");
 }
@@ -90,7 +90,7 @@ fn an_increment_that_is_counted_twice_is_found() {
 #[test]
 #[ignore = "second tier: slow"]
 fn last_write_wins_loses_acknowledged_writes_and_the_report_explains_it() {
-    let report = run(&load("shopping-cart-lww.toml"), 42);
+    let report = load("shopping-cart-lww.toml").run(42);
     assert!(report.lost_writes > 0);
     assert!(report.lost[0].contains("last-write-wins keeps the later clock"), "{}", report.lost[0]);
 }
@@ -99,7 +99,7 @@ fn last_write_wins_loses_acknowledged_writes_and_the_report_explains_it() {
 #[ignore = "second tier: slow"]
 fn last_write_wins_in_one_bucket_loses_no_writes_in_others() {
     for seed in [1, 2, 42] {
-        let report = run(&load("studies/one-bucket-lets-clocks-decide.toml"), seed);
+        let report = load("studies/one-bucket-lets-clocks-decide.toml").run(seed);
         assert!(!report.lost.is_empty());
         assert!(report.lost.iter().all(|lost| lost.contains("carts-1/")), "{:#?}", report.lost);
     }
@@ -110,7 +110,7 @@ fn last_write_wins_in_one_bucket_loses_no_writes_in_others() {
 fn the_scenario_and_the_swarm_find_a_coordinator_that_reuses_dots() {
     let flaw = Some(Flaw::AmnesiaReusesActor);
     let scenario = Scenario { flaw, ..load("shopping-cart.toml") };
-    let found = fuzz(0..100, 2, FailurePolicy::Stop, |_| scenario.clone(), |_| true);
+    let found = fuzz(0..100, 2, FailurePolicy::Stop, |seed| Some(scenario.run(seed)), |_| true);
     assert!(!found.failures.is_empty(), "the cart scenario does not see the flaw");
     let is_explained = |report: &Report| {
         !report.expectations_hold
@@ -120,7 +120,7 @@ fn the_scenario_and_the_swarm_find_a_coordinator_that_reuses_dots() {
         0..400,
         2,
         FailurePolicy::KeepGoing,
-        |seed| Scenario { flaw, ..swarm::scenario(seed) },
+        |seed| Some(swarm::scenario(seed).with_flaw(flaw).run(seed)),
         |report| !is_explained(report),
     );
     assert!(swarm.failures.iter().any(is_explained), "the swarm does not see the flaw lose a write");
@@ -133,10 +133,15 @@ fn the_scenario_and_the_swarm_find_a_coordinator_that_reuses_dots() {
 fn a_late_forward_that_undoes_a_later_write_is_found_and_explained() {
     let flaw = Some(Flaw::LateForwardIsNew);
     let scenario = load("regressions/late-forward-undoes-a-later-write.toml");
-    let report = run(&Scenario { flaw, ..scenario }, 1);
-    assert!(report.promises[&Promise::NoUndo].count > 0 && report.lost_writes == 1, "{report}");
-    let found =
-        fuzz(0..100, 2, FailurePolicy::Stop, |seed| Scenario { flaw, ..swarm::scenario(seed) }, |_| true);
+    let report = Scenario { flaw, ..scenario }.run(1);
+    assert!(report.violations_of(Promise::NoUndo).unwrap().count > 0 && report.lost_writes == 1, "{report}");
+    let found = fuzz(
+        0..100,
+        2,
+        FailurePolicy::Stop,
+        |seed| Some(swarm::scenario(seed).with_flaw(flaw).run(seed)),
+        |_| true,
+    );
     let report = found.failures.first().expect("the swarm does not see the flaw");
     let symptom = Symptom::of(report).expect("it is red");
     let cause = symptom.cause(report);
@@ -170,7 +175,7 @@ fn regression_scenarios_are_red_without_their_mends() {
 #[ignore = "second tier: slow"]
 fn the_general_swarm_is_green() {
     let campaign =
-        fuzz_by(0..150, 2, FailurePolicy::KeepGoing, |seed| Some(swarm::file(seed).run(seed)), |_| true);
+        fuzz(0..150, 2, FailurePolicy::KeepGoing, |seed| Some(swarm::scenario(seed).run(seed)), |_| true);
     assert_eq!(campaign.seeds, 150);
     assert_eq!(campaign.judgement.rulings().filter(|(_, ruling)| ruling.cases() > 0).count(), 7);
     let failed: Vec<String> =

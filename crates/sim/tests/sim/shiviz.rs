@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
+use cartwheel_sim::internal::swarm;
 use cartwheel_sim::trace::{Format, SHIVIZ_PARSER};
-use cartwheel_sim::{run_recorded, swarm};
 use regex::Regex;
 use serde_json::Value;
 
@@ -34,7 +34,7 @@ fn beginning(step: &Value) -> String {
 #[test]
 #[ignore = "second tier: slow"]
 fn shiviz_reads_valid_vector_clocks() {
-    let (_, recording) = run_recorded(&swarm::scenario(3), 3);
+    let (_, recording) = swarm::scenario(3).run_recorded(3);
     let [shiviz, json] = [Format::Shiviz, Format::JsonLines].map(|format| {
         let mut file = Vec::new();
         recording.write(format, &mut file).unwrap();

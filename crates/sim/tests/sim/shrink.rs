@@ -1,9 +1,9 @@
 use std::cell::Cell;
 
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::cause::Effort;
-use cartwheel_sim::shrink::{Symptom, shrink};
-use cartwheel_sim::{Scenario, run, swarm};
+use cartwheel_sim::internal::cause::Effort;
+use cartwheel_sim::internal::shrink::Symptom;
+use cartwheel_sim::internal::{Scenario, swarm};
 
 use crate::cause::failing;
 
@@ -17,7 +17,7 @@ fn check_shrinking(flaw: Flaw, scenario: Scenario, seed: u64, runs_max: u64) {
         runs.set(runs.get() + 1);
         runs.get() < runs_max
     };
-    let shrunk = shrink(&scenario, seed, &within).expect("the run fails");
+    let shrunk = scenario.shrink_failure(seed, &within).expect("the run fails");
     let small = &shrunk.scenario;
     let nodes = small.cluster.nodes + small.cluster.spares;
     assert_eq!((small.cluster.n, small.cluster.w), (scenario.cluster.n, scenario.cluster.w));
@@ -25,10 +25,10 @@ fn check_shrinking(flaw: Flaw, scenario: Scenario, seed: u64, runs_max: u64) {
     assert!(nodes <= nodes_max && small.fault.len() <= 3 && small.visit.len() <= 10, "{small:?}");
     let seed = small.seed.expect("the seed is in the file");
     let read: Scenario = small.to_file().parse().expect("a scenario");
-    let again = run(&Scenario { flaw, ..read.clone() }, seed);
+    let again = Scenario { flaw, ..read.clone() }.run(seed);
     assert_eq!(again.trace_digest, shrunk.report.trace_digest);
-    assert!(shrunk.symptom.is_in(&again));
-    assert_eq!(Symptom::of(&run(&read, seed)), None, "green without the flaw");
+    assert!(shrunk.failure.is_in(&again));
+    assert_eq!(Symptom::of(&read.run(seed)), None, "green without the flaw");
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn a_cluster_without_fallbacks_keeps_its_homes() {
 
 #[test]
 fn a_green_run_is_not_shrunk() {
-    assert!(shrink(&swarm::scenario(1), 1, &|| true).is_none());
+    assert!(swarm::scenario(1).shrink_failure(1, &|| true).is_none());
 }
 
 /// Each of these has a smaller relative that fails for another reason, such as the only node that loses its disk.
@@ -94,7 +94,7 @@ fn a_shrunk_run_keeps_its_quorums_and_its_kind_of_cause() {
             shrunk.scenario
         );
         let effort = Effort { seeds: Some(0), threads: 1, may_continue: &|| true };
-        let cause = scenario.with_base(shrunk.scenario).explain(&shrunk.report, &effort).unwrap().to_string();
+        let cause = shrunk.scenario.explain(&shrunk.report, &effort).unwrap().to_string();
         assert!(says.iter().all(|words| cause.contains(words)), "{name}: {cause}");
     }
 }

@@ -6,17 +6,17 @@
 
 use std::path::{Path, PathBuf};
 
-use cartwheel_sim::report::Counter;
+use cartwheel_sim::Report;
+use cartwheel_sim::internal::{Counter, Scenario, swarm};
 use cartwheel_sim::scenario::{PlantedBug, Span};
-use cartwheel_sim::{Report, Scenario, ScenarioFile, run, swarm};
 
-fn scenarios(directory: &str) -> Vec<(PathBuf, ScenarioFile)> {
+fn scenarios(directory: &str) -> Vec<(PathBuf, Scenario)> {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sim-scenarios").join(directory);
     let entries = std::fs::read_dir(directory).expect("the directory is there");
     let mut files: Vec<PathBuf> = entries.map(|entry| entry.expect("an entry can be read").path()).collect();
     files.sort();
     let load = |file: PathBuf| {
-        let scenario = ScenarioFile::load(&file).unwrap_or_else(|error| panic!("{error}"));
+        let scenario = Scenario::load(&file).unwrap_or_else(|error| panic!("{error}"));
         (file, scenario)
     };
     files.into_iter().map(load).collect()
@@ -87,13 +87,12 @@ fn a_few_seeds_of_the_swarm_are_green_and_use_all_mechanisms() {
         let duration = Span::from_ns(scenario.duration.ns() / 2);
         Scenario { duration, ..scenario }
     };
-    let reports: Vec<Report> = (12..42).map(|seed| run(&short(seed), seed)).collect();
+    let reports: Vec<Report> = (12..42).map(|seed| short(seed).run(seed)).collect();
     for report in &reports {
         assert!(report.expectations_hold, "swarm seed {}:\n{report}", report.seed);
     }
     for counter in COUNTERS_REQUIRED {
-        let times: u64 =
-            reports.iter().map(|report| report.counters.get(&counter).copied().unwrap_or(0)).sum();
+        let times: u64 = reports.iter().map(|report| report.count_of(counter)).sum();
         assert!(times > 0, "no seed reaches {}", counter.name());
     }
 }

@@ -1,10 +1,11 @@
 //! Tests the verdicts of small runs, in which at most one thing goes wrong.
 
+use cartwheel_sim::Report;
+use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::internal::shrink::Failure;
 use cartwheel_sim::replay::Question;
 use cartwheel_sim::report::Exemption;
 use cartwheel_sim::scenario::Span;
-use cartwheel_sim::shrink::{Symptom, shrink};
-use cartwheel_sim::{Report, Scenario, replay, run, run_and_spell_out};
 
 fn scenario(times: &str, tables: &str) -> Scenario {
     let text = format!("name = \"small\"\nabout = \"\"\n{times}\n[cluster]\nnodes = 3\n{tables}");
@@ -36,7 +37,7 @@ fn the_loss_of_all_copies_is_found_in_every_workload() {
             "[workload.{workload}\nclients = 1\nkeys = 1\nrate = 1\n{WIPES}
             [[visit]]\nat = \"1s\"\nclient = 1\nkey = 0\ndoes = \"add_blindly\"\nwrite = {{ node = 1 }}"
         );
-        let report = run(&scenario("duration = \"5s\"\nsettle = \"30s\"", &tables), 1);
+        let report = scenario("duration = \"5s\"\nsettle = \"30s\"", &tables).run(1);
         assert_eq!(report.verdict, "red", "{workload}");
         assert_eq!(report.judgement.exemptions.get(&Exemption::LastCopyDestroyed), Some(&1), "{report}");
     }
@@ -70,7 +71,7 @@ fn a_delete_that_was_never_executed_does_not_explain_a_loss() {
         crash = {{ at = \"3015ms\", lasts = \"100ms\", node = 1 }}
         {WIPES}"
     );
-    let report = run(&scenario("duration = \"6s\"\nsettle = \"30s\"", &tables), 1);
+    let report = scenario("duration = \"6s\"\nsettle = \"30s\"", &tables).run(1);
     assert_eq!(report.lost_writes, 1, "{:?}", report.explanations());
 }
 
@@ -78,7 +79,7 @@ fn a_delete_that_was_never_executed_does_not_explain_a_loss() {
 fn a_pause_ends_with_all_other_faults() {
     for fault in ["pause", "suspend"] {
         let tables = format!("{CARTS}\n[[fault]]\n{fault} = {{ at = \"4s\", lasts = \"5m\", node = 2 }}");
-        let report = run(&scenario("duration = \"5s\"\nsettle = \"30s\"", &tables), 1);
+        let report = scenario("duration = \"5s\"\nsettle = \"30s\"", &tables).run(1);
         assert_eq!(report.verdict, "green", "{fault}: {:?}", report.explanations());
     }
 }
@@ -89,7 +90,7 @@ fn visits_begin_in_the_order_of_their_times() {
         [workload.cart]\nclients = 1\ncarts = 2\nrate = 1
         [[visit]]\nat = \"4s\"\nclient = 1\ncart = 1\nread = { node = 1 }
         [[visit]]\nat = \"1s\"\nclient = 1\ncart = 0\nread = { node = 1 }";
-    let (_, explicit) = run_and_spell_out(&scenario("duration = \"5s\"\nsettle = \"30s\"", tables), 1);
+    let (_, explicit) = scenario("duration = \"5s\"\nsettle = \"30s\"", tables).run_and_spell_out(1);
     let visits: Vec<_> = explicit.visit.iter().map(|visit| (visit.cart, visit.at)).collect();
     assert_eq!(visits, [(0, Span::from_ms(1_000)), (1, Span::from_ms(4_000))]);
 }
@@ -98,7 +99,7 @@ fn visits_begin_in_the_order_of_their_times() {
 fn a_replay_can_stop_in_the_phase_of_rest() {
     let scenario = scenario("duration = \"2s\"\nsettle = \"5s\"\nrest = \"20s\"", CARTS);
     let question = Question { until: Some(Span::from_ms(8_000)), ..Question::default() };
-    let (situation, _) = replay(&scenario, 1, &question).expect("the run takes 22 seconds");
+    let (situation, _) = scenario.replay(1, &question).expect("the run takes 22 seconds");
     assert!(!situation.is_over);
 }
 
@@ -108,16 +109,16 @@ fn a_replay_can_stop_in_the_phase_of_rest() {
 fn a_shrunk_run_fails_although_it_has_enough_time() {
     let activate = "[[fault]]\nset_type = { at = \"1s\", node = 1, name = \"none\", step = \"activate\" }";
     let failing = scenario("duration = \"3s\"\nsettle = \"30s\"", &format!("{CARTS}{activate}"));
-    let shrunk = shrink(&failing, 1, &|| true).expect("the run fails");
+    let shrunk = failing.shrink_failure(1, &|| true).expect("the run fails");
     let with_time = Scenario { settle: failing.settle, ..shrunk.scenario.clone() };
-    assert_eq!(Symptom::of(&run(&with_time, shrunk.report.seed)), Some(shrunk.symptom));
+    assert_eq!(Failure::of(&with_time.run(shrunk.report.seed)), Some(shrunk.failure));
 }
 
 #[test]
 fn nothing_holds_in_a_run_without_requests() {
     let tables = "[workload.registers]\nkeys = 1\nclients = 1\nthink = { fixed = { value = \"1000s\" } }
         [expect]\navailability_min = 0.5";
-    let report = run(&scenario("duration = \"1s\"\nsettle = \"5s\"", tables), 1);
+    let report = scenario("duration = \"1s\"\nsettle = \"5s\"", tables).run(1);
     assert!(!report.expectations_hold);
     assert!(report.judgement.guarantees.values().all(|ruling| ruling.cases() == 0), "{report}");
     assert!(
@@ -138,7 +139,7 @@ fn replicas_that_nothing_repairs_are_reported_as_different() {
             [workload.{workload}\nclients = 2\nkeys = 5\nrate = 50
             [[fault]]\ncrash = {{ at = \"500ms\", lasts = \"1s\", node = 3 }}"
         );
-        let report = run(&scenario("duration = \"1s\"\nsettle = \"30s\"", &tables), 1);
+        let report = scenario("duration = \"1s\"\nsettle = \"30s\"", &tables).run(1);
         assert!(
             report.expectations_hold && report.diverged_keys > 0 && !report.has_checked("Converge"),
             "{report}"
@@ -151,7 +152,7 @@ fn replicas_that_nothing_repairs_are_reported_as_different() {
 #[ignore = "second tier: slow"]
 fn a_run_does_not_end_while_a_write_is_under_way() {
     let late = "[[fault]]\nlate_link = { at = \"0s\", lasts = \"1s\", from = [1], to = [2], percent = 100, by = \"1h\" }";
-    let report = run(&scenario("duration = \"1s\"\nsettle = \"5s\"", &format!("{CARTS}{late}")), 1);
+    let report = scenario("duration = \"1s\"\nsettle = \"5s\"", &format!("{CARTS}{late}")).run(1);
     assert!(report.expectations_hold && report.simulated_ns > 1_800_000_000_000, "{report}");
 }
 
@@ -160,7 +161,7 @@ fn a_bucket_with_one_value_does_not_turn_off_the_checks_of_others() {
     let tables = format!(
         "{CARTS}buckets = 2\n[[fault]]\nset_props = {{ at = \"0s\", node = 1, bucket = 1, allow_mult = false }}"
     );
-    let report = run(&scenario("duration = \"2s\"\nsettle = \"30s\"", &tables), 1);
+    let report = scenario("duration = \"2s\"\nsettle = \"30s\"", &tables).run(1);
     assert!(
         ["Regular", "ContextTruth", "NoResurrect", "NoUndo"].iter().all(|oracle| report.has_checked(oracle)),
         "{report}"

@@ -1,6 +1,7 @@
 use bytes::Bytes;
 use cartwheel_core::Key;
-use cartwheel_core::replica::{Change, Record, Update, UpdateError};
+use cartwheel_core::internal::{Change, Record, Update};
+use cartwheel_core::replica::UpdateError;
 use cartwheel_core::storage::StorageError;
 use cartwheel_wire::{encode_key, encode_record_amendment, is_amendment};
 use indexmap::map::Entry;

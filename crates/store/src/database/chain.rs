@@ -4,7 +4,7 @@
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use cartwheel_core::replica::Record;
+use cartwheel_core::internal::Record;
 use cartwheel_wire::decode_amended_record;
 
 use super::Slice;

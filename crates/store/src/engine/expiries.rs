@@ -5,7 +5,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cartwheel_core::Key;
-use cartwheel_core::replica::Record;
+use cartwheel_core::internal::Record;
 use cartwheel_core::storage::{Page, StorageError};
 use cartwheel_core::time::WallTime;
 use cartwheel_wire::encode_key;

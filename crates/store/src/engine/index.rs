@@ -17,8 +17,8 @@ use std::ops::Bound;
 use bytes::Bytes;
 use cartwheel_core::Key;
 use cartwheel_core::bucket::Bucket;
+use cartwheel_core::internal::Record;
 use cartwheel_core::listing::{Entry, EntryPage, Indexer, PAGE_BYTES_MAX, Query, Scan, Span};
-use cartwheel_core::replica::Record;
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::{Policy, Value};
 use cartwheel_wire::{decode_index_key, encode_index_key, encode_key, index_key_fits, index_prefix};
@@ -104,7 +104,7 @@ impl Engine {
         RecordChange { key, before, now, .. }: &RecordChange,
     ) {
         // If only the hints have changed, the index entries stay the same.
-        let [old, new] = [before, now].map(|record| record.as_ref().map(|it| (&it.siblings, it.last_dot)));
+        let [old, new] = [before, now].map(|record| record.as_ref().map(|it| (&it.siblings, it.stamp)));
         if old == new {
             return;
         }

@@ -1,7 +1,7 @@
 //! A directory of a release without the index of tombstones gets one when it is opened. The marker that the index is
 //! complete is written last. So if a crash or a damaged block interrupts the building, the next start builds it again.
 
-use cartwheel_core::replica::Record;
+use cartwheel_core::internal::Record;
 
 use super::{Engine, RecordChange, decode_stored};
 use crate::database::{Batch, BatchWriter, EngineError, Keyspace, Slice};

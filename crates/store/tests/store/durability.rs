@@ -1,8 +1,8 @@
 //! Synced updates must survive every kind of stop, and reads must see all applied updates.
 
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
-use cartwheel_core::replica::Update;
-use cartwheel_core::storage::{StorageCompletion, StorageOp, Ticket};
+use cartwheel_core::internal::{StorageCompletion, StorageOp, Update};
+use cartwheel_core::storage::Ticket;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{
     Actor, Dot, Expiry, Policy, SIBLINGS_MAX, Siblings, Value, Version, VersionVector,

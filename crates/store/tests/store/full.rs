@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use cartwheel_core::replica::Update;
-use cartwheel_core::storage::{StorageCompletion, StorageError};
+use cartwheel_core::internal::{StorageCompletion, Update};
+use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::Policy;
 
 use crate::support::{PARTITIONS, TestStore, delete, key, open, put, start, temporary_directory};

@@ -1,9 +1,9 @@
 //! Tests scans of a partition, in which the node finds records that belong to other nodes.
 
 use cartwheel_core::Key;
-use cartwheel_core::replica::Update;
+use cartwheel_core::internal::{StorageCompletion, StorageOp, Update};
 use cartwheel_core::ring::Partition;
-use cartwheel_core::storage::{RecordSummary, StorageCompletion, StorageError, StorageOp};
+use cartwheel_core::storage::{RecordSummary, StorageError};
 use cartwheel_store::PartitionStats;
 use tempfile::TempDir;
 

@@ -2,7 +2,8 @@
 
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::replica::{LastHintAction, Update};
+use cartwheel_core::internal::Update;
+use cartwheel_core::replica::LastHintAction;
 
 use crate::support::{HOME, TestStore, delete, key, new_store, open, put, start};
 

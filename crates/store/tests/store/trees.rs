@@ -2,9 +2,10 @@
 
 use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::{Leaf, MerkleTree, TreeHash, TreeNode};
-use cartwheel_core::replica::{LastHintAction, Update};
+use cartwheel_core::internal::{StorageCompletion, StorageOp, Update};
+use cartwheel_core::replica::LastHintAction;
 use cartwheel_core::ring::Partition;
-use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp};
+use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::{Digest, Siblings};
 use tempfile::TempDir;
 

@@ -1,7 +1,7 @@
 //! Describes a record by its difference from the record that it replaces.
 
 use bytes::Bytes;
-use cartwheel_core::replica::Record;
+use cartwheel_core::internal::Record;
 use cartwheel_core::version::Siblings;
 
 use super::{

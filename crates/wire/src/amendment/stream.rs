@@ -7,10 +7,9 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use cartwheel_core::datatype::DataType;
-use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
-use cartwheel_core::storage::StorageCompletion;
+use cartwheel_core::internal::{Input, Message, StorageCompletion};
+use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
 use cartwheel_core::version::{Actor, Dot, Siblings};
-use cartwheel_core::{Input, NodeInput};
 
 use super::{
     decode_amendment, decode_value, encode_difference, has_large_value, is_amendment, large_values,
@@ -39,16 +38,14 @@ macro_rules! message_with {
 
 macro_rules! input_with {
     ($state:ident) => {
-        NodeInput::Base(
-            Input::Peer { message: message_with!($state), .. }
-                | Input::Storage(
-                    StorageCompletion::Read { result: Ok($state), .. }
-                        | StorageCompletion::Applied {
-                            result: Ok(Ok(cartwheel_core::replica::Change { siblings: $state, .. })),
-                            ..
-                        },
-                ),
-        )
+        Input::Peer { message: message_with!($state), .. }
+            | Input::Storage(
+                StorageCompletion::Read { result: Ok($state), .. }
+                    | StorageCompletion::Applied {
+                        result: Ok(Ok(cartwheel_core::internal::Change { siblings: $state, .. })),
+                        ..
+                    },
+            )
     };
 }
 
@@ -92,7 +89,7 @@ impl AmendmentWriter {
     }
 
     /// Returns `None` if the input has no large values.
-    pub fn encode_input(&mut self, input: &NodeInput) -> Option<Vec<u8>> {
+    pub fn encode_input(&mut self, input: &Input) -> Option<Vec<u8>> {
         let mut rest =
             matches!(input, input_with!(state) if has_large_value(state)).then(|| input.clone())?;
         let input_with!(state) = &mut rest else { return None };
@@ -157,7 +154,7 @@ impl AmendmentReader {
         Ok(message)
     }
 
-    pub fn decode_input(&mut self, bytes: Bytes) -> Result<NodeInput, DecodeError> {
+    pub fn decode_input(&mut self, bytes: Bytes) -> Result<Input, DecodeError> {
         if !is_amendment(&bytes) {
             return decode_input(bytes);
         }

@@ -6,11 +6,10 @@ use std::time::Duration;
 
 use cartwheel_core::datatype::Mutation;
 use cartwheel_core::id::{CallId, NodeId, RequestId};
+use cartwheel_core::internal::Input;
 use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::version::Value;
-use cartwheel_core::{
-    ClientOp, ClientRequest, ClockReading, Condition, Input, NodeInput, ReadOptions, WriteOptions,
-};
+use cartwheel_core::{ClientOp, ClientRequest, ClockReading, Condition, ReadOptions, WriteOptions};
 
 use super::common::{decode_quorum, encode_quorum, optional_quorum};
 use super::{Result, choice, from_halves, narrow_optional, optional, required, to_halves, to_nanos};
@@ -30,33 +29,22 @@ impl From<&Input> for proto::Input {
             }
             Input::Storage(completion) => Kind::Storage(completion.into()),
             Input::Timeout => Kind::Timeout(()),
+            Input::GetForWrite(request) => Kind::GetForWrite(request.into()),
+            Input::Clock(reading) => Kind::Clock(proto::ClockReading {
+                peer: reading.peer.0,
+                asked_monotonic_ns: reading.asked.monotonic.0,
+                asked_wall_us: reading.asked.wall.0,
+                shown_us: reading.shown.0,
+            }),
         };
         Self { kind: Some(kind) }
     }
 }
 
-impl From<&NodeInput> for proto::Input {
-    fn from(input: &NodeInput) -> Self {
-        let kind = match input {
-            NodeInput::Base(input) => return input.into(),
-            NodeInput::GetForWrite(request) => Some(Kind::GetForWrite(request.into())),
-            NodeInput::Clock(reading) => Some(Kind::Clock(proto::ClockReading {
-                peer: reading.peer.0,
-                asked_monotonic_ns: reading.asked.monotonic.0,
-                asked_wall_us: reading.asked.wall.0,
-                shown_us: reading.shown.0,
-            })),
-            // The compiler does not report a new input here. A reader refuses it until it has an arm.
-            _ => None,
-        };
-        Self { kind }
-    }
-}
-
-impl TryFrom<proto::Input> for NodeInput {
+impl TryFrom<proto::Input> for Input {
     type Error = DecodeError;
     fn try_from(proto::Input { kind }: proto::Input) -> Result<Self> {
-        Ok(Self::Base(match choice("input.kind", kind)? {
+        Ok(match choice("input.kind", kind)? {
             Kind::Client(request) => Input::Client(request.try_into()?),
             Kind::Admin(request) => Input::Admin(request.try_into()?),
             Kind::Listing(request) => Input::Coverage(request.try_into()?),
@@ -65,12 +53,12 @@ impl TryFrom<proto::Input> for NodeInput {
             }
             Kind::Storage(completion) => Input::Storage(completion.try_into()?),
             Kind::Timeout(()) => Input::Timeout,
-            Kind::GetForWrite(request) => return request.try_into().map(Self::GetForWrite),
+            Kind::GetForWrite(request) => Input::GetForWrite(request.try_into()?),
             Kind::Clock(proto::ClockReading { peer, asked_monotonic_ns, asked_wall_us, shown_us }) => {
                 let asked = Now { monotonic: Instant(asked_monotonic_ns), wall: WallTime(asked_wall_us) };
-                return Ok(Self::Clock(ClockReading::new(NodeId(peer), asked, WallTime(shown_us))));
+                Input::Clock(ClockReading::new(NodeId(peer), asked, WallTime(shown_us)))
             }
-        }))
+        })
     }
 }
 

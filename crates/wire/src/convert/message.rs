@@ -3,10 +3,10 @@ use std::sync::Arc;
 use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::{LEAVES_PER_STEP, Leaf, TreeHash, TreeNode};
 use cartwheel_core::id::{NodeId, OpId, StoreId};
+use cartwheel_core::internal::Message;
 use cartwheel_core::membership::{BootConflict, BootId, ClusterDigest, StoreMark};
 use cartwheel_core::message::{
-    AntiEntropyMessage, LivenessMessage, MembershipMessage, Message, ReapMessage, ReplicaError,
-    ReplicaMessage,
+    AntiEntropyMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaError, ReplicaMessage,
 };
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::StorageError;

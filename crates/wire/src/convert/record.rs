@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use cartwheel_core::id::RequestId;
-use cartwheel_core::replica::Record;
+use cartwheel_core::internal::{Record, join_dot_and_stamp, split_dot_and_stamp};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Expiry, Siblings, Value, Version, VersionVector};
 
@@ -13,10 +13,10 @@ use crate::error::DecodeError;
 use crate::proto::{self, version};
 
 impl From<&Record> for proto::Record {
-    fn from(Record { siblings, last_dot, hints }: &Record) -> Self {
+    fn from(Record { siblings, last_dot, stamp, hints }: &Record) -> Self {
         Self {
             siblings: Some(siblings.into()),
-            last_dot: last_dot.as_ref().map(Into::into),
+            last_dot: join_dot_and_stamp(*last_dot, *stamp).as_ref().map(Into::into),
             hints: encode_nodes(hints),
         }
     }
@@ -25,11 +25,12 @@ impl From<&Record> for proto::Record {
 impl TryFrom<proto::Record> for Record {
     type Error = DecodeError;
     fn try_from(proto::Record { siblings, last_dot, hints }: proto::Record) -> Result<Self> {
-        let (siblings, last_dot) = (required("record.siblings", siblings)?, optional(last_dot)?);
+        let siblings = required("record.siblings", siblings)?;
+        let (last_dot, stamp) = split_dot_and_stamp(optional(last_dot)?);
         let mut hints = decode_nodes(hints)?;
         hints.sort_unstable();
         hints.dedup();
-        Ok(Self { siblings, last_dot, hints })
+        Ok(Self { siblings, last_dot, stamp, hints })
     }
 }
 

@@ -6,8 +6,9 @@ use bytes::{Bytes, BytesMut};
 use cartwheel_core::Key;
 use cartwheel_core::datatype::{Mutation, Op, SetOp};
 use cartwheel_core::id::{NodeId, OpId, RequestId, StoreId};
-use cartwheel_core::message::{Message, ReplicaMessage};
-use cartwheel_core::replica::{Record, Update, Write, WriteContent};
+use cartwheel_core::internal::{Message, Record, Update};
+use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Expiry, Policy};
 use cartwheel_wire::{

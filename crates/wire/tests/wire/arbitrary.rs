@@ -12,6 +12,7 @@ use cartwheel_core::anti_entropy::{Leaf, TreeHash, TreeNode};
 use cartwheel_core::bucket::{Bucket, BucketType, Datatype, Props};
 use cartwheel_core::datatype::Mutation;
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId, StoreId};
+use cartwheel_core::internal::{Change as RecordChange, Input, Message, Record, Stamp, StorageCompletion};
 use cartwheel_core::listing::{
     Entry, EntryPage, Listing, ListingMessage, ListingOp, ListingRequest, Query, Refusal as ListingRefusal,
     Scan, Span,
@@ -21,21 +22,21 @@ use cartwheel_core::membership::{
     Progress, Register, Share,
 };
 use cartwheel_core::message::{
-    AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, Message, ReapMessage,
-    ReplicaError, ReplicaMessage,
+    AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaError,
+    ReplicaMessage,
 };
 use cartwheel_core::read_policy::ReadPolicy;
-use cartwheel_core::replica::{Change as RecordChange, HintTotal, Record, UpdateError, WriteContent};
+use cartwheel_core::replica::{HintTotal, UpdateError, WriteContent};
 use cartwheel_core::ring::{Partition, Phase, Ring, RingEpoch, RingVersion};
-use cartwheel_core::storage::{Page, RecordSummary, StorageCompletion, StorageError, Ticket};
+use cartwheel_core::storage::{Page, RecordSummary, StorageError, Ticket};
 use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::version::{
     Actor, Context, Digest, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector,
 };
 use cartwheel_core::{
     AdminOp, AdminRequest, Answer, Boot, ClientError, ClientOp, ClientRequest, ClockReading, Condition,
-    Config, Input, InvalidRequest, Key, Needs, NodeConfig, NodeInput, Quorum, QuorumKind, ReadOptions,
-    RepairMechanisms, UnmetCondition, WriteOptions,
+    Config, InvalidRequest, Key, Needs, NodeConfig, Quorum, QuorumKind, ReadOptions, RepairMechanisms,
+    UnmetCondition, WriteOptions,
 };
 use quickcheck::{Arbitrary, Gen};
 
@@ -59,7 +60,7 @@ newtypes! {
     AnyContext(Context) = context;
     AnyKey(Key) = key;
     AnyCluster(Cluster) = cluster;
-    AnyInput(NodeInput) = node_input;
+    AnyInput(Input) = node_input;
     AnyConfig(NodeConfig) = node_config;
     AnyBoot(Boot) = boot;
 }
@@ -142,11 +143,20 @@ fn siblings(g: &mut Gen) -> Siblings {
     Siblings::from_versions(list(g, version))
 }
 
+fn dot_or_stamp(g: &mut Gen) -> (Option<Dot>, Option<Stamp>) {
+    if below(g, 4) == 0 {
+        let due = WallTime(any::<u64>(g).max(1));
+        return (None, Some(Stamp::new(Digest(any(g)), any(g), due)));
+    }
+    (option(g, dot), None)
+}
+
 fn record(g: &mut Gen) -> Record {
     let mut hints = list(g, node);
     hints.sort_unstable();
     hints.dedup();
-    Record { siblings: siblings(g), last_dot: option(g, dot), hints }
+    let (last_dot, stamp) = dot_or_stamp(g);
+    Record { siblings: siblings(g), last_dot, stamp, hints }
 }
 
 fn replica_error(g: &mut Gen) -> ReplicaError {
@@ -583,7 +593,10 @@ fn completion(g: &mut Gen) -> StorageCompletion {
         2 => Err(UpdateError::Mutation(refusal(g))),
         3 => Err(UpdateError::Spent),
         4 => Err(UpdateError::SiblingsTooLarge { bytes: any(g) }),
-        _ => Ok(RecordChange { siblings: siblings(g), dot: option(g, dot), newly_owed: list(g, node) }),
+        _ => {
+            let (dot, stamp) = dot_or_stamp(g);
+            Ok(RecordChange { siblings: siblings(g), dot, stamp, newly_owed: list(g, node) })
+        }
     };
     let name = |g: &mut Gen| RecordSummary { digest: option(g, |g| Digest(any(g))), is_owed: any(g) };
     match below(g, 12) {
@@ -623,12 +636,12 @@ fn input(g: &mut Gen) -> Input {
     }
 }
 
-fn node_input(g: &mut Gen) -> NodeInput {
+fn node_input(g: &mut Gen) -> Input {
     match input(g) {
-        Input::Client(request) if below(g, 4) == 0 => NodeInput::GetForWrite(request),
+        Input::Client(request) if below(g, 4) == 0 => Input::GetForWrite(request),
         Input::Timeout if any(g) => {
             let asked = Now { monotonic: Instant(any(g)), wall: WallTime(any(g)) };
-            NodeInput::Clock(ClockReading::new(node(g), asked, WallTime(any(g))))
+            Input::Clock(ClockReading::new(node(g), asked, WallTime(any(g))))
         }
         input => input.into(),
     }

@@ -10,16 +10,16 @@ use cartwheel_core::anti_entropy::{Leaf, TreeHash, TreeNode};
 use cartwheel_core::bucket::{Bucket, BucketType, Datatype, Props};
 use cartwheel_core::datatype::{Count, Counter, DataType, DeferredRemovals, RecentRequest, Set, State};
 use cartwheel_core::id::{NodeId, OpId, RequestId, StoreId};
+use cartwheel_core::internal::{Message, Record};
 use cartwheel_core::listing::{Entry, EntryPage, ListingMessage, Query, Refusal, Scan, Span};
 use cartwheel_core::membership::{
     Change, Cluster, ClusterDigest, Contact, Departure, LastBoot, Member, MemberStatus, MetadataValue,
     Progress, Register, Share,
 };
 use cartwheel_core::message::{
-    AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, Message, ReapMessage,
-    ReplicaError, ReplicaMessage,
+    AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaError,
+    ReplicaMessage,
 };
-use cartwheel_core::replica::Record;
 use cartwheel_core::ring::{Partition, Phase, Ring, RingEpoch, RingVersion};
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::time::WallTime;
@@ -77,8 +77,12 @@ const SIBLINGS: &str = concat!(
 
 #[test]
 fn a_record() {
-    let record =
-        Record { siblings: siblings(), last_dot: Some(dot(1, 2)), hints: vec![NodeId(7), NodeId(8)] };
+    let record = Record {
+        siblings: siblings(),
+        last_dot: Some(dot(1, 2)),
+        stamp: None,
+        hints: vec![NodeId(7), NodeId(8)],
+    };
     let bytes = encode_record(&record).expect("the value is within the limits");
     assert_eq!(
         hex(&bytes),

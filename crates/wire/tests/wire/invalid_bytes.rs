@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use cartwheel_core::Key;
 use cartwheel_core::id::OpId;
-use cartwheel_core::message::{Message, ReplicaMessage};
-use cartwheel_core::replica::Record;
+use cartwheel_core::internal::{Message, Record};
+use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::version::{Context, Dot, VersionVector};
 use cartwheel_wire::{
     DecodeError, decode_cluster, decode_context, decode_key, decode_message, decode_record, encode_cluster,

@@ -6,17 +6,18 @@ use cartwheel_core::bucket::{
     Bucket, BucketType, OTHERS_BYTES_OF_ALL_MAX, PROPS_BUCKETS_MAX, PROPS_NAME_BYTES_MAX, Props, TYPES_MAX,
 };
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId, StoreId};
+use cartwheel_core::internal::{Input, Message, Record};
 use cartwheel_core::listing::{ENTRIES_PER_PAGE_MAX, Entry, EntryPage, ListingMessage, Query, Scan};
 use cartwheel_core::membership::{
     Change, Cluster, Contact, LastBoot, METADATA_BYTES_MAX, METADATA_ENTRIES_MAX, METADATA_NAME_BYTES_MAX,
     Member, Register,
 };
-use cartwheel_core::message::{AntiEntropyMessage, Message, ReapMessage, ReplicaMessage};
-use cartwheel_core::replica::{REAP_BATCH_MAX, Record};
+use cartwheel_core::message::{AntiEntropyMessage, ReapMessage, ReplicaMessage};
+use cartwheel_core::replica::REAP_BATCH_MAX;
 use cartwheel_core::ring::{Partition, Ring, RingEpoch};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Context, Digest, Dot, Expiry, Siblings, Value, Version, VersionVector};
-use cartwheel_core::{AdminOp, AdminRequest, Input, Key};
+use cartwheel_core::{AdminOp, AdminRequest, Key};
 use cartwheel_wire::limits::{
     ADDRESS_BYTES_MAX, BUCKETS_MAX, CLUSTER_BYTES_MAX, KEY_BYTES_MAX, LIVES_MAX, MEMBERS_MAX,
     MESSAGE_BYTES_MAX, NAME_BYTES_MAX, NODES_MAX, PARTITIONS_MAX, SIBLINGS_MAX, STORES_MAX, SWIM_BYTES_MAX,
@@ -53,6 +54,7 @@ fn values_at_the_limits_are_accepted() {
     let full = Record {
         siblings: siblings(SIBLINGS_MAX),
         last_dot: None,
+        stamp: None,
         hints: (0..NODES_MAX as u64).map(NodeId).collect(),
     };
     let bytes = encode_record(&full).expect("a record at the limit is accepted");

@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId, StoreId};
-use cartwheel_core::message::{Message, ReplicaMessage};
-use cartwheel_core::replica::Change;
-use cartwheel_core::storage::{StorageCompletion, Ticket};
+use cartwheel_core::internal::{Change, Input, Message, StorageCompletion};
+use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::storage::Ticket;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Dot, Expiry, Siblings, Value, Version, VersionVector};
-use cartwheel_core::{ClientOp, ClientRequest, Input, Key, NodeInput, WriteOptions};
+use cartwheel_core::{ClientOp, ClientRequest, Key, WriteOptions};
 use cartwheel_wire::{
     SplitMessage, decode_boot, decode_cluster, decode_config, decode_context, decode_input, decode_key,
     decode_message, decode_record, encode_boot, encode_cluster, encode_config, encode_context, encode_input,
@@ -18,7 +18,7 @@ use crate::arbitrary::{AnyBoot, AnyCluster, AnyConfig, AnyContext, AnyInput, Any
 use crate::golden;
 
 /// Encodes `input` without its large values, and inserts them again.
-fn join_values(input: &NodeInput, message: Option<&Bytes>) -> Bytes {
+fn join_values(input: &Input, message: Option<&Bytes>) -> Bytes {
     let mut split = SplitMessage::default();
     put_input(&mut split, input, message);
     let mut joined = split.bytes.clone();
@@ -43,7 +43,7 @@ fn the_large_values_of_frequent_inputs_are_not_copied() {
     let (siblings, ticket) = (Siblings::from_versions(vec![version]), Ticket(1));
     let reply = ReplicaMessage::ReadReply { op: OpId(1), result: Ok(siblings.clone()) };
     let bytes = encode_message(&Message::Replica(reply));
-    let change = Change { siblings: siblings.clone(), dot: None, newly_owed: Vec::new() };
+    let change = Change { siblings: siblings.clone(), dot: None, stamp: None, newly_owed: Vec::new() };
     let op = ClientOp::Put { context: Context::EMPTY, value, options: WriteOptions::default() };
     let key = Key::new(b"carts", b"alice");
     for input in [

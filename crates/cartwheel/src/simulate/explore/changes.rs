@@ -1,8 +1,7 @@
 //! Applies the changes of a "what if" to a scenario.
 
-use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::scenario::{Fault, Probability, Span};
-use cartwheel_sim::trace::fault_name;
+use cartwheel_sim::internal::{Fault, Scenario, fault_name};
+use cartwheel_sim::scenario::{Probability, Span};
 use serde::Deserialize;
 
 /// `fault` is a place in the list of the original run. Nodes count from 1.
@@ -24,7 +23,7 @@ pub struct Strike {
 }
 
 /// Returns the changed scenario, and each change in words.
-pub fn apply(original: &ScenarioFile, changes: &[Change]) -> Result<(ScenarioFile, Vec<String>), String> {
+pub fn apply(original: &Scenario, changes: &[Change]) -> Result<(Scenario, Vec<String>), String> {
     let mut faults: Vec<Option<Fault>> = original.fault.iter().cloned().map(Some).collect();
     let time = |us: u64| match Span::from_ns(us.saturating_mul(1_000)) {
         at if at < original.duration => Ok(at),
@@ -70,7 +69,7 @@ pub fn apply(original: &ScenarioFile, changes: &[Change]) -> Result<(ScenarioFil
     // These minimums are about the faults of the original.
     changed.expect.happened.clear();
     changed.expect.availability_min = Probability::default();
-    ScenarioFile::parse("what-if.toml", &changed.to_file())
+    Scenario::parse("what-if.toml", &changed.to_file())
         .map_err(|error| format!("The changed scenario is not valid: {error}"))?;
     Ok((changed, lines))
 }

@@ -6,11 +6,12 @@ use std::path::PathBuf;
 use std::sync::OnceLock;
 
 use bytes::Bytes;
-use cartwheel_sim::cause::{Cause, Effort};
+use cartwheel_sim::Report;
+use cartwheel_sim::internal::cause::{Cause, Effort};
+use cartwheel_sim::internal::{Counter, Scenario};
 use cartwheel_sim::report::page::events_json;
-use cartwheel_sim::report::{Counter, percent};
+use cartwheel_sim::report::percent;
 use cartwheel_sim::scenario::Origin;
-use cartwheel_sim::{Report, ScenarioFile};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -22,9 +23,9 @@ use crate::common::output::{print_line, shell_path};
 const EVENTS_MAX: u64 = 1_500_000;
 
 pub struct Explorer {
-    pub scenario: ScenarioFile,
+    pub scenario: Scenario,
     /// The same run, with all its faults listed.
-    pub listed: ScenarioFile,
+    pub listed: Scenario,
     pub report: Report,
     pub page: Bytes,
     pub cause: OnceLock<Option<Cause>>,
@@ -83,7 +84,7 @@ impl Explorer {
         }))
     }
 
-    fn save(&self, mut changed: ScenarioFile, lines: &[String]) -> Result<Value, String> {
+    fn save(&self, mut changed: Scenario, lines: &[String]) -> Result<Value, String> {
         let report = changed.run(self.report.seed);
         std::fs::create_dir_all(&self.directory).map_err(|error| cannot_write(&self.directory, &error))?;
         let stem = name_of_run(&report.scenario, report.seed);
@@ -119,10 +120,10 @@ pub fn outcome(report: &Report, lines: &[String]) -> Value {
     let rows = [
         ("writes lost", format!("{} of {}", report.lost_writes, report.acked_writes)),
         ("broken", if broken.is_empty() { "none".into() } else { broken.join(" ") }),
-        ("stale reads", report.count(Counter::StaleReads).to_string()),
+        ("stale reads", report.count_of(Counter::StaleReads).to_string()),
         ("availability", percent(report.availability).replace(' ', "\u{a0}")),
         ("put, p99", format!("{:.1} ms", report.puts.latency.p99_us as f64 / 1e3)),
-        ("hints", report.count(Counter::HintsStored).to_string()),
+        ("hints", report.count_of(Counter::HintsStored).to_string()),
         ("digest", report.trace_digest[..8].into()),
     ];
     json!({ "verdict": report.verdict, "summary": report.summary(), "rows": rows, "lines": lines })

@@ -3,11 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cartwheel_core::Key;
 use cartwheel_core::id::{NodeId, StoreId};
-use cartwheel_core::replica::{LastHintAction, Update};
-use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest, Ticket};
+use cartwheel_core::internal::{Event, Input, Output, StorageCompletion, StorageOp, StorageRequest, Update};
+use cartwheel_core::replica::LastHintAction;
+use cartwheel_core::storage::Ticket;
 use cartwheel_core::version::{Dot, Siblings};
-use cartwheel_core::{Event, Input, Key, Output};
 
 pub struct RecordedKey {
     key: Key,
@@ -112,7 +113,7 @@ impl RecordedKey {
             }
             StorageCompletion::Applied { ticket, result } => {
                 if let (Some(Some(update)), Ok(Ok(change))) = (self.pending.remove(ticket), result) {
-                    self.last_dot = change.dot.or(self.last_dot).filter(|_| !update.is_stamp());
+                    self.last_dot = change.dot.or(self.last_dot).filter(|_| change.stamp.is_none());
                     let is_deleted = self.deletes_record(&update);
                     self.siblings =
                         Some(if is_deleted { Siblings::default() } else { change.siblings.clone() });
@@ -152,7 +153,7 @@ impl RecordedKey {
 #[cfg(test)]
 mod tests {
     use cartwheel_core::id::RequestId;
-    use cartwheel_core::replica::Change;
+    use cartwheel_core::internal::Change;
     use cartwheel_core::time::WallTime;
     use cartwheel_core::version::{Actor, Expiry, Policy, Value, Version, VersionVector};
 
@@ -198,7 +199,7 @@ mod tests {
         recorded.on_start(store);
         let update = Update::Merge { siblings: one_version(), owed: None, policy: Policy::KeepSiblings };
         recorded.on_output(&request(5, StorageOp::Apply { key: key.clone(), update }));
-        let change = Change { siblings: one_version(), dot: None, newly_owed: Vec::new() };
+        let change = Change { siblings: one_version(), dot: None, stamp: None, newly_owed: Vec::new() };
         let applied = StorageCompletion::Applied { ticket: Ticket(5), result: Ok(Ok(change)) };
         recorded.on_input(&Input::Storage(applied));
         recorded.on_start(store);

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
 
+use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::message::{MembershipMessage, Message};
+use cartwheel_core::internal::{Input, Message, Node};
+use cartwheel_core::message::MembershipMessage;
 use cartwheel_core::time::{Instant, Now};
-use cartwheel_core::{Input, Key, Node, NodeInput};
 use cartwheel_flight::{BootRecording, Item, Outcome, RecordingSet, Segment, re_execute};
 use cartwheel_sim::trace::{TraceFilter, TraceMerger};
 
@@ -71,15 +72,15 @@ impl PlacedBoot {
         let (outcome, core) = re_execute(boot, until, &mut |step| {
             let at_ns = self.at_ns(step.now);
             ends_ns = at_ns;
-            let input = step.input.and_then(NodeInput::to_base);
+            let input = step.input.and_then(Input::traced);
             for key in &mut *recorded_keys {
                 input.iter().for_each(|input| key.on_input(input));
                 step.outputs.iter().for_each(|output| key.on_output(output));
             }
             input.iter().for_each(|input| add_names(names, input));
             if let Some(merger) = merger.as_deref_mut().filter(|merger| merger.may_show(at_ns, MARGIN_NS)) {
-                input.iter().for_each(|input| merger.add_input(at_ns, node, input));
-                step.outputs.iter().for_each(|output| merger.add_output(at_ns, node, output));
+                input.iter().for_each(|input| merger.push_input(at_ns, node, input));
+                step.outputs.iter().for_each(|output| merger.push_output(at_ns, node, output));
                 if sampled_ns.is_none_or(|sampled| at_ns >= sampled + SAMPLE_INTERVAL_NS) {
                     sampled_ns = Some(at_ns);
                     let hints = step.node.map(|node| node.status().hints()).unwrap_or_default();

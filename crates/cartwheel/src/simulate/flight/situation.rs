@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::Node;
 use cartwheel_core::version::{Value, Version};
-use cartwheel_core::{Key, Node};
 use cartwheel_sim::replay::{HomeHints, KeyPlace, NodeState, RecordState, VersionState, View};
 use cartwheel_sim::trace::{data_type_in_words, text_of};
 use serde::Serialize;
@@ -141,7 +142,7 @@ fn node_situation(
             boot: replayed.boot.origin.boot,
             record: record_state,
             hints: hints.collect(),
-            view: core.filter(|_| is_up).map(View::of),
+            view: core.filter(|_| is_up).map(|core| View::of_status(core.status())),
         },
     }
 }

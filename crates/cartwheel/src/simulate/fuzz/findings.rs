@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cartwheel_sim::Report;
-use cartwheel_sim::cause::Cause;
-use cartwheel_sim::fuzz::Campaign;
-use cartwheel_sim::shrink::Symptom;
+use cartwheel_sim::internal::cause::Cause;
+use cartwheel_sim::internal::fuzz::Campaign;
+use cartwheel_sim::internal::shrink::Symptom;
 use serde::Serialize;
 
 use crate::simulate::shrink::ShrunkFile;

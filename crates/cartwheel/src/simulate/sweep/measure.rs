@@ -2,9 +2,9 @@
 
 use std::fmt::Debug;
 
+use cartwheel_sim::internal::{Counter, Promise};
 use cartwheel_sim::report::{
-    Counter, Exemption, Guarantee, Measurements, NodeLoad, Promise, Quantiles, Report, Requests, Ruling,
-    Traffic,
+    Exemption, Guarantee, Measurements, NodeLoad, Quantiles, Report, Requests, Ruling, Traffic,
 };
 
 use crate::simulate::data_file::frame::{Cell, Column, Kind, count};
@@ -58,11 +58,11 @@ pub fn measures() -> Vec<Measure> {
             // The simulator does not recognize stale reads and false conflicts of data types. Only runs with data types have the
             // promise `Merged`.
             let is_known = ![Counter::StaleReads, Counter::FalseConflicts].contains(&counter)
-                || !report.promises.contains_key(&Promise::Merged);
-            if is_known { count(report.count(counter)) } else { Cell::Null }
+                || report.violations_of(Promise::Merged).is_none();
+            if is_known { count(report.count_of(counter)) } else { Cell::Null }
         })
     }));
-    all.extend(Promise::ALL.map(promise_measure));
+    all.extend(Promise::ALL.iter().copied().filter(|promise| promise.is_universal()).map(promise_measure));
     all.push(Measure::new("trace_digest", Kind::Text, |report| report.trace_digest.as_str().into()));
     all.extend([Promise::Merged, Promise::NoUndo, Promise::Expires].map(promise_measure));
     for guarantee in Guarantee::ALL {
@@ -216,7 +216,7 @@ mod tests {
         let measures = measures();
         let stale = measures.iter().find(|measure| measure.column.name == "stale_reads").unwrap();
         assert_eq!(stale.cell(&Report::default()), count(0));
-        let promises = [(Promise::Merged, Violations::default())].into();
+        let promises = [(cartwheel_sim::Promise::Merged, Violations::default())].into();
         assert_eq!(stale.cell(&Report { promises, ..Report::default() }), Cell::Null);
     }
 

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::path::Path;
 
-use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::internal::Scenario;
 use serde::Deserialize;
 use toml::de::DeTable;
 use toml::{Table, Value};
@@ -21,7 +21,7 @@ const COMBINATIONS_MAX: usize = 100_000;
 
 /// All runs of a sweep: each combination of values with each seed. The values of the first setting change least often.
 pub struct Plan {
-    scenarios: Vec<ScenarioFile>,
+    scenarios: Vec<Scenario>,
     settings: Vec<Vec<Cell>>,
     seeds: Range<u64>,
     measures: Vec<Measure>,
@@ -113,7 +113,7 @@ fn varied_scenario(
     base: &Table,
     varied: &[VariedSetting],
     combination: &[usize],
-) -> Result<ScenarioFile, String> {
+) -> Result<Scenario, String> {
     let mut scenario = Value::Table(base.clone());
     let mut settings = Vec::new();
     for (vary, &index) in varied.iter().zip(combination) {
@@ -122,7 +122,7 @@ fn varied_scenario(
     }
     let with = if settings.is_empty() { String::new() } else { format!(" with {}", settings.join(", ")) };
     let Value::Table(table) = scenario else { unreachable!("a setting cannot replace the whole file") };
-    ScenarioFile::of_table(&format!("{file}{with}"), &table).map_err(|error| error.to_string())
+    Scenario::of_table(&format!("{file}{with}"), &table).map_err(|error| error.to_string())
 }
 
 /// Each combination contains the index of a value for each setting.

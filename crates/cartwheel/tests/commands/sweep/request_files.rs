@@ -69,7 +69,7 @@ fn an_assumed_unit_and_a_doubtful_key_are_named_once() {
     let directory = directory();
     write(directory.path(), "a.csv", "ts,key,op\n1709287200000,7.0,put\n1709287200100,8.0,get\n");
     let output = sweep(directory.path(), &["study/played.toml", "--vary", "r=1,2", "--seeds", "1"]);
-    let warnings = String::from_utf8(output.stderr).unwrap();
+    let warnings = crate::messages(&output.stderr);
     let [unit, key] = Vec::from_iter(warnings.lines())[..] else { panic!("{warnings}") };
     assert!(unit.starts_with("warning: study/a.csv: `ts` is read as milliseconds since 1970"), "{unit}");
     assert!(key.starts_with("warning: study/a.csv:2: the key `7.0` keeps its `.0`"), "{key}");

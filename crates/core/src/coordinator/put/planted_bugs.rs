@@ -4,7 +4,8 @@ use super::running::Put;
 use super::{PutRequest, Puts};
 use crate::cx::Cx;
 use crate::id::{NodeId, OpId};
-use crate::message::{ForwardMessage, Message};
+use crate::internal::Message;
+use crate::message::ForwardMessage;
 use crate::version::Context;
 
 impl Puts {

@@ -8,8 +8,9 @@ use crate::coordinator::quorum::Needs;
 use crate::cx::Cx;
 use crate::flaw::Flaw;
 use crate::id::NodeId;
+use crate::internal::Update;
 use crate::key::Key;
-use crate::replica::{Update, Write, WriteContent};
+use crate::replica::{Write, WriteContent};
 use crate::time::Instant;
 use crate::version::{Dot, Policy};
 

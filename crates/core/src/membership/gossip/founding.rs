@@ -9,8 +9,8 @@ use super::Gossip;
 use crate::NodeConfig;
 use crate::cx::{Cx, Env};
 use crate::id::NodeId;
+use crate::internal::Message;
 use crate::membership::Cluster;
-use crate::message::Message;
 
 impl Gossip {
     pub(super) fn may_found(&self, cx: &Cx) -> bool {

@@ -4,10 +4,10 @@
 use alloc::sync::Arc;
 
 use super::Gossip;
-use crate::boundary::{Event, Output};
 use crate::cx::{Cx, Env};
 use crate::flaw::Flaw;
 use crate::id::NodeId;
+use crate::internal::{Event, Output};
 use crate::membership::startup::{RemainingData, StartupState, has_remaining_data, has_single_homes};
 use crate::membership::{BootConflict, Cluster, Feature, LastBoot};
 use crate::replica::RescueOrder;

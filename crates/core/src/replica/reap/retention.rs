@@ -8,10 +8,10 @@ use core::time::Duration;
 
 use super::{Reaper, Stamp, planted_bugs};
 use crate::cx::Cx;
+use crate::internal::{Change, Update};
 use crate::key::Key;
 use crate::membership::Feature;
 use crate::pending_storage::Waiter;
-use crate::replica::Change;
 use crate::ring::RingVersion;
 use crate::time::WallTime;
 use crate::version::{Siblings, Version};
@@ -26,13 +26,14 @@ pub(super) fn due_time(cx: &Cx) -> Option<WallTime> {
 impl Reaper {
     pub(super) fn stamp(cx: &mut Cx, key: Key, stamp: Stamp, ring: RingVersion) {
         if cx.storage_has_room() {
-            cx.apply(key, stamp.update(cx.env.cluster.stamps_valid_from()), Waiter::ReapStamp { ring });
+            let valid_from = cx.env.cluster.stamps_valid_from();
+            cx.apply(key, Update::Stamp { stamp, valid_from }, Waiter::ReapStamp { ring });
         }
     }
 
     /// Reaps the tombstone if it has waited with a valid stamp. `ring` is that of its last round.
     pub fn on_stamped(&mut self, cx: &Cx, key: &Key, ring: RingVersion, change: &Change) {
-        let Some(Stamp { fence, due: None, .. }) = change.dot.and_then(Stamp::from_dot) else { return };
+        let Some(Stamp { fence, due: None, .. }) = change.stamp else { return };
         if fence >= cx.env.cluster.stamps_valid_from() && ring == cx.env.cluster.ring.version() {
             self.fence_to_announce = Some(fence).filter(|_| !planted_bugs::skips_members(cx));
             for home in cx.read_homes(key, cx.n()) {
@@ -50,7 +51,8 @@ impl Reaper {
             |it: &Version| it.expiry.time().unwrap_or(it.written_at).0.abs_diff(now.0) >= two_rounds_us;
         for (key, siblings) in records {
             if siblings.versions().iter().all(is_old) && cx.storage_has_room() {
-                let update = Stamp::new(siblings.digest(), 0, due).update(u64::MAX);
+                let update =
+                    Update::Stamp { stamp: Stamp::new(siblings.digest(), 0, due), valid_from: u64::MAX };
                 cx.apply(key, update, Waiter::ReapStamp { ring: cx.env.cluster.ring.version() });
             }
         }

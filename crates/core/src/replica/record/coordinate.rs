@@ -51,6 +51,7 @@ impl Record {
         };
         assert!(dot.counter > self.siblings.counter(dot.actor), "a write gets a dot that its record knows");
         self.last_dot = Some(dot);
+        self.stamp = None;
         let version = Version { dot, past, request: write.request, written_at, value, expiry: write.expiry };
         let state = self.siblings.with(version, policy).without_values_behind_tombstone(policy);
         let before = core::mem::replace(&mut self.siblings, state);

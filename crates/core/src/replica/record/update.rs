@@ -3,9 +3,11 @@
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::hash::{Hash, Hasher};
 
 use super::limits::check_growth;
-use super::{Record, Write};
+use super::{Record, Stamp, Write};
+use crate::compat::stamp::{join_dot_and_stamp, to_merge};
 use crate::datatype::Refusal;
 use crate::flaw::Flaw;
 use crate::id::NodeId;
@@ -13,7 +15,7 @@ use crate::time::WallTime;
 use crate::version::{Actor, Digest, Dot, Policy, Siblings};
 
 /// A change to one record. Every update is idempotent, except that `Coordinate` issues a dot, once for each request.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Update {
     /// The store must issue a dot for a client's write, and add the write to the record.
     Coordinate {
@@ -60,6 +62,41 @@ pub enum Update {
     CoordinateWithin { siblings_bytes_max: u64, coordinate: Box<Update> },
     /// The store must replace the values of the existing record that have expired at `now` with their tombstones.
     Expire { now: WallTime, policy: Policy },
+    /// The store must stamp the tombstones of the record, unless they have a stamp with at least the fence `valid_from`.
+    Stamp { stamp: Stamp, valid_from: u64 },
+}
+
+/// Recordings contain hashes of outputs, so a stamp has the hash of its released form. The others are those that `derive` defines.
+impl Hash for Update {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        match self {
+            Self::Coordinate {
+                write,
+                made,
+                mint,
+                continuous_since,
+                past_entries_max,
+                owed,
+                policy,
+                flaw,
+            } => {
+                (0_isize, write, made, mint, continuous_since, past_entries_max, owed, policy, flaw)
+                    .hash(state);
+            }
+            Self::Merge { siblings, owed, policy } => (1_isize, siblings, owed, policy).hash(state),
+            Self::Owe { home } => (2_isize, home).hash(state),
+            Self::Redirect { home, to } => (3_isize, home, to).hash(state),
+            Self::Confirm => 4_isize.hash(state),
+            Self::Drop { held } => (5_isize, held).hash(state),
+            Self::Settle { home, delivered, settled } => (6_isize, home, delivered, settled).hash(state),
+            Self::Salvage { siblings, policy } => (7_isize, siblings, policy).hash(state),
+            Self::CoordinateWithin { siblings_bytes_max, coordinate } => {
+                (8_isize, siblings_bytes_max, coordinate).hash(state);
+            }
+            Self::Expire { now, policy } => (9_isize, now, policy).hash(state),
+            Self::Stamp { stamp, valid_from } => to_merge(*stamp, *valid_from).hash(state),
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -70,14 +107,25 @@ pub enum LastHintAction {
     DropRecord,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+/// The result of an [`Update`], which the store reports to the core.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
     /// The state of the key after the update.
     pub siblings: Siblings,
     /// The dot that `Coordinate` issued, now or earlier for the same request.
     pub dot: Option<Dot>,
+    /// The stamp that the record has after [`Update::Stamp`].
+    pub stamp: Option<Stamp>,
     /// The homes that got a new hint. Only a redirection can add more than one.
     pub newly_owed: Vec<NodeId>,
+}
+
+/// The digests of traces depend on this, so it is the hash of the released form.
+impl Hash for Change {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let Self { siblings, dot, stamp, newly_owed } = self;
+        (siblings, join_dot_and_stamp(*dot, *stamp), newly_owed).hash(state);
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -107,7 +155,8 @@ impl Update {
             | Self::Confirm
             | Self::Drop { .. }
             | Self::Settle { .. }
-            | Self::Expire { .. } => 0,
+            | Self::Expire { .. }
+            | Self::Stamp { .. } => 0,
         }
     }
 
@@ -116,7 +165,10 @@ impl Update {
     /// record as it is.
     pub fn apply(&self, stored: Option<&Record>) -> Result<(Option<Record>, Change), UpdateError> {
         let mut record = stored.cloned().unwrap_or_default();
-        let (mut dot, mut homes_added, mut is_kept) = (None, Vec::new(), true);
+        let mut dot = None;
+        let mut stamp = None;
+        let mut homes_added = Vec::new();
+        let mut is_kept = true;
         match self {
             Self::Coordinate {
                 write,
@@ -139,7 +191,7 @@ impl Update {
                 };
                 homes_added = record.add_hints(*hint_home);
             }
-            Self::Merge { .. } if let Some(stamp) = self.stamp() => dot = record.set_stamp(stamp)?,
+            Self::Stamp { stamp: new, valid_from } => stamp = Some(record.set_stamp(*new, *valid_from)?),
             Self::Merge { siblings, owed: hint_home, policy } => {
                 record.merge(siblings, *policy);
                 homes_added = record.add_hints(*hint_home);
@@ -173,15 +225,14 @@ impl Update {
                 is_kept = record != Record::default();
             }
             Self::CoordinateWithin { siblings_bytes_max, coordinate } => {
-                let record_before = record;
-                let (record, change) = coordinate.apply(stored)?;
+                let (updated, change) = coordinate.apply(stored)?;
                 if let Some(write) = coordinate.write() {
-                    check_growth(write, &record_before.siblings, &change.siblings, *siblings_bytes_max)?;
+                    check_growth(write, &record.siblings, &change.siblings, *siblings_bytes_max)?;
                 }
-                return Ok((record, change));
+                return Ok((updated, change));
             }
         }
-        let change = Change { siblings: record.siblings.clone(), dot, newly_owed: homes_added };
+        let change = Change { siblings: record.siblings.clone(), dot, stamp, newly_owed: homes_added };
         Ok((is_kept.then_some(record), change))
     }
 

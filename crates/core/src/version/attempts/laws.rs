@@ -5,7 +5,8 @@ use alloc::sync::Arc;
 use alloc::vec;
 
 use super::*;
-use crate::replica::{Record, Update, Write};
+use crate::internal::{Record, Update};
+use crate::replica::Write;
 use crate::time::WallTime;
 use crate::version::{Expiry, Policy};
 

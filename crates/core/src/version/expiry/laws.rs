@@ -9,7 +9,8 @@ use bytes::Bytes;
 use super::*;
 use crate::datatype::{MergedValue, Mutation, Op, SetOp, State};
 use crate::id::{NodeId, RequestId, StoreId};
-use crate::replica::{Record, Update, Write, WriteContent};
+use crate::internal::{Record, Update};
+use crate::replica::{Write, WriteContent};
 use crate::version::{Actor, Context, Policy};
 
 /// Each step takes one microsecond.

@@ -2,16 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::{Leaf, MerkleTree};
 use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::{Input, Record, StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::listing::{EntryPage, Scan};
-use cartwheel_core::replica::{HintTotal, Record};
+use cartwheel_core::replica::HintTotal;
 use cartwheel_core::ring::Partition;
-use cartwheel_core::storage::{
-    Page, RecordSummary, StorageCompletion, StorageError, StorageOp, StorageRequest,
-};
+use cartwheel_core::storage::{Page, RecordSummary, StorageError};
 use cartwheel_core::version::Siblings;
-use cartwheel_core::{Input, Key};
 
 use super::{PARTITIONS, TestCluster};
 

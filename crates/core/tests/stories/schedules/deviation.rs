@@ -1,7 +1,7 @@
 //! Defines how a run can deviate from the plain order of its steps, and where.
 
-use cartwheel_core::message::{Message, ReplicaMessage};
-use cartwheel_core::storage::{StorageOp, StorageRequest};
+use cartwheel_core::internal::{Message, StorageOp, StorageRequest};
+use cartwheel_core::message::ReplicaMessage;
 
 use super::world::Step;
 

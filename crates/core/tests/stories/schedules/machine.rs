@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cartwheel_core::id::StoreId;
+use cartwheel_core::internal::{Node, Record, StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::membership::Cluster;
-use cartwheel_core::replica::Record;
-use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest, Ticket};
+use cartwheel_core::storage::Ticket;
 use cartwheel_core::time::{Instant, Now, WallTime};
-use cartwheel_core::{Boot, Key, Node};
+use cartwheel_core::{Boot, Key};
 
 use super::world::Step;
 use crate::lab::store;

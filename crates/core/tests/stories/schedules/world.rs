@@ -10,11 +10,12 @@ use std::time::Duration;
 
 use cartwheel_core::bucket::Props;
 use cartwheel_core::id::{CallId, NodeId, RequestId};
+use cartwheel_core::internal::{Input, Outbox};
 use cartwheel_core::replica::Write;
 use cartwheel_core::ring::{Ring, RingEpoch};
 use cartwheel_core::time::Instant;
 use cartwheel_core::version::Dot;
-use cartwheel_core::{AdminOp, AdminRequest, Input, Key, Outbox};
+use cartwheel_core::{AdminOp, AdminRequest, Key};
 
 pub use self::steps::Step;
 use super::client::Client;

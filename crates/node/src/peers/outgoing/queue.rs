@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use cartwheel_core::internal::Message;
 use cartwheel_core::listing::ListingMessage;
-use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
+use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
 
 /// Returns the kind of a message, for counting, and whether it is a background message: such a message is repeated
 /// later, and no client waits for it. The delivery of a hint uses an ordinary replica write, and counts as one.

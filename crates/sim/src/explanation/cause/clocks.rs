@@ -12,7 +12,8 @@ use super::trail::{Event, Trail, lane, strikes};
 use crate::explanation::trace::Lane;
 use crate::explanation::trace::recording::Arrival;
 use crate::explanation::words::{and, seconds};
-use crate::scenario::{Fault, Span};
+use crate::internal::Fault;
+use crate::scenario::Span;
 
 /// A stamp is this much later than the latest version that the client has read, if the clock is not later.
 const AFTER_CONTEXT_US: u64 = 2;

@@ -13,7 +13,7 @@ use super::trail::{Event, Trail, strikes};
 use crate::explanation::trace::record_change::{DiskChange, Occasion, State};
 use crate::explanation::trace::{Lane, request_name};
 use crate::explanation::words::{and, join};
-use crate::scenario::Fault;
+use crate::internal::Fault;
 
 /// A plain write, or a change of a data type.
 pub struct Subject<'a> {

@@ -10,7 +10,7 @@ use crate::explanation::report::percent;
 use crate::explanation::trace::Lane;
 use crate::explanation::trace::recording::StepKind;
 use crate::explanation::words::{counted, seconds};
-use crate::scenario::Counter;
+use crate::internal::Counter;
 
 /// Of more attempts, the last ones are told.
 const ATTEMPTS_MAX: usize = 3;
@@ -114,7 +114,7 @@ fn availability(trail: &Trail, Violation { sentence, detail, .. }: &Violation) -
     let report = &trail.report;
     let (share, failed) =
         (percent(report.availability), report.gets.failed.total() + report.puts.failed.total());
-    let missed = match report.count(Counter::MissedVisits) {
+    let missed = match report.count_of(Counter::MissedVisits) {
         0 => String::new(),
         missed => format!(" and {} never began because clients were busy", counted(missed as usize, "visit")),
     };

@@ -6,7 +6,7 @@ use super::Cause;
 use super::trail::{Event, Trail, lane, strikes};
 use crate::explanation::trace::recording::StepKind;
 use crate::explanation::words::and;
-use crate::scenario::Fault;
+use crate::internal::Fault;
 
 pub fn changes_members(fault: &Fault) -> bool {
     ["join", "leave", "replace", "remove", "reshare", "raise_n", "cancel"].contains(&fault.name())

@@ -7,7 +7,8 @@ use super::trail::{Event, Store, Trail, lane, strikes};
 use super::{Cause, members};
 use crate::explanation::trace::Lane;
 use crate::explanation::trace::recording::StepKind;
-use crate::scenario::{Fault, SlowDisk, Stall};
+use crate::internal::{Fault, Stall};
+use crate::scenario::SlowDisk;
 
 #[derive(Clone, Copy)]
 pub struct Obstacle<'a> {

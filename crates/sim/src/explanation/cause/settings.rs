@@ -3,7 +3,7 @@
 use super::Cause;
 use super::trail::{Event, Trail};
 use crate::explanation::words::and;
-use crate::scenario::Fault;
+use crate::internal::Fault;
 
 /// Returns the last change of the bucket before `now` that `is_wanted`, unless its properties were reset since.
 fn last_change<'a>(trail: &'a Trail, now: &Event, is_wanted: impl Fn(&Fault) -> bool) -> Option<&'a Event> {

@@ -10,7 +10,7 @@ use crate::explanation::report::{CONVERGE, describe_copies};
 use crate::explanation::trace::Lane;
 use crate::explanation::trace::recording::StepKind;
 use crate::explanation::words::{and, seconds};
-use crate::scenario::Fault;
+use crate::internal::Fault;
 
 pub fn diverged(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let (end, key) = (trail.moment(violation), trail.key());

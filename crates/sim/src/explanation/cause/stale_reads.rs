@@ -8,7 +8,7 @@ use super::trail::{Event, Trail, lane};
 use super::{Cause, missing_copies, replacements, requests, settings};
 use crate::explanation::trace::Lane;
 use crate::explanation::words::{and, counted};
-use crate::scenario::Counter;
+use crate::internal::Counter;
 
 pub fn stale(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let (subject, node) = (Subject::of(trail, violation)?, lane(violation.node?));
@@ -26,7 +26,7 @@ pub fn stale(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<
         None => "homes had acknowledged it before".into(),
     };
     let count =
-        violation.client.map(|_| counted(trail.report.count(Counter::StaleReads) as usize, "stale read"));
+        violation.client.map(|_| counted(trail.report.count_of(Counter::StaleReads) as usize, "stale read"));
     let opening =
         count.map(|count| format!("The run has {count}, and in the first one, ")).unwrap_or_default();
     let client = if answer.lane == node { answer.peer()? } else { answer.lane };

@@ -8,9 +8,9 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::Cause;
-use crate::explanation::trace::fault_name;
 use crate::explanation::words::{and, seconds};
-use crate::scenario::{Fault, Scenario, Span};
+use crate::internal::{Fault, Scenario, fault_name};
+use crate::scenario::Span;
 
 /// All runs together have about this many events, unless the user chooses the number of seeds.
 const EVENTS_MAX: u64 = 8_000_000;

@@ -13,8 +13,9 @@ use crate::explanation::trace::record_change::{DiskChange, Issued, RecordChange,
 use crate::explanation::trace::recording::{Arrival, Detail, StepKind};
 use crate::explanation::trace::{Lane, MessageOutcome, MessagePurpose, MessageTrace, Recording, Step};
 use crate::explanation::words::seconds;
-use crate::scenario::{ClusterSpec, Fault, SlowDisk};
-use crate::shrink::Failure;
+use crate::internal::Fault;
+use crate::internal::shrink::Failure;
+use crate::scenario::{ClusterSpec, SlowDisk};
 
 pub struct Trail {
     /// The last event stands for the end of the run.

@@ -50,6 +50,9 @@ pub struct Measurements {
     pub elections: Option<u64>,
     /// Nodes that have never run are left out.
     pub nodes: Vec<NodeLoad>,
+    /// The events that have happened, and that are newer than [`Counter`](super::Counter), by their names.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub further_counters: BTreeMap<String, u64>,
     /// Only campaigns report these.
     #[serde(skip)]
     pub pairs: super::FeaturePairs,

@@ -13,12 +13,13 @@ use serde::Serialize;
 pub use self::data::json as events_json;
 pub use self::head::PageHead;
 use super::Report;
-use crate::explanation::cause::Cause;
-use crate::explanation::trace::Recording;
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
 #[doc(hidden)]
-pub use crate::former_names::{Head, write_under};
-use crate::scenario::Scenario;
+pub use crate::compat::former_names::{Head, write_under};
+pub use crate::compat::trace::{write, write_with_cause};
+use crate::explanation::cause::Cause;
+use crate::explanation::trace::Recording;
+use crate::internal::Scenario;
 
 const PAGE: &str = include_str!("page/index.html");
 const STYLE: &str = include_str!("page/style.css");
@@ -61,18 +62,9 @@ pub struct Page<'a> {
     pub recording: &'a Recording,
 }
 
-/// The page of a failure opens at the chain of events that led to it.
-pub fn write(
-    scenario: &Scenario,
-    report: &Report,
-    recording: &Recording,
-    out: &mut dyn Write,
-) -> io::Result<()> {
-    write_with_cause(scenario, report, Cause::of_recording(report, recording).as_ref(), recording, out)
-}
-
+/// Writes the page of a simulated run. It opens at the `cause`, if there is one.
 #[doc(hidden)]
-pub fn write_with_cause(
+pub fn write_run(
     scenario: &Scenario,
     report: &Report,
     cause: Option<&Cause>,
@@ -80,7 +72,7 @@ pub fn write_with_cause(
     out: &mut dyn Write,
 ) -> io::Result<()> {
     let (window, head) =
-        (&format!("{}, seed {}", report.scenario, report.seed), &PageHead::of(scenario, report));
+        (&format!("{}, seed {}", report.scenario, report.seed), &PageHead::of_run(scenario, report));
     Page { window, head, cause, explorer: None, recording }.write(out)
 }
 

@@ -5,8 +5,9 @@ use std::fmt;
 
 use cartwheel_check::{DivergedKey, Guarantee, Ruling};
 
-use super::{Counter, Expectation, Measurements, NodeLoad, Promise, Quantiles, Report, Requests, percent};
+use super::{Expectation, Measurements, NodeLoad, Quantiles, Report, Requests, percent};
 use crate::explanation::words::{counted, join, seconds};
+use crate::internal::{Counter, Promise};
 
 /// The text has all lists.
 impl fmt::Display for Report {
@@ -64,7 +65,7 @@ impl Report {
         writeln!(f, "simulated     {}, {} events", seconds(self.simulated_ns), self.events)?;
         writeln!(f, "requests      {}", requests("gets", &self.gets))?;
         writeln!(f, "              {}", requests("puts", &self.puts))?;
-        let missed = self.count(Counter::MissedVisits);
+        let missed = self.count_of(Counter::MissedVisits);
         if missed > 0 {
             writeln!(
                 f,
@@ -87,7 +88,7 @@ impl Report {
                 "leaders       {elections} were elected anew; {conflicts} times a put met a conflict, and was repeated"
             );
         }
-        let siblings = self.count(Counter::SiblingReads);
+        let siblings = self.count_of(Counter::SiblingReads);
         writeln!(f, "siblings      {siblings} reads met several versions, at most {}", self.siblings_max)
     }
 
@@ -95,7 +96,7 @@ impl Report {
         if self.measurements.elections.is_some() {
             return self.write_measurements(f);
         }
-        let count = |counter| self.count(counter);
+        let count = |counter| self.count_of(counter);
         let (stored, delivered) = (count(Counter::HintsStored), count(Counter::HintsDelivered));
         let refused = count(Counter::HintsRefused);
         let refused = if refused > 0 { format!(", {refused} refused") } else { String::new() };
@@ -149,8 +150,8 @@ impl Report {
     }
 
     fn write_measurements(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (measured, count) = (&self.measurements, |counter| self.count(counter));
-        if !self.promises.contains_key(&Promise::Merged) {
+        let (measured, count) = (&self.measurements, |counter| self.count_of(counter));
+        if self.violations_of(Promise::Merged).is_none() {
             let (stale, conflicts) = (count(Counter::StaleReads), count(Counter::FalseConflicts));
             writeln!(f, "gets          {stale} were stale, {conflicts} showed a false conflict")?;
         }
@@ -231,8 +232,8 @@ impl Report {
     fn faults(&self) -> String {
         let injected: Vec<String> = Counter::FAULTS
             .iter()
-            .filter(|counter| self.count(**counter) > 0)
-            .map(|counter| format!("{} {}", self.count(*counter), counter.name().replace('_', " ")))
+            .filter(|counter| self.count_of(**counter) > 0)
+            .map(|counter| format!("{} {}", self.count_of(*counter), counter.name().replace('_', " ")))
             .collect();
         if injected.is_empty() { "none".into() } else { injected.join(", ") }
     }
@@ -256,7 +257,7 @@ impl Report {
         for unfinished in self.unfinished.iter().take(8) {
             writeln!(f, "unfinished    {unfinished}")?;
         }
-        for (promise, broken) in &self.promises {
+        for (promise, broken) in self.violations_by_promise() {
             for example in broken.examples.iter().take(3) {
                 writeln!(f, "{:13} {example}", promise.to_string())?;
             }
@@ -287,7 +288,7 @@ impl Report {
             parts.push(format!("{} hints were never delivered", self.hints_left));
         }
         let promises =
-            self.promises.iter().filter(|(_, broken)| broken.count > 0).map(|(promise, _)| promise);
+            self.violations_by_promise().filter(|(_, broken)| broken.count > 0).map(|(promise, _)| promise);
         let promises = join(promises, " ");
         if !promises.is_empty() {
             parts.push(format!("broken oracles: {promises}"));

@@ -3,21 +3,21 @@
 use std::collections::BTreeMap;
 
 use cartwheel_core::id::{OpId, RequestId};
+use cartwheel_core::internal::{Change, Event, Input, Message, Output, Update};
 use cartwheel_core::listing::{ListingMessage, ListingOp, ListingReply, Part, Query};
 use cartwheel_core::message::{
-    AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, Message, ReapMessage,
-    ReplicaMessage,
+    AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaMessage,
 };
-use cartwheel_core::replica::{Change, Update, UpdateError, WriteContent};
+use cartwheel_core::replica::{UpdateError, WriteContent};
 use cartwheel_core::version::{Digest, Siblings, Value, Version};
-use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Event, Input, Key, Output};
+use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Key};
 use serde_json::Value as Json;
 
 use super::fields::Fields;
 use super::recording::{Lane, MessageOutcome, MessagePurpose, MessageTrace, StepKind};
 use super::{datatype, fields};
 use crate::explanation::words::join;
-use crate::scenario::Fault;
+use crate::internal::Fault;
 use crate::simulator::message_role::{Role, classify};
 use crate::simulator::workload::Truth;
 
@@ -169,7 +169,7 @@ fn action(update: &Update, truth: &Truth) -> String {
             WriteContent::Changed(mutation) => format!("coordinates {}", datatype::change(&mutation.op)),
         },
         Update::CoordinateWithin { coordinate, .. } => action(coordinate, truth),
-        Update::Merge { .. } if update.is_stamp() => "stamps the tombstone".into(),
+        Update::Stamp { .. } => "stamps the tombstone".into(),
         Update::Merge { siblings: merged, .. } => format!("merges {}", siblings(merged, truth)),
         Update::Owe { home } => format!("stores a hint for {home}"),
         Update::Redirect { home, to } => {
@@ -187,8 +187,7 @@ pub(crate) fn update(update: &Update, result: &Result<Change, UpdateError>, trut
     let action = action(update, truth);
     match result {
         Ok(change) => {
-            let dot =
-                change.dot.filter(|_| !update.is_stamp()).map(|dot| format!(" as {dot}")).unwrap_or_default();
+            let dot = change.dot.map(|dot| format!(" as {dot}")).unwrap_or_default();
             let hint: String =
                 change.newly_owed.iter().map(|home| format!(", with a hint for {home}")).collect();
             format!("{action}{dot}: {}{hint}", siblings(&change.siblings, truth))

@@ -1,7 +1,7 @@
 //! Says in a few words what a fault does.
 
 use crate::explanation::words::{counted, join};
-use crate::scenario::Fault;
+use crate::internal::Fault;
 
 /// Returns a short clause, such as `n2 crashes`.
 pub fn fault_name(fault: &Fault) -> String {

@@ -1,13 +1,14 @@
 //! Gives the contents of messages, updates and events as fields, for programs that read a trace.
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::message::{AntiEntropyMessage, ForwardMessage, Message, ReplicaMessage};
-use cartwheel_core::replica::{Change, Update, UpdateError};
+use cartwheel_core::internal::{Change, Event, Message, Output, Update};
+use cartwheel_core::message::{AntiEntropyMessage, ForwardMessage, ReplicaMessage};
+use cartwheel_core::replica::UpdateError;
 use cartwheel_core::version::Siblings;
-use cartwheel_core::{Answer, ClientError, ClientRequest, Event, Output};
+use cartwheel_core::{Answer, ClientError, ClientRequest};
 use serde_json::{Value, json};
 
-use crate::scenario::Fault;
+use crate::internal::Fault;
 use crate::simulator::message_role::{Role, classify};
 use crate::simulator::workload::Truth;
 
@@ -62,7 +63,7 @@ pub(crate) fn response(result: &Result<Answer, ClientError>, truth: &Truth) -> F
 pub(crate) fn update(update: &Update, result: &Result<Change, UpdateError>, truth: &Truth) -> Fields {
     let kind = match update {
         Update::Coordinate { .. } | Update::CoordinateWithin { .. } => "coordinate",
-        Update::Merge { .. } if update.is_stamp() => "stamp",
+        Update::Stamp { .. } => "stamp",
         Update::Merge { .. } => "merge",
         Update::Owe { .. } => "store_hint",
         Update::Redirect { .. } => "redirect_hint",
@@ -77,7 +78,7 @@ pub(crate) fn update(update: &Update, result: &Result<Change, UpdateError>, trut
     match result {
         Ok(change) => {
             fields.extend(state(&change.siblings, truth));
-            fields.push(("dot", json!(change.dot.filter(|_| !update.is_stamp()).map(|dot| dot.to_string()))));
+            fields.push(("dot", json!(change.dot.map(|dot| dot.to_string()))));
             fields.extend((!change.newly_owed.is_empty()).then(|| ("new_hints", names(&change.newly_owed))));
         }
         Err(error) => fields.push(("error", variant(error))),

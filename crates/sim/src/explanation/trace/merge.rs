@@ -8,10 +8,11 @@ use std::hash::Hash;
 
 use cartwheel_core::canonical::CanonicalBytes;
 use cartwheel_core::id::{CallId, NodeId};
-use cartwheel_core::message::Message;
-use cartwheel_core::replica::Update;
-use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest, Ticket};
-use cartwheel_core::{ClientReply, ClientRequest, Input, Key, Output};
+use cartwheel_core::internal::{
+    Input, Message, Output, StorageCompletion, StorageOp, StorageRequest, Update,
+};
+use cartwheel_core::storage::Ticket;
+use cartwheel_core::{ClientReply, ClientRequest, Key};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::describe::{self, Operations};
@@ -149,7 +150,8 @@ impl TraceMerger {
     }
 
     /// `at_ns` is a time on the clock of `node`.
-    pub fn add_input(&mut self, at_ns: u64, node: NodeId, input: &Input) {
+    #[doc(hidden)]
+    pub fn push_input(&mut self, at_ns: u64, node: NodeId, input: &Input) {
         let Some(node) = self.node_index(node) else { return };
         self.last_ns.insert(node, at_ns);
         match input {
@@ -161,7 +163,8 @@ impl TraceMerger {
                     self.received.push((fingerprint(from, node, message), trace));
                 }
             }
-            Input::Client(request) => self.add_request(at_ns, node, request),
+            Input::Clock(_) => {}
+            Input::Client(request) | Input::GetForWrite(request) => self.add_request(at_ns, node, request),
             Input::Storage(completion) => self.add_completion(at_ns, node, completion),
             Input::Admin(_) | Input::Coverage(_) | Input::Timeout => {
                 if self.is_shown(at_ns, &[]) {
@@ -173,7 +176,8 @@ impl TraceMerger {
     }
 
     /// `at_ns` is a time on the clock of `node`.
-    pub fn add_output(&mut self, at_ns: u64, node: NodeId, output: &Output) {
+    #[doc(hidden)]
+    pub fn push_output(&mut self, at_ns: u64, node: NodeId, output: &Output) {
         let Some(node) = self.node_index(node) else { return };
         match output {
             Output::Send { to, message } => {
@@ -531,10 +535,10 @@ mod tests {
     fn no_message_is_received_before_it_was_sent() {
         let mut merger = merger(Vec::new());
         // The clock of the second node is behind by more than the message took.
-        merger.add_output(5 * SECOND, N1, &sends(N2, &read(1, b"a")));
-        merger.add_input(3 * SECOND, N2, &received_from(N1, &read(1, b"a")));
-        merger.add_output(3 * SECOND, N2, &sends(N1, &reply(1)));
-        merger.add_input(6 * SECOND, N1, &received_from(N2, &reply(1)));
+        merger.push_output(5 * SECOND, N1, &sends(N2, &read(1, b"a")));
+        merger.push_input(3 * SECOND, N2, &received_from(N1, &read(1, b"a")));
+        merger.push_output(3 * SECOND, N2, &sends(N1, &reply(1)));
+        merger.push_input(6 * SECOND, N1, &received_from(N2, &reply(1)));
         let MergedTrace { recording, offsets_ns, is_contradictory, .. } = merger.finish();
         assert_eq!((offsets_ns, is_contradictory), (vec![0, 2 * SECOND], false));
         let fates: Vec<_> =
@@ -553,10 +557,10 @@ mod tests {
     #[test]
     fn clocks_are_not_corrected_if_no_correction_fits() {
         let mut merger = merger(Vec::new());
-        merger.add_output(5 * SECOND, N1, &sends(N2, &read(1, b"a")));
-        merger.add_input(3 * SECOND, N2, &received_from(N1, &read(1, b"a")));
-        merger.add_output(5 * SECOND, N2, &sends(N1, &read(2, b"a")));
-        merger.add_input(3 * SECOND, N1, &received_from(N2, &read(2, b"a")));
+        merger.push_output(5 * SECOND, N1, &sends(N2, &read(1, b"a")));
+        merger.push_input(3 * SECOND, N2, &received_from(N1, &read(1, b"a")));
+        merger.push_output(5 * SECOND, N2, &sends(N1, &read(2, b"a")));
+        merger.push_input(3 * SECOND, N1, &received_from(N2, &read(2, b"a")));
         let MergedTrace { offsets_ns, is_contradictory, .. } = merger.finish();
         assert_eq!((offsets_ns, is_contradictory), (vec![0, 0], true));
     }
@@ -566,10 +570,10 @@ mod tests {
         let ping = Message::Liveness(LivenessMessage::Ping);
         let mut merger = merger(Vec::new());
         for at in [1, 2, 4] {
-            merger.add_output(at * SECOND, N1, &sends(N2, &ping));
+            merger.push_output(at * SECOND, N1, &sends(N2, &ping));
         }
-        merger.add_input(3 * SECOND, N2, &received_from(N1, &ping));
-        merger.add_input(9 * SECOND, N2, &received_from(N1, &read(9, b"of nobody knows when")));
+        merger.push_input(3 * SECOND, N2, &received_from(N1, &ping));
+        merger.push_input(9 * SECOND, N2, &received_from(N1, &read(9, b"of nobody knows when")));
         let recording = merger.finish().recording;
         let fates: Vec<_> = recording.messages.iter().map(|message| message.outcome).collect();
         assert_eq!(
@@ -592,11 +596,11 @@ mod tests {
         const N4: NodeId = NodeId(9_000_001);
         let mut merger = merger(Vec::new());
         // The clock of the second node is behind by two seconds.
-        merger.add_output(5 * SECOND, N1, &sends(N2, &read(1, b"a")));
-        merger.add_input(3 * SECOND, N2, &received_from(N1, &read(1, b"a")));
-        merger.add_input(4 * SECOND, N2, &received_from(N4, &read(2, b"a")));
-        merger.add_output(5 * SECOND, N2, &sends(N3, &read(3, b"a")));
-        merger.add_input(9 * SECOND, N2, &Input::Timeout);
+        merger.push_output(5 * SECOND, N1, &sends(N2, &read(1, b"a")));
+        merger.push_input(3 * SECOND, N2, &received_from(N1, &read(1, b"a")));
+        merger.push_input(4 * SECOND, N2, &received_from(N4, &read(2, b"a")));
+        merger.push_output(5 * SECOND, N2, &sends(N3, &read(3, b"a")));
+        merger.push_input(9 * SECOND, N2, &Input::Timeout);
         merger.add_names(&BTreeMap::from([(N3, "three".into())]));
         let recording = merger.finish().recording;
         let messages = recording.messages.iter().map(|message| {
@@ -618,13 +622,13 @@ mod tests {
     fn the_result_of_a_request_without_a_recorded_response_is_unknown() {
         let mut merger = merger(Vec::new());
         for call in 1..=3 {
-            merger.add_input(call * SECOND, N1, &client_get(call));
+            merger.push_input(call * SECOND, N1, &client_get(call));
         }
         let failure = ClientReply { call: CallId(2), result: Err(ClientError::NotAMember) };
-        merger.add_output(4 * SECOND, N1, &Output::Reply(failure));
+        merger.push_output(4 * SECOND, N1, &Output::Reply(failure));
         let answer = Answer { siblings: Siblings::default(), seen: None, dot: None, by: vec![N1] };
         let found = ClientReply { call: CallId(3), result: Ok(answer) };
-        merger.add_output(4 * SECOND, N1, &Output::Reply(found));
+        merger.push_output(4 * SECOND, N1, &Output::Reply(found));
         let recording = merger.finish().recording;
         let results: Vec<_> = recording.requests.iter().map(RequestTrace::has_succeeded).collect();
         assert_eq!(results, [None, Some(false), Some(true)]);
@@ -634,9 +638,9 @@ mod tests {
     #[test]
     fn traces_for_other_tools_contain_the_names_of_the_nodes() {
         let mut merger = merger(Vec::new());
-        merger.add_input(SECOND, N1, &client_get(1));
-        merger.add_output(SECOND, N1, &sends(N2, &read(1, b"a")));
-        merger.add_input(2 * SECOND, N2, &received_from(N1, &read(1, b"a")));
+        merger.push_input(SECOND, N1, &client_get(1));
+        merger.push_output(SECOND, N1, &sends(N2, &read(1, b"a")));
+        merger.push_input(2 * SECOND, N2, &received_from(N1, &read(1, b"a")));
         let recording = merger.finish().recording;
         let write = |format| {
             let mut file = Vec::new();
@@ -661,10 +665,10 @@ mod tests {
     fn replies_have_the_keys_of_their_requests_and_other_keys_are_filtered_out() {
         let mut merger = merger(vec![Key::new(b"carts", b"a")]);
         for (op, key) in [(1, b"a"), (2, b"b")] {
-            merger.add_output(op * SECOND, N1, &sends(N2, &read(op, key)));
-            merger.add_input(op * SECOND + 5, N2, &received_from(N1, &read(op, key)));
-            merger.add_output(op * SECOND + 5, N2, &sends(N1, &reply(op)));
-            merger.add_input(op * SECOND + 9, N1, &received_from(N2, &reply(op)));
+            merger.push_output(op * SECOND, N1, &sends(N2, &read(op, key)));
+            merger.push_input(op * SECOND + 5, N2, &received_from(N1, &read(op, key)));
+            merger.push_output(op * SECOND + 5, N2, &sends(N1, &reply(op)));
+            merger.push_input(op * SECOND + 9, N1, &received_from(N2, &reply(op)));
         }
         let recording = merger.finish().recording;
         let kinds: Vec<_> = recording.messages.iter().map(|message| message.kind).collect();

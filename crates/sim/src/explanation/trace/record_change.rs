@@ -3,7 +3,7 @@
 use cartwheel_check::WriteId;
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::replica::{Change, Update};
+use cartwheel_core::internal::{Change, Update};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Dot, Policy, Siblings, Value, Version, VersionVector};
 
@@ -148,9 +148,7 @@ impl RecordChange {
     /// The result has neither hints nor homes.
     pub fn new(update: &Update, [before, after]: [&Siblings; 2], change: &Change, truth: &Truth) -> Self {
         let incoming = match update {
-            Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } if !update.is_stamp() => {
-                State::of(siblings, truth)
-            }
+            Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => State::of(siblings, truth),
             _ => State::default(),
         };
         let issued = update.write().zip(change.dot).and_then(|(write, dot)| {

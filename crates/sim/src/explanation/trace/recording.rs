@@ -10,8 +10,9 @@ use strum::{IntoStaticStr, VariantArray};
 
 use super::fields::Fields;
 use super::record_change::{DiskChange, RecordChange};
+use crate::internal::Fault;
 use crate::node_index::NodeIndex;
-use crate::scenario::{ClusterSpec, Fault, SlowDisk};
+use crate::scenario::{ClusterSpec, SlowDisk};
 
 /// The steps, messages, requests and faults of one run. [`Recording::write`] exports them for other tools.
 #[derive(Debug, Default)]

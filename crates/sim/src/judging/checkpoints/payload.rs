@@ -1,9 +1,8 @@
 //! Finds the requests and the versions that are in the network, or in the queue of a disk.
 
 use cartwheel_core::id::RequestId;
-use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
-use cartwheel_core::replica::Update;
-use cartwheel_core::storage::{StorageOp, StorageRequest};
+use cartwheel_core::internal::{Message, StorageOp, StorageRequest, Update};
+use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
 use cartwheel_core::version::Siblings;
 
 use crate::simulator::agenda::{Agenda, Event};

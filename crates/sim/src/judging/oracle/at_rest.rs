@@ -5,9 +5,8 @@
 
 use cartwheel_check::{Violation, ViolationKind};
 use cartwheel_core::id::NodeId;
-use cartwheel_core::message::{MembershipMessage, Message, ReplicaMessage};
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::{Event, Output};
+use cartwheel_core::internal::{Event, Message, Output, StorageOp};
+use cartwheel_core::message::{MembershipMessage, ReplicaMessage};
 
 use super::{Findings, Promise, seconds};
 

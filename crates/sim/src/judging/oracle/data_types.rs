@@ -27,7 +27,7 @@ use cartwheel_core::version::{Dot, Policy, Siblings};
 use self::lineage::Lineage;
 use super::durable::has_seen as contains;
 use super::{ClusterSnapshot, Findings, Promise};
-use crate::scenario::Scenario;
+use crate::internal::Scenario;
 use crate::simulator::workload::changes::{
     Change, Effect, Path, counter_value, effect, elements, register_value,
 };

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use cartwheel_check::Exemption;
-use cartwheel_core::replica::{Update, Write};
+use cartwheel_core::internal::Update;
+use cartwheel_core::replica::Write;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Context, Expiry, Value};
@@ -33,14 +34,14 @@ impl Story {
     fn new() -> Self {
         let text = "name = 'idle'\nabout = ''\nduration = '1s'\nsettle = '9s'\n[cluster]\nnodes = 4\npartitions = 8\nold_ring = true
             anti_entropy = false\nhint_bytes_max = 1\nsiblings_bytes_max = 100\n[workload.registers]\nkeys = 1\nclients = 1\nrate = 0.001";
-        let (scenario, further): (Scenario, _) = (text.parse().unwrap(), FurtherKeys::default());
-        let mut simulator = Simulator::new(&scenario, &further, 1, Observers::default());
+        let scenario: Scenario = text.parse().unwrap();
+        let mut simulator = Simulator::new(&scenario, 1, Observers::default());
         simulator.run();
         let (ring, mut history) = (simulator.nodes.latest_ring(), TestHistory::new(4));
         let (nodes, write) = (ring.preference_list(key().token(), 3).nodes().to_vec(), history.write(&[]));
         let processes = simulator.nodes.into_processes();
         Self {
-            oracle: Oracle::new(&scenario, &further),
+            oracle: Oracle::new(&scenario),
             scenario: scenario.clone(),
             processes,
             history,

@@ -13,18 +13,18 @@ use std::fmt;
 
 use cartwheel_check::{Violation, ViolationKind, WriteId};
 use cartwheel_core::id::{NodeId, RequestId};
-use cartwheel_core::message::Message;
+use cartwheel_core::internal::{Message, Output};
 use cartwheel_core::replica::Write;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Expiry, Siblings, Value, Version};
-use cartwheel_core::{AdminOp, ClientOp, ClientRequest, Key, Output};
+use cartwheel_core::{AdminOp, ClientOp, ClientRequest, Key};
 
 use self::clock_errors::{ClockErrors, Leads};
 use self::requested_ttls::RequestedTtls;
 use super::findings::found;
 use super::{ClusterSnapshot, Findings, Promise, seconds};
+use crate::internal::Scenario;
 use crate::node_index::NodeIndex;
-use crate::scenario::Scenario;
 use crate::simulator::lookup::Lookup;
 
 const SECOND_NS: u64 = 1_000_000_000;

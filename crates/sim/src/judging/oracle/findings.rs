@@ -6,7 +6,6 @@ use cartwheel_check::{Exemption, Ruling, Violation, ViolationKind};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::version::Policy;
-use strum::VariantArray;
 
 use super::Promise;
 use super::one_value::{Missing, OneValueBuckets};
@@ -24,7 +23,7 @@ pub fn number(node: NodeId) -> u32 {
 
 #[derive(Clone, Debug, Default)]
 pub struct Findings {
-    cases: [u64; Promise::VARIANTS.len()],
+    cases: [u64; Promise::ALL.len()],
     violations: BTreeMap<Promise, Violations>,
     /// The facts of each example in `violations`.
     pub facts: Vec<Violation>,

@@ -13,8 +13,8 @@ use cartwheel_core::version::Digest;
 
 use super::findings::{found, number};
 use super::{ClusterSnapshot, Findings, Promise, seconds};
+use crate::internal::Scenario;
 use crate::node_index::NodeIndex;
-use crate::scenario::Scenario;
 
 /// The number of hints that are delivered to one home at the same time (`hint_batch_max`, which no scenario sets).
 const PAGE_KEYS_MAX: u64 = 64;

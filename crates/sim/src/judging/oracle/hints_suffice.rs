@@ -17,8 +17,8 @@ use super::findings::found;
 use super::one_value::Missing;
 use super::quorum::NodeKnowledge;
 use super::{ClusterSnapshot, Findings, Promise, seconds};
+use crate::internal::Scenario;
 use crate::node_index::NodeIndex;
-use crate::scenario::Scenario;
 
 #[derive(Debug, Default)]
 pub struct HintsSufficeOracle {

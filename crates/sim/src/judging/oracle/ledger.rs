@@ -13,7 +13,7 @@ use cartwheel_core::version::{Expiry, Policy, Siblings};
 use cartwheel_core::{Answer, ClientOp, Key};
 
 use super::{ClusterSnapshot, Findings, Promise};
-use crate::scenario::{FurtherKeys, Scenario};
+use crate::internal::Scenario;
 use crate::simulator::ledger::entries::{self, DOUBLED, Entries};
 
 #[derive(Clone, Copy, Debug)]
@@ -48,8 +48,8 @@ struct Claims {
 }
 
 impl LedgerOracle {
-    pub fn new(scenario: &Scenario, further: &FurtherKeys) -> Self {
-        let keys = entries::keys(scenario, further).into_iter();
+    pub fn new(scenario: &Scenario) -> Self {
+        let keys = entries::keys(scenario).into_iter();
         Self(
             keys.map(|(key, kind)| (key, Account { is_data_type: kind.is_some(), ..Account::default() }))
                 .collect(),
@@ -188,16 +188,16 @@ fn merged<'a>(states: impl Iterator<Item = &'a Siblings>) -> Siblings {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ScenarioFile;
+    use crate::internal::Scenario;
     use crate::simulator::{Observers, Simulator};
 
     #[test]
     fn entries_that_vanish_without_a_fault_are_found() {
         let text = "name = 'ledger'\nabout = ''\nduration = '2s'\nsettle = '60s'\ncluster.nodes = 3
             [workload]\nledger_every = '100ms'\nregisters = { keys = 1, clients = 1, rate = 1 }";
-        let scenario = ScenarioFile::parse("ledger", text).unwrap();
+        let scenario = Scenario::parse("ledger", text).unwrap();
         for is_wiped in [false, true] {
-            let mut simulator = Simulator::new(&scenario, &scenario.further, 1, Observers::default());
+            let mut simulator = Simulator::new(&scenario, 1, Observers::default());
             simulator.run();
             simulator
                 .nodes

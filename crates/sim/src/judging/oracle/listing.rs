@@ -25,8 +25,8 @@ use super::expiry::ExpiryOracle;
 use super::findings::found;
 use super::recovery::RecoveryOracle;
 use super::{ClusterSnapshot, Findings, Promise, seconds};
+use crate::internal::Scenario;
 use crate::node_index::NodeIndex;
-use crate::scenario::Scenario;
 
 /// A check costs more than its listing. So of an application's listings, only the first ones are all checked, both during the faults
 /// and after them. Later ones are sampled.

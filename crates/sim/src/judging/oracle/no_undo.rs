@@ -12,8 +12,8 @@ use cartwheel_core::version::{Policy, Siblings};
 
 use super::findings::found;
 use super::{ClusterSnapshot, Findings, Promise, seconds};
+use crate::internal::{Fault, Scenario};
 use crate::node_index::NodeIndex;
-use crate::scenario::{Fault, Scenario};
 
 #[derive(Debug, Default)]
 pub struct UndoOracle {

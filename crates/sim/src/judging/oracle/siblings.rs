@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::{ViolationKind, WriteId};
 use cartwheel_core::Key;
-use cartwheel_core::replica::Change;
+use cartwheel_core::internal::Change;
 use cartwheel_core::version::{Actor, Dot, Siblings, Version, VersionVector};
 
 use super::contexts::ContextOracle;

@@ -2,7 +2,8 @@
 
 use cartwheel_check::{ViolationKind, WriteId};
 use cartwheel_core::Key;
-use cartwheel_core::replica::{Change, LastHintAction, Update, Write, WriteContent};
+use cartwheel_core::internal::{Change, Update};
+use cartwheel_core::replica::{LastHintAction, Write, WriteContent};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Siblings, Version};
 
@@ -30,7 +31,7 @@ impl Oracle {
                 self.facts.hint_room.on_update(node, change);
                 return self.listing.on_key_changed(key, || snapshot.disk(node.id()).read(key));
             }
-            _ if update.is_stamp() => return self.contexts.on_stamped(snapshot.truth, key, before),
+            Update::Stamp { .. } => return self.contexts.on_stamped(snapshot.truth, key, before),
             Update::Coordinate { write, .. } => {
                 self.on_coordinated(snapshot, node, key, write, before, change);
                 self.note_spent_tombstones(snapshot.truth, key, before, &change.siblings);

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::scenario::{Fault, Scenario, Span};
+use crate::internal::{Fault, Scenario};
+use crate::scenario::Span;
 use crate::simulator::nemesis::Budget;
 use crate::simulator::streams::Stream;
 

@@ -1,7 +1,8 @@
 //! Shrinks the faults that wait for an event.
 
 use super::Search;
-use crate::scenario::{Fault, Span, Trigger};
+use crate::internal::{Fault, Trigger};
+use crate::scenario::Span;
 
 /// Removes the faults of each `after` fault one by one. Then the function tries whether the rest need the event at all.
 pub fn simplify_aimed_faults(search: &mut Search<'_>) {

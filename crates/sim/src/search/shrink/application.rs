@@ -3,7 +3,8 @@
 use super::ddmin::remove_parts;
 use super::{Search, Size, Trial, steps};
 use crate::explanation::report::Report;
-use crate::scenario::{AppVisit, ClusterSpec, Scenario};
+use crate::internal::Scenario;
+use crate::scenario::{AppVisit, ClusterSpec};
 
 const SMALL: Size = Size { visits: 6, ..Size::SMALL };
 
@@ -18,7 +19,7 @@ pub fn shrink(
     let mut search = Search::new(failing, report, trial, may_continue);
     search.small.visits = SMALL.visits;
     search.repeat(round);
-    (Scenario { seed: Some(search.seed), ..search.best }, search.runs)
+    (Scenario { seed: Some(search.seed), ..search.best }.into_variant(), search.runs)
 }
 
 fn round(search: &mut Search<'_>) {

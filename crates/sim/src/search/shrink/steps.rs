@@ -6,10 +6,11 @@ use cartwheel_check::Violation;
 use super::aimed::simplify_aimed_faults;
 use super::ddmin::remove_parts;
 use super::{Failure, Search, Size};
+use crate::internal::{Fault, Scenario};
 use crate::latency::Latency;
 use crate::scenario::{
-    ClockSpec, ClusterSpec, DiskSpec, Fault, KindSpec, NetworkSpec, Probability, RequestMix, RequestSpec,
-    Scenario, Span, VisitAction, VisitSpec,
+    ClockSpec, ClusterSpec, DiskSpec, KindSpec, NetworkSpec, Probability, RequestMix, RequestSpec, Span,
+    VisitAction, VisitSpec,
 };
 use crate::streams::Streams;
 use crate::workload::Keyspace;
@@ -577,7 +578,7 @@ mod tests {
 
     #[test]
     fn on_a_smaller_ring_nodes_keep_their_roles_for_the_key() {
-        let mut scenario = crate::swarm::scenario(1);
+        let mut scenario = crate::internal::swarm::scenario(1);
         scenario.cluster = ClusterSpec { n: 3, ..ClusterSpec::of(8) };
         let (at, lasts) = (Span::default(), Span::from_ms(1));
         for key in 0..scenario.workload.keys {

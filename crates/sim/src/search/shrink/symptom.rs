@@ -4,7 +4,7 @@ use std::fmt;
 use cartwheel_check::{Guarantee, Judge, Ruling};
 
 use crate::explanation::report::{DIVERGED_KEYS, LOSSES, Report, describe_copies};
-use crate::scenario::Promise;
+use crate::internal::Promise;
 
 /// The ways in which a run can fail, the most serious one first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,10 +22,12 @@ pub enum Symptom {
 }
 
 impl Symptom {
-    fn all() -> Vec<Self> {
+    pub(crate) fn all() -> Vec<Self> {
         let mut all = vec![Self::LostWrite];
-        all.extend(Promise::ALL.map(Self::Broken));
-        all.extend([Promise::Merged, Promise::NoUndo, Promise::Expires].map(Self::Broken));
+        for is_universal in [true, false] {
+            let promises = Promise::ALL.iter().filter(|promise| promise.is_universal() == is_universal);
+            all.extend(promises.copied().map(Self::Broken));
+        }
         all.extend(Guarantee::ALL.map(Self::Guarantee));
         all.extend([Self::Diverged, Self::HintsLeft, Self::Unfinished]);
         all
@@ -38,10 +40,6 @@ impl Symptom {
             Self::Guarantee(guarantee) => guarantee.to_string(),
             Self::Diverged | Self::HintsLeft | Self::Unfinished => "Converge".into(),
         }
-    }
-
-    pub fn oracles() -> BTreeSet<String> {
-        Promise::oracles()
     }
 
     /// Returns the names of the oracles that report a problem in `report`.
@@ -75,7 +73,7 @@ impl Symptom {
     pub fn is_in(self, report: &Report) -> bool {
         match self {
             Self::LostWrite => report.lost_writes > 0 && report.misses(LOSSES),
-            Self::Broken(promise) => report.promises.get(&promise).is_some_and(|broken| broken.count > 0),
+            Self::Broken(promise) => report.violations_of(promise).is_some_and(|broken| broken.count > 0),
             Self::Guarantee(_) => self.judge(report).is_some(),
             Self::Diverged => report.misses(DIVERGED_KEYS),
             Self::HintsLeft => report.hints_left > 0,
@@ -96,7 +94,7 @@ impl Symptom {
         match self {
             Self::LostWrite => report.lost.clone(),
             Self::Broken(promise) => {
-                report.promises.get(&promise).map(|broken| broken.examples.clone()).unwrap_or_default()
+                report.violations_of(promise).map(|broken| broken.examples).unwrap_or_default()
             }
             Self::Guarantee(_) => {
                 self.conviction(report).map(|(_, it)| it.examples().to_vec()).unwrap_or_default()

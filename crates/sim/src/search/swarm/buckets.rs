@@ -3,7 +3,8 @@
 use cartwheel_core::Quorum;
 
 use super::pick;
-use crate::scenario::{ClockSpec, Fault, KindSpec, QuorumSpec, Scenario, Span};
+use crate::internal::{Fault, Scenario};
+use crate::scenario::{ClockSpec, KindSpec, QuorumSpec, Span};
 use crate::simulator::streams::Stream;
 
 /// In one seed of four, the function gives each bucket 1 to N homes at the start, and makes membership changes more

@@ -3,7 +3,8 @@
 use cartwheel_core::Quorum;
 
 use super::pick;
-use crate::scenario::{ClusterSpec, KindSpec, QuorumSpec, Scenario, Span, TargetSpec};
+use crate::internal::Scenario;
+use crate::scenario::{ClusterSpec, KindSpec, QuorumSpec, Span, TargetSpec};
 use crate::simulator::streams::Stream;
 
 pub(super) fn draw(stream: &mut Stream) -> ClusterSpec {

@@ -4,7 +4,8 @@ use cartwheel_core::Quorum;
 
 use super::pick;
 use super::shapes::{hurry, keep_harmless_faults, resize};
-use crate::scenario::{DiskDamage, Fault, QuorumSpec, Scenario, Span};
+use crate::internal::{DiskDamage, Fault, Scenario};
+use crate::scenario::{QuorumSpec, Span};
 use crate::simulator::streams::Stream;
 
 /// One node is cut off for a while, so that many writes have only two copies when the damage comes.

@@ -2,9 +2,8 @@
 
 use super::shapes::keep_harmless_faults;
 use super::{pick, tenths};
-use crate::scenario::{
-    ArrivalSpec, ClockSpec, ExpirySpec, Fault, KindSpec, ListingSpec, Probability, Scenario, Span,
-};
+use crate::internal::{Fault, Scenario};
+use crate::scenario::{ArrivalSpec, ClockSpec, ExpirySpec, KindSpec, ListingSpec, Probability, Span};
 use crate::simulator::streams::Stream;
 
 /// In one seed of six, values expire. In half of these seeds the clocks are exact, so that no error excuses a

@@ -1,7 +1,8 @@
 //! Draws the nemesis: how often it injects each kind of fault.
 
 use super::{pick, tenths};
-use crate::scenario::{NemesisSpec, Scenario, Span};
+use crate::internal::{NemesisSpec, Scenario};
+use crate::scenario::Span;
 use crate::simulator::streams::Stream;
 
 /// A weight of the nemesis, and the values that it gets with equal probability.

@@ -1,7 +1,8 @@
 //! Draws listings, and buckets that get more homes meanwhile.
 
 use super::pick;
-use crate::scenario::{Fault, ListingSpec, Scenario, Span};
+use crate::internal::{Fault, Scenario};
+use crate::scenario::{ListingSpec, Span};
 use crate::simulator::streams::Stream;
 
 /// In one seed of four, clients list keys and buckets during the run. If buckets have fewer homes than N, some of them

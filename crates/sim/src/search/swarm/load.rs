@@ -1,25 +1,25 @@
 //! Draws where clients send their requests, how they back off, the sizes of values, changes of the rate, and a slow disk.
 
 use super::pick;
-use crate::scenario::{ArrivalSpec, KindSpec, RateChange, Routing, ScenarioFile, SlowDisk, Span};
+use crate::internal::Scenario;
+use crate::scenario::{ArrivalSpec, KindSpec, RateChange, Routing, SlowDisk, Span};
 use crate::simulator::streams::Stream;
 
-pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
-    let ScenarioFile { base, further, .. } = scenario;
-    let keys = &mut further.workload;
+pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
+    let keys = &mut scenario.further.workload;
     keys.routing = pick(stream, &[None, None, None, None, Some(Routing::Sticky), Some(Routing::Ring)]);
     keys.backoff = pick(stream, &[None, None, None, None, Some(10), Some(300)]).map(Span::from_ms);
     // The runs with queues keep their load at a chosen share of what the disks can carry.
-    if base.disk.device.is_some() {
+    if scenario.disk.device.is_some() {
         return;
     }
-    let has_plain_values = !matches!(base.workload.kind, KindSpec::DataTypes { .. });
+    let has_plain_values = !matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
     if stream.below(12) == 0 && has_plain_values {
         (keys.value_bytes, keys.value_bytes_sigma) = (Some(pick(stream, &[100, 1_000])), Some(1.0));
     }
-    let mut moment = || Span::from_ns(stream.below(base.duration.ns() / 2));
+    let mut moment = || Span::from_ns(stream.below(scenario.duration.ns() / 2));
     let (first, second) = (moment(), moment());
-    if let ArrivalSpec::Open { rate } = base.workload.arrivals
+    if let ArrivalSpec::Open { rate } = scenario.workload.arrivals
         && stream.below(3) == 0
     {
         let back = RateChange::new(Span::from_ns(first.ns() + second.ns()), rate, second);
@@ -27,8 +27,9 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
         keys.rate_changes = Some(vec![away, back]);
     }
     if stream.below(10) == 0 {
-        let node = stream.between(1, base.cluster.nodes.into()) as u32;
+        let node = stream.between(1, scenario.cluster.nodes.into()) as u32;
         let lasts = pick(stream, &[None, Some(second)]);
-        further.disk.slow = Some(vec![SlowDisk { node, factor: pick(stream, &[3, 20]), at: first, lasts }]);
+        scenario.further.disk.slow =
+            Some(vec![SlowDisk { node, factor: pick(stream, &[3, 20]), at: first, lasts }]);
     }
 }

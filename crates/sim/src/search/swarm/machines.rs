@@ -1,7 +1,8 @@
 //! Draws disks and clocks as they are without faults.
 
 use super::pick;
-use crate::scenario::{ClockSpec, DiskSpec, Latency, Scenario, Span};
+use crate::internal::Scenario;
+use crate::scenario::{ClockSpec, DiskSpec, Latency, Span};
 use crate::simulator::streams::Stream;
 
 pub(super) fn draw_disk(stream: &mut Stream) -> DiskSpec {

@@ -1,7 +1,8 @@
 //! Draws the links between the nodes as they are without faults.
 
 use super::pick;
-use crate::scenario::{Latency, NetworkSpec, Probability, Scenario, Span};
+use crate::internal::Scenario;
+use crate::scenario::{Latency, NetworkSpec, Probability, Span};
 use crate::simulator::streams::Stream;
 
 pub(super) fn draw(stream: &mut Stream) -> NetworkSpec {

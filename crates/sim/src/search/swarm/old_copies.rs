@@ -4,7 +4,8 @@ use cartwheel_core::Quorum;
 
 use super::shapes::{hurry, keep_harmless_faults, resize};
 use super::{pick, tenths};
-use crate::scenario::{Fault, KindSpec, QuorumSpec, RequestMix, Scenario, Span};
+use crate::internal::{Fault, Scenario};
+use crate::scenario::{KindSpec, QuorumSpec, RequestMix, Span};
 use crate::simulator::streams::Stream;
 
 /// A node comes back on an old copy while it is cut off, and only then takes writes with W = 1. It may restart before it

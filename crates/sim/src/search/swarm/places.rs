@@ -3,7 +3,8 @@
 use cartwheel_core::Quorum;
 
 use super::pick;
-use crate::scenario::{Latency, PublishedLatencies, ReadPolicySpec, Scenario, Span, ZoneSpec};
+use crate::internal::Scenario;
+use crate::scenario::{Latency, PublishedLatencies, ReadPolicySpec, Span, ZoneSpec};
 use crate::simulator::streams::Stream;
 
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {

@@ -6,7 +6,8 @@ use super::cluster::settle;
 use super::pick;
 use super::service::draw_plain_cluster;
 use super::shapes::{has_rollback, hurry, resize};
-use crate::scenario::{Fault, QuorumSpec, Scenario, ScenarioFile, Span};
+use crate::internal::{Fault, Scenario};
+use crate::scenario::{QuorumSpec, Span};
 use crate::simulator::streams::Stream;
 
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
@@ -46,13 +47,13 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-pub(super) fn draw_habits(stream: &mut Stream, scenario: &mut ScenarioFile) {
+pub(super) fn draw_habits(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.further.cluster.careful_operators = (stream.below(5) == 0).then_some(true);
     scenario.further.cluster.reuses_names = (stream.below(3) > 0).then_some(true);
 }
 
 /// One node grows to three, and then loses its disk. Its configuration still lists only itself.
-pub(super) fn draw_lone_founder(stream: &mut Stream, scenario: &mut ScenarioFile) {
+pub(super) fn draw_lone_founder(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(150) != 0 || scenario.workload.keys > 40 {
         return;
     }

@@ -1,7 +1,8 @@
 //! Draws settings and faults that make it likely that deleted records return.
 
 use super::{pick, tenths};
-use crate::scenario::{NemesisSpec, Probability, Scenario, ScenarioFile, Span};
+use crate::internal::{NemesisSpec, Scenario};
+use crate::scenario::{Probability, Span};
 use crate::simulator::streams::Stream;
 
 /// In one seed of five, the function makes it likely that deleted records return: clients delete much, nodes reap
@@ -38,7 +39,7 @@ pub(super) fn draw_without_other_faults(stream: &mut Stream, scenario: &mut Scen
 }
 
 /// In half of the seeds, tombstones are retained: for less than the age of most old copies, for more, or for a week.
-pub(super) fn draw_retention(stream: &mut Stream, scenario: &mut ScenarioFile) {
+pub(super) fn draw_retention(stream: &mut Stream, scenario: &mut Scenario) {
     let retention = Span::from_ms(pick(stream, &[300, 2_000, 604_800_000]));
     scenario.further.cluster.tombstone_retention = (stream.below(2) == 0).then_some(retention);
 }

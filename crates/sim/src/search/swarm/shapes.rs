@@ -4,9 +4,9 @@ use cartwheel_core::Quorum;
 
 use super::cluster::settle;
 use super::{damage, old_copies, pick, tenths};
+use crate::internal::{Fault, NemesisSpec, Scenario};
 use crate::scenario::{
-    ArrivalSpec, ClusterSpec, Fault, KindSpec, Latency, NemesisSpec, NetworkSpec, PopularitySpec,
-    Probability, QuorumSpec, Scenario, Span,
+    ArrivalSpec, ClusterSpec, KindSpec, Latency, NetworkSpec, PopularitySpec, Probability, QuorumSpec, Span,
 };
 use crate::simulator::streams::Stream;
 

@@ -5,7 +5,8 @@ use super::{
     buckets, cluster, faults, listings, machines, network, old_copies, places, plans, resurrections, shapes,
     workload,
 };
-use crate::scenario::{ExpectSpec, Scenario, Span, TypeSpec};
+use crate::internal::{ExpectSpec, Scenario};
+use crate::scenario::{FurtherKeys, Span, TypeSpec};
 use crate::simulator::streams::Stream;
 
 pub(super) fn draw(stream: &mut Stream, data_type: Option<TypeSpec>) -> Scenario {
@@ -39,6 +40,8 @@ fn draw_base(stream: &mut Stream) -> Scenario {
         expiry: None,
         flaw: None,
         custom_read_policy: None,
+        further: FurtherKeys::default(),
+        origin: None,
         cluster,
     }
 }

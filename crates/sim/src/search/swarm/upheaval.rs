@@ -5,11 +5,12 @@ use cartwheel_core::Quorum;
 use super::pick;
 use super::service::draw_plain_cluster;
 use super::shapes::{hurry, keep_harmless_faults};
-use crate::scenario::{DiskDamage, Fault, QuorumSpec, ScenarioFile, Span};
+use crate::internal::{DiskDamage, Fault, Scenario};
+use crate::scenario::{QuorumSpec, Span};
 use crate::simulator::streams::Stream;
 
 /// A node has left, and joins again under its name. Meanwhile N rises, an operator may cancel that, and W - 1 nodes lose data.
-pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
+pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(80) != 0 || scenario.workload.keys > 150 || scenario.disk.device.is_some() {
         return;
     }

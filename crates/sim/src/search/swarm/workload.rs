@@ -1,10 +1,11 @@
 //! Draws the clients, their keys and their requests.
 
 use super::{DATA_TYPES, pick, tenths};
+use crate::internal::{Fault, Scenario};
 use crate::scenario::latency::Share;
 use crate::scenario::{
-    ArrivalSpec, Fault, KindSpec, Latency, ListingSpec, Mix, PopularitySpec, Probability, RequestMix,
-    Scenario, ScenarioFile, Span, TypeSpec, TypeStep, WorkloadSpec,
+    ArrivalSpec, KindSpec, Latency, ListingSpec, Mix, PopularitySpec, Probability, RequestMix, Span,
+    TypeSpec, TypeStep, WorkloadSpec,
 };
 use crate::simulator::streams::Stream;
 
@@ -113,14 +114,14 @@ pub(super) fn draw_checkpoints(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.judge_every = Span::from_ms(pick(stream, &[10_000, 10_000, 10_000, 1_000]));
 }
 
-pub(super) fn draw_conditions(stream: &mut Stream, scenario: &mut ScenarioFile) {
+pub(super) fn draw_conditions(stream: &mut Stream, scenario: &mut Scenario) {
     let every = pick(stream, &[2, 5]);
     // The load on disks with queues has no room for further gets.
     scenario.further.workload.conditional_every =
         (stream.below(5) == 0 && scenario.disk.device.is_none()).then_some(every);
 }
 
-pub(super) fn draw_ledger(stream: &mut Stream, scenario: &mut ScenarioFile) {
+pub(super) fn draw_ledger(stream: &mut Stream, scenario: &mut Scenario) {
     let every = Span::from_ms(pick(stream, &[100, 300]));
     let is_possible = scenario.disk.device.is_none() && scenario.cluster.anti_entropy;
     scenario.further.workload.ledger_every = (stream.below(3) == 0 && is_possible).then_some(every);

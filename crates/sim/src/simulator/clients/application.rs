@@ -5,17 +5,19 @@ use std::time::Duration;
 
 use cartwheel_core::datatype::Op;
 use cartwheel_core::id::{CallId, RequestId};
+use cartwheel_core::internal::Input;
 use cartwheel_core::listing::{
     Entry, Indexer, Listing, ListingError, ListingOp, ListingReply, ListingRequest,
 };
 use cartwheel_core::membership::PlanError;
-use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Answer, ClientError, ClientOp, Input, Key, Status};
+use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Answer, ClientError, ClientOp, Key, Status};
 
 use super::calls::Call;
 use crate::explanation::report::Report;
 pub use crate::explanation::trace::operation_in_words;
+use crate::internal::Scenario;
 use crate::node_index::NodeIndex;
-use crate::scenario::{AppVisit, FurtherKeys, Scenario, Span};
+use crate::scenario::{AppVisit, Span};
 use crate::simulator::Simulator;
 use crate::simulator::agenda::Event;
 use crate::simulator::agenda::event_seeds::{EventPlace, Subject};
@@ -72,18 +74,7 @@ pub fn run<'a>(
     application: &'a mut dyn Application,
     observers: Observers<'a>,
 ) -> (Report, Scenario) {
-    run_with_keys(scenario, &FurtherKeys::default(), seed, application, observers)
-}
-
-/// Works like [`run`], with the further keys of the scenario's file.
-pub fn run_with_keys<'a>(
-    scenario: &'a Scenario,
-    further: &FurtherKeys,
-    seed: u64,
-    application: &'a mut dyn Application,
-    observers: Observers<'a>,
-) -> (Report, Scenario) {
-    let mut simulator = Simulator::new(scenario, further, seed, observers);
+    let mut simulator = Simulator::new(scenario, seed, observers);
     simulator.clients.serve_application();
     simulator.nodes.repairs_only_n_val = !scenario.cluster.anti_entropy;
     simulator.oracle.serve_application(application.indexer());
@@ -125,7 +116,7 @@ pub(crate) struct Host<'a> {
     listed: BTreeMap<usize, Vec<AppVisit>>,
     visits: Vec<AppVisit>,
     attempts: BTreeMap<CallId, (Ticket, AppAttempt)>,
-    /// The calls on their way that a node gets as `NodeInput::GetForWrite`.
+    /// The calls on their way that a node gets as `Input::GetForWrite`.
     pub gets_for_write: BTreeSet<CallId>,
     /// The running listings and changes of properties, each with its node and the number of its start.
     calls: BTreeMap<CallId, (Ticket, NodeIndex, u32)>,
@@ -221,7 +212,7 @@ impl Cluster<'_, '_> {
         call
     }
 
-    /// Like [`execute`](Self::execute), for a [get that decides about a write](cartwheel_core::NodeInput::GetForWrite).
+    /// Like [`execute`](Self::execute), for a [get that decides about a write](cartwheel_core::internal::Input::GetForWrite).
     pub fn get_for_write(
         &mut self,
         ticket: Ticket,

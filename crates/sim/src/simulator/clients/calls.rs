@@ -10,8 +10,9 @@ use cartwheel_core::ring::Ring;
 use cartwheel_core::{Key, Needs};
 
 use super::listings::Listings;
+use crate::internal::Scenario;
 use crate::node_index::NodeIndex;
-use crate::scenario::{Scenario, Span};
+use crate::scenario::Span;
 use crate::simulator::agenda::event_seeds::EventSeed;
 use crate::simulator::agenda::{Agenda, Event};
 

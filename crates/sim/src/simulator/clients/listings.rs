@@ -9,8 +9,8 @@ use cartwheel_core::Key;
 use cartwheel_core::id::CallId;
 use cartwheel_core::listing::{Listing, ListingOp, ListingReply, ListingRequest, Part, Query, Span};
 
+use crate::internal::{Counter, Scenario};
 use crate::node_index::NodeIndex;
-use crate::scenario::{Counter, Scenario};
 use crate::simulator::agenda::{Agenda, Event};
 use crate::simulator::ending::final_reads::FinalReads;
 use crate::simulator::ledger::entries::PREFIX;

@@ -4,14 +4,15 @@ use std::collections::BTreeSet;
 use std::iter;
 
 use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::Message;
 use cartwheel_core::membership::MemberStatus;
-use cartwheel_core::message::{MembershipMessage, Message, ReplicaMessage};
+use cartwheel_core::message::{MembershipMessage, ReplicaMessage};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::{Key, Status};
 
 use crate::explanation::words::seconds;
+use crate::internal::Scenario;
 use crate::node_index::NodeIndex;
-use crate::scenario::Scenario;
 use crate::simulator::agenda::{Agenda, Event};
 use crate::simulator::nodes::Nodes;
 use crate::simulator::nodes::process::Process;

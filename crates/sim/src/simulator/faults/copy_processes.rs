@@ -7,11 +7,10 @@
 
 use std::collections::BTreeMap;
 
+use cartwheel_core::internal::{Input, Message, Node, Outbox, Output, StorageCompletion};
 use cartwheel_core::membership::{BootId, PeerAdmission};
-use cartwheel_core::message::{MembershipMessage, Message};
-use cartwheel_core::storage::StorageCompletion;
+use cartwheel_core::message::MembershipMessage;
 use cartwheel_core::time::Instant;
-use cartwheel_core::{Input, Node, Outbox, Output};
 
 use super::fault_log::Strike;
 use crate::node_index::NodeIndex;

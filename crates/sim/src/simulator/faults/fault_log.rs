@@ -1,7 +1,7 @@
 //! Remembers which faults have struck. A run says nothing about a fault that never did, so its report names those.
 
 use crate::explanation::trace::describe;
-use crate::scenario::{Fault, FaultKind, Scenario};
+use crate::internal::{Fault, FaultKind, Scenario};
 
 /// An error says why a fault had no effect.
 pub(crate) type Strike = Result<(), &'static str>;

@@ -5,8 +5,8 @@
 
 use cartwheel_core::Key;
 
+use crate::internal::{Fault, Scenario};
 use crate::node_index::NodeIndex;
-use crate::scenario::{Fault, Scenario};
 use crate::simulator::nemesis::lossy_nodes;
 use crate::simulator::nodes::Nodes;
 use crate::simulator::nodes::process::Process;

@@ -1,12 +1,14 @@
 //! Injects faults, and ends them.
 
-use cartwheel_core::message::{LivenessMessage, Message};
+use cartwheel_core::internal::Message;
+use cartwheel_core::message::LivenessMessage;
 
 use super::copy_processes::{Admission, CopyEvent};
 use super::fault_log::{Origin, Strike};
 use super::{FaultEnd, NO_SUCH_NODE, NODE_IS_DOWN};
+use crate::internal::{Counter, Fault};
 use crate::node_index::NodeIndex;
-use crate::scenario::{Counter, Fault, Span};
+use crate::scenario::Span;
 use crate::simulator::Simulator;
 use crate::simulator::agenda::Event;
 use crate::simulator::network::LinkFault;

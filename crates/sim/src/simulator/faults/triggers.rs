@@ -2,14 +2,14 @@
 //! thing that it does.
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::message::{ForwardMessage, MembershipMessage, Message, ReapMessage};
-use cartwheel_core::{Event as CoreEvent, Output};
+use cartwheel_core::internal::{Event as CoreEvent, Message, Output};
+use cartwheel_core::message::{ForwardMessage, MembershipMessage, ReapMessage};
 
 use super::Faults;
 use super::fault_log::Origin;
 use crate::explanation::report::Feature;
+use crate::internal::{Counter, Fault, Trigger};
 use crate::node_index::NodeIndex;
-use crate::scenario::{Counter, Fault, Trigger};
 use crate::simulator::agenda::{Agenda, Event};
 use crate::simulator::nemesis::lossy_nodes;
 use crate::simulator::nodes::Nodes;

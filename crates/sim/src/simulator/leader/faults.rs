@@ -3,8 +3,9 @@
 use super::log::Log;
 use super::nodes::Node;
 use super::{Event, Run};
+use crate::internal::{Counter, Fault, Scenario};
 use crate::node_index::NodeIndex;
-use crate::scenario::{Counter, Fault, Scenario, Span};
+use crate::scenario::Span;
 use crate::simulator::faults::fault_log::{FaultLog, Origin, Strike};
 use crate::simulator::nemesis::Nemesis;
 use crate::simulator::network::LinkFault;

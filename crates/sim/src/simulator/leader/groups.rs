@@ -6,8 +6,8 @@ use std::ops::Deref;
 use cartwheel_core::Key;
 use cartwheel_core::ring::{Partition, Ring};
 
+use crate::internal::Scenario;
 use crate::node_index::NodeIndex;
-use crate::scenario::Scenario;
 
 #[derive(Debug)]
 pub struct Groups {

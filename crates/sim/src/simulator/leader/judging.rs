@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::{Copy, DivergedKey, Verdict, WriteId};
-use strum::VariantArray;
 
 use super::Run;
 use super::store::Store;
@@ -12,8 +11,8 @@ use crate::explanation::report::{
     Violations,
 };
 use crate::explanation::words::and;
+use crate::internal::{Counter, Fault, Promise, Scenario};
 use crate::node_index::NodeIndex;
-use crate::scenario::{Counter, Fault, Promise, Scenario};
 
 const OTHER_DESIGN: &str = "only the leaderless design has this check";
 const NO_END: &str = "some group did not converge";
@@ -35,9 +34,10 @@ impl Run<'_> {
             self.history.writes().filter(|(.., has_written)| *has_written == Some(true)).count() as u64;
         let (stale, keys) = self.history.check(|key| self.clients.key_name(key));
         let (gets, puts) = self.clients.requests();
-        let report = Report {
+        let counts = self.counters();
+        let mut report = Report {
             judgement,
-            oracles: Promise::VARIANTS.iter().map(|it| (it.to_string(), not_checked(OTHER_DESIGN))).collect(),
+            oracles: Promise::ALL.iter().map(|it| (it.to_string(), not_checked(OTHER_DESIGN))).collect(),
             build: crate::BUILD.into(),
             missed_faults: self.faults.log.missed_faults(),
             scenario: self.scenario.name.clone(),
@@ -50,7 +50,6 @@ impl Run<'_> {
             gets,
             puts,
             measurements: self.measurements(),
-            counters: self.counters(),
             unfinished: self.unfinished(),
             acked_writes: if self.has_converged { acked_writes } else { 0 },
             lost_writes: lost.count,
@@ -58,6 +57,7 @@ impl Run<'_> {
             timeline: self.meter.timeline.finish(self.now_ns),
             ..Report::default()
         };
+        report.set_counts(&counts);
         let verdict = Verdict { diverged, ..Verdict::default() };
         let mut report =
             Report { acked_writes, ..report.judge(verdict, self.scenario, self.clients.keys().len() as u64) };
@@ -73,7 +73,7 @@ impl Run<'_> {
             (self.clients.visits(), [&self.scenario.fault[..], &self.faults.drawn].concat());
         fault.sort_by_key(Fault::at);
         let mut explicit =
-            Scenario { seed: Some(seed), visit, fault, nemesis: None, ..self.scenario.base.clone() };
+            Scenario { seed: Some(seed), visit, fault, nemesis: None, ..self.scenario.clone() };
         explicit.workload.requests.listed = self.clients.unusual_visits();
         on_scenario(explicit);
     }
@@ -159,8 +159,7 @@ impl Run<'_> {
             (Counter::MessagesDuplicated, self.network.duplicated),
             (Counter::MessagesDelayed, self.network.delayed),
         ];
-        let all =
-            self.meter.counters.clone().into_iter().chain(self.clients.counters().clone()).chain(network);
+        let all = self.meter.counters.clone().into_iter().chain(self.clients.counts().clone()).chain(network);
         all.filter(|(_, count)| *count > 0).collect()
     }
 

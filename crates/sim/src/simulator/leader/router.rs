@@ -13,8 +13,8 @@ use super::clients::Response;
 use super::messages::Message;
 use super::nodes::NodeInput;
 use super::store::{Outcome, Request};
+use crate::internal::Counter;
 use crate::node_index::NodeIndex;
-use crate::scenario::Counter;
 
 /// The first leader of each group has a ballot with this number.
 const FIRST_BALLOT: u32 = 1;

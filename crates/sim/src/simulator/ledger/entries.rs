@@ -8,7 +8,7 @@ use cartwheel_core::version::{Context, Siblings, Value};
 use cartwheel_core::{ClientOp, Key, WriteOptions};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::scenario::{Fault, FurtherKeys, Scenario};
+use crate::internal::{Fault, Scenario};
 
 /// A set of entries. Each has two bits, of which the higher one shows that a counter has counted it twice.
 pub type Entries = u64;
@@ -22,7 +22,7 @@ const PRECISION: u8 = 9;
 
 /// Returns each key with its data type. The keys are in the buckets of the workload, so that their properties change too. If the
 /// scenario has a bucket type, the last two are in it.
-pub fn keys(scenario: &Scenario, further: &FurtherKeys) -> Vec<(Key, Option<Kind>)> {
+pub fn keys(scenario: &Scenario) -> Vec<(Key, Option<Kind>)> {
     let drops_siblings = |fault: &Fault| match *fault {
         Fault::SetBucketProps { allow_mult, last_write_wins, .. }
         | Fault::SetProps { allow_mult, last_write_wins, .. } => {
@@ -45,7 +45,7 @@ pub fn keys(scenario: &Scenario, further: &FurtherKeys) -> Vec<(Key, Option<Kind
         let key = Key::typed(bucket_type, bucket.as_bytes(), format!("{PREFIX}{number}").as_bytes());
         (key, kind.filter(|_| keeps_siblings))
     };
-    let is_wanted = further.workload.ledger_every.is_some_and(|every| !every.is_zero());
+    let is_wanted = scenario.further.workload.ledger_every.is_some_and(|every| !every.is_zero());
     (0..).zip(kinds).filter(|_| is_wanted).map(key).collect()
 }
 

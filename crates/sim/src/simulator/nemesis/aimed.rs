@@ -1,7 +1,8 @@
 //! Draws faults that wait for an event of one node, and then strike this node one after the other.
 
 use super::{Draw, Nemesis};
-use crate::scenario::{Fault, FaultKind, Span, Trigger};
+use crate::internal::{Fault, FaultKind, Trigger};
+use crate::scenario::Span;
 
 const EVENTS: [Trigger; 9] = [
     Trigger::Started,

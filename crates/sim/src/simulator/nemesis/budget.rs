@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use cartwheel_core::Quorum;
 
-use crate::scenario::{ClusterSpec, DiskDamage, Fault, QuorumSpec, Scenario, Span, Trigger};
+use crate::internal::{DiskDamage, Fault, Scenario, Trigger};
+use crate::scenario::{ClusterSpec, QuorumSpec, Span};
 
 pub(super) const NO_LOSS_LEFT: &str =
     "the fault budget allowed no further node to lose data (at most W - 1 may)";
@@ -148,7 +149,7 @@ mod tests {
 
     #[test]
     fn fewer_than_w_nodes_may_lose_data() {
-        let scenario: crate::Scenario = r#"
+        let scenario: crate::internal::Scenario = r#"
             name = "t"
             about = "t"
             duration = "1s"
@@ -164,7 +165,8 @@ mod tests {
         assert!(budget.may_go_down(1) && !budget.may_go_down(2));
         let (at, lasts, one_in) = (Span::default(), Span::from_ms(500), 1);
         let failing = |node| Fault::WriteErrors { at, lasts, node, one_in };
-        let all_fail = crate::Scenario { fault: (1..=5).map(failing).collect(), ..scenario.clone() };
+        let all_fail =
+            crate::internal::Scenario { fault: (1..=5).map(failing).collect(), ..scenario.clone() };
         assert!(Budget::new(&scenario.cluster).covers(&all_fail), "a disk that says no loses nothing");
     }
 }

@@ -1,7 +1,8 @@
 //! Draws follow-up faults, which strike the same node soon after a fault, for example during its recovery from a crash.
 
 use super::{Draw, Nemesis};
-use crate::scenario::{Fault, FaultKind, Span};
+use crate::internal::{Fault, FaultKind};
+use crate::scenario::Span;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FollowUp {

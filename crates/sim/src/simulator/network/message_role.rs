@@ -1,10 +1,10 @@
 //! Classifies messages, to derive their random numbers.
 
 use cartwheel_core::id::OpId;
+use cartwheel_core::internal::Message;
 use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::message::{
-    AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, Message, ReapMessage,
-    ReplicaMessage,
+    AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaMessage,
 };
 
 use crate::simulator::agenda::event_seeds::Subject;

@@ -4,7 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use cartwheel_core::{ClockReading, NodeInput};
+use cartwheel_core::ClockReading;
+use cartwheel_core::internal::Input;
 
 use super::clock::Clock;
 use crate::node_index::NodeIndex;
@@ -75,7 +76,7 @@ impl Simulator<'_> {
                 // A real node asks a peer one question at a time, so its answers keep their order.
                 if last.get(&peer).is_none_or(|last| last.asked_ns <= measurement.asked_ns) {
                     last.insert(peer, Measurement { arrived_ns: self.agenda.now(), ..*measurement });
-                    self.handle(node, NodeInput::Clock(*reading));
+                    self.handle(node, Input::Clock(*reading));
                 }
             }
         }

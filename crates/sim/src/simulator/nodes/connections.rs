@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::BytesMut;
-use cartwheel_core::message::Message;
+use cartwheel_core::internal::Message;
 use cartwheel_wire::{AmendmentReader, AmendmentWriter};
 
 use crate::node_index::NodeIndex;

@@ -7,8 +7,7 @@ use std::collections::VecDeque;
 use std::mem;
 
 use cartwheel_core::Key;
-use cartwheel_core::replica::Update;
-use cartwheel_core::storage::{StorageOp, StorageRequest};
+use cartwheel_core::internal::{StorageOp, StorageRequest, Update};
 use cartwheel_core::version::Siblings;
 
 use super::disk::Disk;

@@ -17,8 +17,9 @@ use std::sync::{Arc, LazyLock};
 
 use cartwheel_core::anti_entropy::MerkleTree;
 use cartwheel_core::id::{NodeId, StoreId};
+use cartwheel_core::internal::Record;
 use cartwheel_core::membership::Cluster;
-use cartwheel_core::replica::{HintTotal, Record};
+use cartwheel_core::replica::HintTotal;
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::{StorageError, Ticket};
 use cartwheel_core::version::Siblings;

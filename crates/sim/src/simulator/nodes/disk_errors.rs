@@ -1,8 +1,8 @@
 //! Decides which operations of a disk fail or have to wait.
 
-use cartwheel_core::storage::StorageOp;
+use cartwheel_core::internal::StorageOp;
 
-use crate::scenario::{Counter, Stall};
+use crate::internal::{Counter, Stall};
 use crate::simulator::faults::fault_log::Origin;
 
 #[derive(Clone, Copy, Debug, Default)]

@@ -2,16 +2,18 @@
 
 use std::mem;
 
+use cartwheel_core::ClientError;
 use cartwheel_core::id::{NodeId, StoreId};
-use cartwheel_core::message::{LivenessMessage, Message, ReplicaMessage};
-use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
-use cartwheel_core::{ClientError, Event as CoreEvent, Input, Node, NodeInput, Outbox, Output};
+use cartwheel_core::internal::{
+    Event as CoreEvent, Input, Message, Node, Outbox, Output, StorageCompletion, StorageOp, StorageRequest,
+};
+use cartwheel_core::message::{LivenessMessage, ReplicaMessage};
 use cartwheel_wire::AmendmentWriter;
 
 use crate::explanation::report::{Feature, Traffic};
+use crate::internal::{Counter, Trigger};
 use crate::judging::oracle::NodeStart;
 use crate::node_index::NodeIndex;
-use crate::scenario::{Counter, Trigger};
 use crate::simulator::Simulator;
 use crate::simulator::agenda::Event;
 use crate::simulator::observers::{NodeStep, StepCause};
@@ -107,13 +109,8 @@ impl Simulator<'_> {
     }
 
     /// Passes an input to a node, and executes the resulting outputs. A node that is down receives nothing.
-    #[inline(always)]
-    pub fn handle(&mut self, node: NodeIndex, input: impl Into<NodeInput>) {
-        self.handle_input(node, input.into());
-    }
-
-    fn handle_input(&mut self, node: NodeIndex, input: NodeInput) {
-        if let Some(input) = &input.to_base() {
+    pub fn handle(&mut self, node: NodeIndex, input: Input) {
+        if let Some(input) = &input.traced() {
             self.record(|recorder, snapshot| recorder.record_input(snapshot, node, input));
             if self.nodes[node].node.is_none() {
                 return;
@@ -126,7 +123,7 @@ impl Simulator<'_> {
         let Some(core) = &mut process.node else { return };
         let mut outbox = mem::take(&mut self.nodes.outbox);
         let copy = self.audience.wants_steps().then(|| Box::new(input.clone()));
-        core.handle_input(now, input, &mut outbox);
+        core.handle(now, input, &mut outbox);
         core.check_invariants();
         if let Some(input) = &copy {
             self.audience.pass_step_on(NodeStep {

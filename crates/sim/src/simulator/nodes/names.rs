@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use cartwheel_core::internal::Message;
 use cartwheel_core::membership::{Callee, base_name, member_name, next_name};
-use cartwheel_core::message::Message;
 
 use crate::node_index::NodeIndex;
 
@@ -41,7 +41,7 @@ impl Names {
     /// Returns the node that gets a message of `from` for `called`. A real node refuses its own call.
     pub fn receiver(&self, from: NodeIndex, called: NodeIndex, message: &Message) -> NodeIndex {
         let takes = |heir: &NodeIndex| {
-            Callee::of(&self.of(called), &self.of(*heir)).is_some_and(|callee| callee.takes(message))
+            Callee::of(&self.of(called), &self.of(*heir)).is_some_and(|callee| callee.accepts(message))
         };
         self.heir(called).filter(|heir| *heir != from).filter(takes).unwrap_or(called)
     }

@@ -3,12 +3,13 @@
 use std::collections::VecDeque;
 
 use cartwheel_core::id::{NodeId, StoreId};
+use cartwheel_core::internal::Node;
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::time::Instant;
 use cartwheel_core::version::Policy;
-use cartwheel_core::{Config, Node, NodeConfig, RepairMechanisms, Status};
+use cartwheel_core::{Config, NodeConfig, RepairMechanisms, Status};
 
 use super::clock::Clock;
 use super::clock_readings::PeerClocks;
@@ -16,8 +17,9 @@ use super::connections::Connections;
 use super::device::Device;
 use super::disk::{Disk, Limits};
 use super::disk_errors::DiskErrors;
+use crate::internal::Scenario;
 use crate::node_index::NodeIndex;
-use crate::scenario::{FurtherClusterKeys, FurtherKeys, PlantedBug, Scenario, Span};
+use crate::scenario::{FurtherClusterKeys, PlantedBug, Span};
 use crate::simulator::streams::{Component, Stream, Streams};
 
 const EXPIRY_INTERVAL: std::time::Duration = std::time::Duration::from_secs(1);
@@ -174,17 +176,17 @@ impl Process {
 }
 
 /// Returns the settings of the first node. Those of the others differ only in the id.
-pub(crate) fn config(scenario: &Scenario, further: &FurtherKeys, ring: Ring) -> NodeConfig {
+pub(crate) fn config(scenario: &Scenario, ring: Ring) -> NodeConfig {
     let FurtherClusterKeys {
         fallbacks_fill_reads, storage_wait_max, tombstone_retention, founding_wait, ..
-    } = further.cluster;
+    } = scenario.further.cluster;
     let mut config = NodeConfig::from(base_config(scenario, ring));
     config.fallbacks_fill_reads = fallbacks_fill_reads.unwrap_or(config.fallbacks_fill_reads);
     config.founding_wait = founding_wait.map_or(config.founding_wait, Span::duration);
     if let Some(wait) = storage_wait_max {
         config.storage_wait_max = (!wait.is_zero()).then(|| wait.duration());
     }
-    config.storage_wait_max.take_if(|_| further.bug == Some(PlantedBug::OverloadFeedsItself));
+    config.storage_wait_max.take_if(|_| scenario.further.bug == Some(PlantedBug::OverloadFeedsItself));
     config.tombstone_retention = tombstone_retention.filter(|it| !it.is_zero()).map(Span::duration);
     if config.tombstone_retention.is_some() {
         config.expiry_interval = Some(EXPIRY_INTERVAL);
@@ -238,14 +240,15 @@ fn base_config(scenario: &Scenario, ring: Ring) -> Config {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::scenario::FurtherKeys;
 
     #[test]
     fn further_keys_replace_the_defaults_of_a_node() {
-        let scenario = crate::swarm::scenario(0);
+        let scenario = crate::internal::swarm::scenario(0);
         let with = |keys: &str| {
             let further =
                 FurtherKeys { cluster: cartwheel_toml::parse(keys).unwrap(), ..FurtherKeys::default() };
-            config(&scenario, &further, scenario.first_ring().unwrap())
+            config(&Scenario { further, ..scenario.clone() }, scenario.first_ring().unwrap())
         };
         assert!(with("").fallbacks_fill_reads && !with("fallbacks_fill_reads = false").fallbacks_fill_reads);
         assert_eq!(with("").storage_wait_max, NodeConfig::from(with("").base).storage_wait_max);

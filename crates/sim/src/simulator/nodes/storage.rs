@@ -1,15 +1,17 @@
 //! Executes the storage requests of the nodes on their disks, with latencies, errors and syncs.
 
-use cartwheel_core::replica::{Change, Update, UpdateError};
-use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp, StorageRequest, Ticket};
+use cartwheel_core::Key;
+use cartwheel_core::internal::{Change, Input, StorageCompletion, StorageOp, StorageRequest, Update};
+use cartwheel_core::replica::UpdateError;
+use cartwheel_core::storage::{StorageError, Ticket};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::{Input, Key};
 
 use super::device::{Job, latency_of, work};
 use super::disk_errors::ErrorRate;
+use crate::internal::Counter;
 use crate::judging::limits::is_too_large;
 use crate::node_index::NodeIndex;
-use crate::scenario::{Counter, Span};
+use crate::scenario::Span;
 use crate::simulator::Simulator;
 use crate::simulator::agenda::event_seeds::{DiskWork, Subject};
 use crate::simulator::agenda::{Agenda, Event};

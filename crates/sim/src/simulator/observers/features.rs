@@ -8,8 +8,8 @@ use cartwheel_core::version::{Policy, Value};
 use cartwheel_core::{ClientOp, ClientRequest, Key, Status};
 
 use crate::explanation::report::{Feature, FeaturePairs};
+use crate::internal::Fault;
 use crate::node_index::NodeIndex;
-use crate::scenario::Fault;
 use crate::simulator::nodes::Nodes;
 
 /// All sets of features consist of [bits](Feature::bit).

@@ -3,17 +3,18 @@
 use std::collections::BTreeMap;
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::message::{Message, ReplicaMessage};
-use cartwheel_core::{Answer, Event as CoreEvent, Input, Purpose};
+use cartwheel_core::internal::{Event as CoreEvent, Input, Message};
+use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::{Answer, Purpose};
 
 use super::features::Features;
 use crate::explanation::operations::Staleness;
 use crate::explanation::report::{Measurements, NodeLoad, Report, Traffic};
 use crate::explanation::timeline::Timeline;
 use crate::explanation::trace::TraceDigest;
+use crate::internal::{Counter, Scenario};
 use crate::judging::oracle::Oracle;
 use crate::node_index::NodeIndex;
-use crate::scenario::{Counter, Scenario};
 use crate::simulator::network::message_role::{Role, classify};
 use crate::simulator::network::{Network, PendingRequests};
 use crate::simulator::nodes::Nodes;
@@ -98,7 +99,7 @@ impl Meter {
 
     #[inline(always)]
     pub fn on_input(&mut self, now_ns: u64, node: NodeIndex, input: &Input) {
-        let bytes = self.digest.add(now_ns, node.index(), input);
+        let bytes = self.digest.push(now_ns, node.index(), input);
         if let Input::Peer { .. } = input {
             self.bytes_received += bytes;
         }
@@ -250,13 +251,16 @@ impl Meter {
         format!("{:032x}", self.digest.value())
     }
 
+    pub fn take_counts(&mut self) -> BTreeMap<Counter, u64> {
+        std::mem::take(&mut self.counters)
+    }
+
     /// The other fields of the report have their defaults.
     pub fn into_report(self, now_ns: u64) -> Report {
         Report {
             trace_digest: self.trace_digest(),
             bytes_received: self.bytes_received,
             siblings_max: self.siblings_max,
-            counters: self.counters,
             timeline: self.timeline.finish(now_ns),
             ..Report::default()
         }

@@ -6,25 +6,26 @@ mod parts;
 use std::collections::{BTreeMap, VecDeque};
 
 use cartwheel_core::id::CallId;
-use cartwheel_core::message::Message;
-use cartwheel_core::replica::{Change, Update, UpdateError};
+use cartwheel_core::internal::{Change, Input, Message, Output, Update};
+use cartwheel_core::replica::UpdateError;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::version::Siblings;
-use cartwheel_core::{Answer, ClientError, ClientRequest, Input, Key, Output};
+use cartwheel_core::{Answer, ClientError, ClientRequest, Key};
 
 use self::disks::KnownCopies;
 use crate::explanation::report::Traffic;
 use crate::explanation::trace::describe::Operations;
 use crate::explanation::trace::fields::Fields;
+use crate::explanation::trace::message_size;
 use crate::explanation::trace::record_change::{Occasion, RecordChange};
 use crate::explanation::trace::recording::{
     Arrival, Detail, Downtime, FaultTrace, Lane, MessageOutcome, MessageTrace, Recording, RequestTrace,
     Sample, Settings, Step, StepKind, StoredCounts,
 };
-use crate::explanation::trace::{describe, fault_name, fields, size};
+use crate::explanation::trace::{describe, fields};
+use crate::internal::{Fault, Scenario, fault_name};
 use crate::judging::oracle::ClusterSnapshot;
 use crate::node_index::NodeIndex;
-use crate::scenario::{Fault, FurtherKeys, Scenario};
 use crate::simulator::nodes::clock::{Clock, EPOCH_US};
 
 const SAMPLE_INTERVAL_NS: u64 = 50_000_000;
@@ -57,16 +58,11 @@ pub(crate) struct Recorder {
 }
 
 impl Recorder {
-    pub fn new(
-        (scenario, further): (&Scenario, &FurtherKeys),
-        nodes: u32,
-        clients: u32,
-        (ring, n): (Ring, u8),
-    ) -> Self {
+    pub fn new(scenario: &Scenario, nodes: u32, clients: u32, (ring, n): (Ring, u8)) -> Self {
         let buckets =
             (0..scenario.workload.buckets).map(|number| scenario.workload.kind.bucket(number)).collect();
         let (slow_disks, has_device) =
-            (further.disk.slow.clone().unwrap_or_default(), scenario.disk.device.is_some());
+            (scenario.further.disk.slow.clone().unwrap_or_default(), scenario.disk.device.is_some());
         let settings =
             Some(Box::new(Settings { cluster: scenario.cluster.clone(), slow_disks, has_device, buckets }));
         let recording =
@@ -121,7 +117,7 @@ impl Recorder {
         arrivals: [Option<u64>; 2],
     ) {
         let mut trace = self.ops.trace(message, snapshot.truth, from.index(), to.index(), snapshot.at_ns);
-        trace.fields.extend([("purpose", traffic.name().into()), ("bytes", size(message).into())]);
+        trace.fields.extend([("purpose", traffic.name().into()), ("bytes", message_size(message).into())]);
         let original = self.recording.messages.len();
         let outcome = |due: Option<u64>| due.map_or(MessageOutcome::Lost, |_| MessageOutcome::UnderWay(due));
         let [first, second] = arrivals;

@@ -2,8 +2,8 @@
 
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::StorageOp;
 use cartwheel_core::ring::Ring;
-use cartwheel_core::storage::StorageOp;
 use cartwheel_core::version::Version;
 
 use super::Observers;
@@ -17,22 +17,23 @@ use crate::explanation::trace::{
     version_in_words,
 };
 use crate::explanation::words::seconds;
+use crate::internal::Scenario;
 use crate::node_index::NodeIndex;
-use crate::scenario::{ScenarioFile, Span};
+use crate::scenario::Span;
 use crate::simulator::Simulator;
 use crate::simulator::agenda::{Agenda, Event};
 use crate::simulator::nodes::Nodes;
 use crate::simulator::nodes::clock::since_epoch;
 use crate::simulator::workload::Clients;
 
-impl ScenarioFile {
+impl Scenario {
     /// Runs the scenario until the time in `question`. The function returns the state of its key and node, and the recording
     /// so far.
     pub fn replay(&self, seed: u64, question: &Question) -> Result<(Situation, Recording), ReplayError> {
         // The situation needs the recording before the run is judged, so it is taken from the audience below.
         let observers =
             Observers { on_recording: Some(&mut drop), wants_whole_recording: true, ..Observers::default() };
-        let mut simulator = Simulator::new(self, &self.further, seed, observers);
+        let mut simulator = Simulator::new(self, seed, observers);
         let key = question.key.as_deref().map(|name| find_key(simulator.clients.keys(), name)).transpose()?;
         let node = question
             .node
@@ -76,7 +77,7 @@ fn find_key(keys: &[Key], name: &str) -> Result<Key, ReplayError> {
 }
 
 struct StoppedRun<'a> {
-    scenario: &'a ScenarioFile,
+    scenario: &'a Scenario,
     seed: u64,
     is_over: bool,
     agenda: &'a Agenda,
@@ -161,7 +162,7 @@ impl StoppedRun<'_> {
             boot: process.disk.boots,
             record: key.map(|(key, key_place)| self.record_state(node, key, key_place)),
             hints: process.disk.hint_totals().into_iter().map(hint).collect(),
-            view: process.node.as_ref().map(View::of),
+            view: process.node.as_ref().map(|node| View::of_status(node.status())),
         }
     }
 
@@ -178,7 +179,7 @@ impl StoppedRun<'_> {
             role: role.into(),
             siblings: record.siblings.versions().iter().map(|version| self.version_state(version)).collect(),
             is_durable: *disk.durable(key) == record.siblings,
-            counts_on: record.last_dot.filter(|_| !record.is_stamped()).map(|dot| dot.to_string()),
+            counts_on: record.last_dot.map(|dot| dot.to_string()),
             owed_to: record.hints.iter().map(NodeId::to_string).collect(),
             disk_waits: self.pending_storage(node, key),
         }

@@ -5,8 +5,8 @@ use cartwheel_core::membership::{Change, Cluster, MemberStatus, Plan, PlanError}
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
 
 use super::{Command, Console, Operator, RETRY_NS};
+use crate::internal::{Counter, Fault, Scenario};
 use crate::node_index::NodeIndex;
-use crate::scenario::{Counter, Fault, Scenario};
 use crate::simulator::agenda::{Agenda, Event};
 use crate::simulator::faults::fault_log::{Origin, Strike};
 use crate::simulator::nodes::Nodes;

@@ -6,8 +6,8 @@ use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
 
 use super::{Command, Console, Operator, RETRY_NS};
 use crate::explanation::report::Feature;
+use crate::internal::{Counter, Fault};
 use crate::node_index::NodeIndex;
-use crate::scenario::{Counter, Fault};
 use crate::simulator::agenda::{Agenda, Event};
 use crate::simulator::faults::fault_log::{Origin, Strike};
 use crate::simulator::nodes::process::Process;

@@ -7,8 +7,9 @@ use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Key};
 
 use super::{Command, Console, Operator, RETRY_NS};
 use crate::explanation::report::Feature;
+use crate::internal::{Counter, Fault, Scenario};
 use crate::node_index::NodeIndex;
-use crate::scenario::{Counter, Fault, QuorumSpec, Scenario, TypeStep};
+use crate::scenario::{QuorumSpec, TypeStep};
 use crate::simulator::agenda::Event;
 use crate::simulator::faults::fault_log::Origin;
 

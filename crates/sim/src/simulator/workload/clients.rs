@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
+use std::sync::OnceLock;
 
 use cartwheel_check::{self as check, Failure, History, KeyHistory, Operation, Outcome, WriteId};
 use cartwheel_core::id::RequestId;
@@ -22,10 +23,11 @@ use super::staleness::Sessions;
 use super::value::Items;
 use super::{AttemptFailure, Tally, Truth};
 use crate::explanation::report::{Measurements, Requests};
+use crate::internal::{Counter, Scenario};
 use crate::node_index::NodeIndex;
 use crate::scenario::{
-    Counter, ExpirySpec, FurtherWorkloadKeys, KindSpec, RequestSpec, Scenario, ScenarioFile, Sites, Span,
-    UnusualVisit, VisitAction, VisitSpec, WorkloadSpec,
+    ExpirySpec, FurtherWorkloadKeys, KindSpec, RequestSpec, Sites, Span, UnusualVisit, VisitAction,
+    VisitSpec, WorkloadSpec,
 };
 use crate::simulator::streams::{Component, Streams};
 
@@ -79,21 +81,21 @@ pub struct Clients {
     pub(super) puts: Tally,
     pub(super) app: AppWrites,
     counters: BTreeMap<Counter, u64>,
+    /// A copy for [`Self::counters`], which returns a reference. Each change of `counters` clears it.
+    pub(crate) released_counters: OnceLock<BTreeMap<crate::report::Counter, u64>>,
 }
 
 impl Clients {
-    /// Creates the clients of `scenario`, in their zones.
-    pub fn of(scenario: &Scenario, streams: Streams) -> Self {
-        Self::with_keys(scenario, &FurtherWorkloadKeys::default(), streams)
-    }
-
-    /// Works like [`Self::of`], with the further keys of the workload. The clients send no conditions, and [list](Self::visits) only
+    /// Creates the clients of `scenario`, in their zones. They send no conditions, and [list](Self::visits) only
     /// the visits that are under way, so that their memory does not grow.
-    pub fn of_file(file: &ScenarioFile, streams: Streams) -> Self {
-        Self { forgets_visits: true, ..Self::with_keys(file, &file.further.workload, streams) }
+    #[doc(hidden)]
+    pub fn for_scenario(scenario: &Scenario, streams: Streams) -> Self {
+        Self { forgets_visits: true, ..Self::with_visits(scenario, streams) }
     }
 
-    pub(crate) fn with_keys(scenario: &Scenario, keys: &FurtherWorkloadKeys, streams: Streams) -> Self {
+    /// Creates clients that remember all their visits.
+    pub(crate) fn with_visits(scenario: &Scenario, streams: Streams) -> Self {
+        let keys = &scenario.further.workload;
         let (cluster, spec) = (&scenario.cluster, &scenario.workload);
         Self {
             sites: scenario.sites(),
@@ -179,6 +181,7 @@ impl Clients {
             gets: Tally::default(),
             puts: Tally::default(),
             counters: BTreeMap::new(),
+            released_counters: OnceLock::new(),
         }
     }
 
@@ -267,11 +270,13 @@ impl Clients {
     }
 
     /// Returns the clients' share of the report's counters, such as missed visits.
-    pub fn counters(&self) -> &BTreeMap<Counter, u64> {
+    #[doc(hidden)]
+    pub fn counts(&self) -> &BTreeMap<Counter, u64> {
         &self.counters
     }
 
     pub(super) fn count(&mut self, counter: Counter) {
+        self.released_counters.take();
         *self.counters.entry(counter).or_default() += 1;
     }
 
@@ -283,6 +288,7 @@ impl Clients {
     fn count_removals(&mut self) {
         let Removals { acknowledged, undone, .. } = self.removals;
         let counts = [(Counter::ItemsRemoved, acknowledged), (Counter::RemovalsUndone, undone)];
+        self.released_counters.take();
         self.counters.extend(counts.into_iter().filter(|(_, count)| *count > 0));
     }
 

@@ -4,8 +4,9 @@ use super::client::{Arrival, FinishedRequest, NextStep};
 use super::clients::Clients;
 use super::plan::plain_visit;
 use crate::explanation::operations::OperationRow;
+use crate::internal::Counter;
 use crate::node_index::NodeIndex;
-use crate::scenario::{Counter, KindSpec, RequestKind, VisitAction, VisitSpec};
+use crate::scenario::{KindSpec, RequestKind, VisitAction, VisitSpec};
 
 impl Clients {
     /// Returns the time until the next visit of `client`, which is free now.

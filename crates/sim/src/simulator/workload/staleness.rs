@@ -5,8 +5,8 @@ use cartwheel_core::version::Siblings;
 use super::client::FinishedRequest;
 use super::{Clients, WriteSet};
 use crate::explanation::operations::{OperationRow, Staleness};
+use crate::internal::Counter;
 use crate::node_index::NodeIndex;
-use crate::scenario::Counter;
 
 /// The gets that have broken a guarantee of their sessions (Terry and others, 1994).
 #[derive(Debug, Default)]

@@ -1,9 +1,12 @@
 use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::TreeHash;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::replica::{Change, UpdateError};
+use cartwheel_core::internal::{
+    Change, StorageCompletion as Completion, join_dot_and_stamp, split_dot_and_stamp,
+};
+use cartwheel_core::replica::UpdateError;
 use cartwheel_core::ring::Partition;
-use cartwheel_core::storage::{Page, RecordSummary, StorageCompletion as Completion, StorageError, Ticket};
+use cartwheel_core::storage::{Page, RecordSummary, StorageError, Ticket};
 use cartwheel_core::version::{Digest, Siblings};
 
 use crate::convert::{
@@ -171,10 +174,10 @@ fn encode_update(result: &Result<Change, UpdateError>) -> Outcome {
 }
 
 impl From<&Change> for proto::StateChange {
-    fn from(Change { siblings, dot, newly_owed: new_hints }: &Change) -> Self {
+    fn from(Change { siblings, dot, stamp, newly_owed: new_hints }: &Change) -> Self {
         Self {
             siblings: Some(siblings.into()),
-            dot: dot.as_ref().map(Into::into),
+            dot: join_dot_and_stamp(*dot, *stamp).as_ref().map(Into::into),
             new_hints: encode_nodes(new_hints),
         }
     }
@@ -183,11 +186,9 @@ impl From<&Change> for proto::StateChange {
 impl TryFrom<proto::StateChange> for Change {
     type Error = DecodeError;
     fn try_from(proto::StateChange { siblings, dot, new_hints }: proto::StateChange) -> Result<Self> {
-        Ok(Self {
-            siblings: required("applied.siblings", siblings)?,
-            dot: optional(dot)?,
-            newly_owed: new_hints.into_iter().map(NodeId).collect(),
-        })
+        let siblings = required("applied.siblings", siblings)?;
+        let (dot, stamp) = split_dot_and_stamp(optional(dot)?);
+        Ok(Self { siblings, dot, stamp, newly_owed: new_hints.into_iter().map(NodeId).collect() })
     }
 }
 

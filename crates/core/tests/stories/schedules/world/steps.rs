@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use cartwheel_core::id::{CallId, NodeId};
-use cartwheel_core::message::Message;
-use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp, StorageRequest};
-use cartwheel_core::{
-    ClientReply, ClientRequest, ClockReading, Config, Event, Input, Node, NodeInput, Output,
+use cartwheel_core::internal::{
+    Event, Input, Message, Node, Output, StorageCompletion, StorageOp, StorageRequest,
 };
+use cartwheel_core::storage::StorageError;
+use cartwheel_core::{ClientReply, ClientRequest, ClockReading, Config};
 
 use super::{World, words};
 use crate::schedules::client::Failure;
@@ -70,7 +70,7 @@ impl World<'_> {
                 if is_due && own.is_reachable() && other.is_reachable() {
                     let reading =
                         ClockReading::new(NodeId(peer), own.clock(self.now), other.clock(self.now).wall);
-                    self.handle(node, NodeInput::Clock(reading));
+                    self.handle(node, Input::Clock(reading));
                     let next = self.now + reading.repeat_after();
                     self.machine(node).next_readings.insert(peer, next);
                 }
@@ -83,12 +83,12 @@ impl World<'_> {
         self.handle(node, Input::Storage(StorageCompletion::Holds { commits }));
     }
 
-    pub(super) fn handle(&mut self, node: u64, input: impl Into<NodeInput>) {
+    pub(super) fn handle(&mut self, node: u64, input: Input) {
         let machine = &mut self.machines[node as usize - 1];
         let now = machine.clock(self.now);
         let core = machine.node.as_mut().expect("only a running node takes steps");
         let jumps = core.status().clock_jumps();
-        core.handle_input(now, input.into(), &mut self.outbox);
+        core.handle(now, input.into(), &mut self.outbox);
         core.check_invariants();
         if core.status().clock_jumps() != jumps {
             machine.next_readings.clear();

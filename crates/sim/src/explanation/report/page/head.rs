@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use crate::explanation::report::{Report, describe_copies};
 use crate::explanation::words::{counted, seconds};
-use crate::scenario::Scenario;
+use crate::internal::Scenario;
 
 /// The texts above and beside the diagrams.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -32,7 +32,7 @@ pub struct PageHead {
 
 impl PageHead {
     #[doc(hidden)]
-    pub fn of(scenario: &Scenario, report: &Report) -> Self {
+    pub fn of_run(scenario: &Scenario, report: &Report) -> Self {
         let flaw = report.flaw.as_ref().map(|flaw| format!("flaw {flaw} · ")).unwrap_or_default();
         let (seed, digest) = (report.seed, &report.trace_digest);
         let end = seconds(report.simulated_ns);
@@ -50,7 +50,7 @@ impl PageHead {
             findings: findings(report),
             kept: report.kept_promises(),
             expectations: report.expectations.iter().map(|found| (found.what.clone(), found.holds)).collect(),
-            counters: report.counters.iter().map(|(counter, count)| (counter.name(), *count)).collect(),
+            counters: report.counts().iter().map(|(counter, count)| (counter.name(), *count)).collect(),
         }
     }
 }
@@ -86,7 +86,7 @@ fn findings(report: &Report) -> Vec<(String, Vec<String>)> {
         .map(|(it, ruling)| (it.problem().to_owned(), ruling.examples().to_vec()));
     let mut found: Vec<(String, Vec<String>)> = broken.collect();
     found.push((format!("Acknowledged writes lost: {}", report.lost_writes), report.lost.clone()));
-    for (promise, broken) in report.promises.iter().filter(|(_, broken)| broken.count > 0) {
+    for (promise, broken) in report.violations_by_promise().filter(|(_, broken)| broken.count > 0) {
         found.push((
             format!("{promise}: {}", counted(broken.count as usize, "violation")),
             broken.examples.clone(),

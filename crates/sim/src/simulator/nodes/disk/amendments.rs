@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use cartwheel_core::replica::Record;
+use cartwheel_core::internal::Record;
 use cartwheel_wire::{decode_amended_record, encode_record_amendment};
 
 use super::log::LoggedUpdate;

@@ -6,13 +6,12 @@ use std::ops::RangeInclusive;
 use cartwheel_core::Key;
 use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::StoreId;
-use cartwheel_core::replica::Record;
+use cartwheel_core::internal::{Record, StorageCompletion};
 use cartwheel_core::ring::{Partition, Token};
-use cartwheel_core::storage::StorageCompletion;
 
 use super::log::damage_page;
 use super::{Disk, Loss};
-use crate::scenario::DiskDamage;
+use crate::internal::DiskDamage;
 use crate::simulator::streams::Draws;
 
 /// Stands for the log in which a real store notes each record that it has removed, or replaced by a tombstone.

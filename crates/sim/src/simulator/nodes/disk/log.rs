@@ -7,7 +7,7 @@ use std::cell::OnceCell;
 use std::collections::{BTreeSet, VecDeque};
 
 use cartwheel_core::Key;
-use cartwheel_core::replica::Record;
+use cartwheel_core::internal::Record;
 use cartwheel_core::storage::Ticket;
 use cartwheel_journal::simulated_disk::{Directory, PowerCut};
 use cartwheel_journal::{DamageReport, FileError, Files, Journal};

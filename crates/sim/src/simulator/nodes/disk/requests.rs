@@ -8,13 +8,12 @@ use std::sync::Arc;
 use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::{Leaf, MerkleTree, TreeHash, TreeNode};
 use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::{Change, Record, StorageCompletion, StorageOp, Update};
 use cartwheel_core::listing::{EntryPage, Indexer, Scan};
 use cartwheel_core::membership::Cluster;
-use cartwheel_core::replica::{Change, Record, Update, UpdateError};
+use cartwheel_core::replica::UpdateError;
 use cartwheel_core::ring::{Partition, Token};
-use cartwheel_core::storage::{
-    HINT_PAGE_BYTES_MAX, Page, RecordSummary, StorageCompletion, StorageError, StorageOp, Ticket,
-};
+use cartwheel_core::storage::{HINT_PAGE_BYTES_MAX, Page, RecordSummary, StorageError, Ticket};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Digest, Siblings, Value, Version};
 use cartwheel_wire::encode_record;

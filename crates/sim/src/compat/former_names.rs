@@ -16,7 +16,7 @@ use crate::scenario::{Promise, VisitSpec};
 use crate::streams::SplitMix64;
 use crate::trace::{MergedTrace, Recording, TraceFilter, TraceMerger};
 use crate::workload::{Clients, NextStep, OutgoingRequest, Truth, WriteSet};
-use crate::{NodeEvent, Observers, Report, Scenario, run_observed};
+use crate::{NodeEvent, Observers, Report, Scenario, ScenarioFile};
 
 #[doc(hidden)]
 #[deprecated(note = "renamed to `KeptScenario`")]
@@ -98,15 +98,17 @@ pub type Found = crate::museum::SearchResult;
 pub type Shrunk = crate::shrink::ShrinkResult;
 
 #[doc(hidden)]
-#[deprecated(note = "use `run_observed` with `Observers::now_ns`")]
+#[deprecated(note = "use `ScenarioFile::run_observed` with `Observers::now_ns`")]
 pub fn run_watched(scenario: &Scenario, seed: u64, now_ns: &AtomicU64) -> Report {
-    run_observed(scenario, seed, Observers { now_ns: Some(now_ns), ..Observers::default() })
+    ScenarioFile::from(scenario.clone())
+        .run_observed(seed, Observers { now_ns: Some(now_ns), ..Observers::default() })
 }
 
 #[doc(hidden)]
-#[deprecated(note = "use `run_observed` with `Observers::on_node_event`")]
+#[deprecated(note = "use `ScenarioFile::run_observed` with `Observers::on_node_event`")]
 pub fn run_heard(scenario: &Scenario, seed: u64, listener: &mut dyn FnMut(NodeEvent<'_>)) -> Report {
-    run_observed(scenario, seed, Observers { on_node_event: Some(listener), ..Observers::default() })
+    ScenarioFile::from(scenario.clone())
+        .run_observed(seed, Observers { on_node_event: Some(listener), ..Observers::default() })
 }
 
 #[doc(hidden)]

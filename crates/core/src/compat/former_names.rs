@@ -174,10 +174,3 @@ impl Siblings {
         self.visible(policy)
     }
 }
-
-impl crate::Node {
-    /// Starts a node [without the later features](crate::NodeConfig::of_former_driver). New drivers call [`Self::start`].
-    pub fn new(config: Config, boot: crate::Boot, now: crate::time::Now, out: &mut crate::Outbox) -> Self {
-        Self::start(crate::NodeConfig::of_former_driver(config), boot, now, out)
-    }
-}

@@ -1,0 +1,17 @@
+//! Warns before long or measured work if this binary is not optimized.
+
+use super::output::print_progress;
+
+/// Returns the warning, or `None` in an optimized build.
+pub fn slowness() -> Option<&'static str> {
+    let warning = "this build is not optimized, and is about ten times slower; for real work, use `cargo build --release` and \
+                   target/release/cartwheel";
+    (!cartwheel_sim::internal::IS_OPTIMIZED).then_some(warning)
+}
+
+/// Prints the warning to standard error. Call this after the input was checked, so that a refusal remains a single line.
+pub fn warn_if_slow() {
+    if let Some(warning) = slowness() {
+        print_progress(&format!("warning: {warning}"));
+    }
+}

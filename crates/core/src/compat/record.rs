@@ -1,0 +1,141 @@
+//! The released form of records and their updates.
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::Frozen;
+use super::stamp::{from_merge, join_dot_and_stamp, split_dot_and_stamp, to_merge};
+use crate::flaw::Flaw;
+use crate::id::NodeId;
+use crate::internal::{self, frozen_enum};
+use crate::replica::{LastHintAction, UpdateError, Write};
+use crate::time::WallTime;
+use crate::version::{Actor, Digest, Dot, Expiry, Policy, Siblings};
+
+/// Everything that a store keeps for one key. Only [`Update::apply`] changes it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Record {
+    /// The state of the key. This is the only part that the node sends to other nodes.
+    pub siblings: Siblings,
+    /// The last dot that this store issued for the key, or the [stamp](Self::is_stamped) of its tombstones.
+    pub last_dot: Option<Dot>,
+    /// The homes that still miss the state of this record, sorted and without duplicates.
+    pub hints: Vec<NodeId>,
+}
+
+impl Record {
+    /// Returns whether [`ScanTombstones`](crate::storage::StorageOp::ScanTombstones) returns this record.
+    pub fn is_reapable(&self) -> bool {
+        self.clone().into_open().is_reapable()
+    }
+
+    /// Returns the time from which [`ScanExpired`](crate::storage::StorageOp::ScanExpired) returns this record.
+    pub fn next_expiry(&self) -> Expiry {
+        self.clone().into_open().next_expiry()
+    }
+
+    /// Returns whether the tombstones of this record stay only for the sake of old copies of disks.
+    pub fn is_stamped(&self) -> bool {
+        self.clone().into_open().is_stamped()
+    }
+
+    fn of(internal::Record { siblings, last_dot, stamp, hints }: internal::Record) -> Self {
+        Self { siblings, last_dot: join_dot_and_stamp(last_dot, stamp), hints }
+    }
+
+    fn into_open(self) -> internal::Record {
+        let (last_dot, stamp) = split_dot_and_stamp(self.last_dot);
+        internal::Record { siblings: self.siblings, last_dot, stamp, hints: self.hints }
+    }
+}
+
+/// The result of an [`Update`], which the store reports to the core.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Change {
+    /// The state of the key after the update.
+    pub siblings: Siblings,
+    /// The dot that `Coordinate` issued, now or earlier for the same request.
+    pub dot: Option<Dot>,
+    /// The homes that got a new hint.
+    pub newly_owed: Vec<NodeId>,
+}
+
+impl Change {
+    fn of(internal::Change { siblings, dot, stamp, newly_owed }: internal::Change) -> Self {
+        Self { siblings, dot: join_dot_and_stamp(dot, stamp), newly_owed }
+    }
+}
+
+impl Frozen for Change {
+    type Open = internal::Change;
+
+    fn into_open(self) -> Self::Open {
+        let (dot, stamp) = split_dot_and_stamp(self.dot);
+        Self::Open { siblings: self.siblings, dot, stamp, newly_owed: self.newly_owed }
+    }
+
+    fn from_open(open: Self::Open) -> Option<Self> {
+        Some(Self::of(open))
+    }
+}
+
+frozen_enum! {
+    /// A change to one record. A store need not look inside: it calls [`Update::apply`].
+    #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+    pub enum Update for internal::Update {
+        Coordinate {
+            write: Arc<Write>,
+            made: Option<Dot>,
+            mint: Actor,
+            continuous_since: u64,
+            past_entries_max: u32,
+            owed: Option<NodeId>,
+            policy: Policy,
+            flaw: Option<Flaw>,
+        },
+        Merge { siblings: Siblings, owed: Option<NodeId>, policy: Policy },
+        Owe { home: NodeId },
+        Redirect { home: NodeId, to: Vec<NodeId> },
+        Confirm,
+        Drop { held: Digest },
+        Settle { home: NodeId, delivered: Digest, settled: LastHintAction },
+        /// The only update that a store applies to a record that fails its checksum. It treats the record as missing.
+        Salvage { siblings: Siblings, policy: Policy },
+        CoordinateWithin { siblings_bytes_max: u64, coordinate: Box<Update> as frozen },
+        Expire { now: WallTime, policy: Policy },
+    }
+    after_opening = |update| from_merge(&update).unwrap_or(update);
+    before_freezing = |update| match update {
+        internal::Update::Stamp { stamp, valid_from } => to_merge(stamp, valid_from),
+        other => other,
+    };
+}
+
+impl Update {
+    /// Applies this update to the `stored` record. Returns the new record, or `None` if the store must delete it, and the change to
+    /// report to the core. After an error, the store keeps the record as it is.
+    pub fn apply(&self, stored: Option<&Record>) -> Result<(Option<Record>, Change), UpdateError> {
+        let stored = stored.cloned().map(Record::into_open);
+        let (record, change) = self.clone().into_open().apply(stored.as_ref())?;
+        Ok((record.map(Record::of), Change::of(change)))
+    }
+
+    pub fn value_bytes(&self) -> u64 {
+        self.clone().into_open().value_bytes()
+    }
+
+    /// Returns the client's write, if this update coordinates one.
+    pub fn write(&self) -> Option<&Arc<Write>> {
+        match self {
+            Self::Coordinate { write, .. } => Some(write),
+            Self::CoordinateWithin { coordinate, .. } => coordinate.write(),
+            _ => None,
+        }
+    }
+
+    /// Returns whether this update only notes how long a tombstone has to wait. It has the form of a merge, but merges nothing.
+    pub fn is_stamp(&self) -> bool {
+        matches!(self.clone().into_open(), internal::Update::Stamp { .. })
+    }
+}

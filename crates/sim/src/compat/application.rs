@@ -1,0 +1,48 @@
+//! Lets the visits of an application take the place of a scenario's workload.
+
+use super::observers::{Adapter, Observers};
+use super::scenario::Scenario;
+use super::shrink::Trial;
+pub use crate::internal::application::{
+    AppInput, Application, AttemptFailure, Cluster, EPOCH_NS, Link, Ticket, operation_in_words,
+};
+use crate::scenario::FurtherKeys;
+use crate::{Report, internal};
+
+#[deprecated(since = "0.1.2", note = "ignores the further keys of a file; use `run_with_keys`")]
+pub fn run<'a>(
+    scenario: &'a Scenario,
+    seed: u64,
+    application: &'a mut dyn Application,
+    observers: Observers<'a>,
+) -> (Report, Scenario) {
+    run_with_keys(scenario, &FurtherKeys::default(), seed, application, observers)
+}
+
+/// Runs the cluster and the faults of `scenario`. Also returns the run as a scenario that lists all its visits and faults.
+pub fn run_with_keys<'a>(
+    scenario: &'a Scenario,
+    further: &FurtherKeys,
+    seed: u64,
+    application: &'a mut dyn Application,
+    observers: Observers<'a>,
+) -> (Report, Scenario) {
+    let scenario = internal::Scenario { further: further.clone(), ..scenario.to_open() };
+    let (report, explicit) =
+        internal::application::run(&scenario, seed, application, Adapter::new(observers).observers());
+    (report, Scenario::of(explicit))
+}
+
+/// Returns the smallest variant of `failing` for which `trial` still fails, and the number of runs.
+#[expect(clippy::needless_pass_by_value, reason = "callers of earlier releases pass the scenario itself")]
+pub fn shrink(
+    failing: Scenario,
+    report: Report,
+    trial: Trial<'_>,
+    may_continue: &dyn Fn() -> bool,
+) -> (Scenario, u64) {
+    let mut trial = |candidate: &internal::Scenario, seed| trial(&Scenario::of(candidate.clone()), seed);
+    let (small, runs) =
+        internal::shrink::application::shrink(failing.to_open(), report, &mut trial, may_continue);
+    (Scenario::of(small), runs)
+}

@@ -1,0 +1,49 @@
+//! Tells why a run has failed, in at most six sentences.
+
+use cartwheel_core::internal::Frozen;
+
+#[expect(deprecated, reason = "programs for earlier releases call them")]
+pub use super::deprecated::{explain, with_listed_faults};
+use super::scenario::Scenario;
+use super::shrink::Symptom;
+use crate::Report;
+pub use crate::internal::cause::{Cause, Effort, Sentence};
+use crate::internal::{self, cause};
+use crate::trace::Recording;
+
+/// Returns the broken promise that the cause of a run explains. Writes that the scenario expects to lose come last.
+pub fn symptom(report: &Report) -> Option<Symptom> {
+    cause::symptom(report).and_then(Symptom::from_open)
+}
+
+/// Returns whether a run fails in this way, even if its scenario expects that.
+pub fn shows(report: &Report, symptom: Symptom) -> bool {
+    cause::shows(report, symptom.into_open())
+}
+
+impl Cause {
+    /// Finds the cause of `symptom`. `run` repeats the run, and passes on the parts of its recording.
+    pub fn of_run(report: &Report, symptom: Symptom, run: impl FnOnce(&mut dyn FnMut(Recording))) -> Self {
+        Self::of_repeated_run(report, symptom.into_open(), run)
+    }
+}
+
+/// Finds the faults that a failure needs, by running again without each of them.
+pub struct Suspects<'a> {
+    /// The failing run, with its seed and all its faults listed.
+    pub scenario: &'a Scenario,
+    /// The events of the failing run.
+    pub events: u64,
+    pub fails: &'a (dyn Fn(&Scenario, u64) -> bool + Sync),
+    pub loses_write: bool,
+    pub effort: &'a Effort<'a>,
+}
+
+impl Suspects<'_> {
+    /// Adds a sentence about the faults to `cause`.
+    pub fn ask(&self, cause: &mut Cause) {
+        let Self { scenario, events, fails, loses_write, effort } = *self;
+        let fails = &|variant: &internal::Scenario, seed| fails(&Scenario::of(variant.clone()), seed);
+        cause::Suspects { scenario: &scenario.to_open(), events, fails, loses_write, effort }.ask(cause);
+    }
+}

@@ -1,0 +1,110 @@
+//! Lets a fuzzing campaign learn from its runs: it keeps scenarios that reached something new, and mutates them.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use cartwheel_core::internal::Frozen;
+
+use super::checks::{Counter, open_counts};
+#[expect(deprecated, reason = "programs for earlier releases use the old name")]
+#[doc(hidden)]
+pub use super::former_names::Kept;
+use super::scenario::Scenario;
+use crate::internal::corpus;
+pub use crate::internal::corpus::GENERATION;
+use crate::streams::Stream;
+
+/// The scenarios whose runs were the first to bring a counter to some power of two.
+#[derive(Clone, Debug, Default)]
+pub struct Corpus {
+    open: corpus::Corpus,
+    kept: Vec<KeptScenario>,
+}
+
+/// A scenario of a [`Corpus`].
+#[derive(Clone, Debug)]
+pub struct KeptScenario {
+    /// The explicit form of the run, which lists all visits and faults with their times.
+    pub scenario: Arc<Scenario>,
+    /// A counter and an exponent: the counter reached at least this power of two.
+    pub first_to: (Counter, u32),
+    /// Whether this campaign has found the scenario, rather than an earlier one.
+    pub is_new: bool,
+}
+
+impl KeptScenario {
+    fn of(kept: &corpus::KeptScenario) -> Option<Self> {
+        let first_to = (Counter::from_open(kept.first_to.0)?, kept.first_to.1);
+        Some(Self {
+            scenario: Arc::new(Scenario::of((*kept.scenario).clone())),
+            first_to,
+            is_new: kept.is_new,
+        })
+    }
+
+    /// Returns the name under which [`Corpus::write_new`] saves the scenario.
+    pub fn file_name(&self) -> String {
+        corpus::file_name(self.first_to.0.into_open(), self.first_to.1)
+    }
+}
+
+impl Corpus {
+    /// Loads the scenarios that an earlier campaign has kept in `dir`. Without this directory, the corpus is empty. Damaged files
+    /// are [skipped](Self::skipped).
+    pub fn load(dir: &Path) -> Result<Self, String> {
+        let open = corpus::Corpus::load(dir)?;
+        Ok(Self { kept: open.kept().iter().filter_map(KeptScenario::of).collect(), open })
+    }
+
+    /// Returns the name and the mistake of each file that could not be loaded.
+    pub fn skipped(&self) -> &[String] {
+        self.open.skipped()
+    }
+
+    /// Returns the scenarios that were kept for a [`Counter`], in the order in which they were found.
+    pub fn kept(&self) -> &[KeptScenario] {
+        &self.kept
+    }
+
+    /// Returns the number of pairs of a counter and a power of two that have been reached.
+    pub fn covered(&self) -> usize {
+        self.open.covered()
+    }
+
+    /// Writes the scenarios that this campaign has found to `dir`, and returns their number.
+    pub fn write_new(&self, dir: &Path) -> Result<usize, String> {
+        self.open.write_new(dir)
+    }
+
+    /// Reads the files of [`Self::write_new`] back, and [checks](crate::ScenarioFile::check_copy) one at each step.
+    pub fn check_new(&self, dir: &Path) -> impl Iterator<Item = (PathBuf, Result<(), String>)> {
+        self.open.check_new(dir)
+    }
+
+    #[deprecated(
+        since = "0.1.2",
+        note = "drops the further keys of a mutant; use `fuzz::fuzz_files_with_corpus`"
+    )]
+    pub fn scenario(&self, seed: u64, fresh: impl FnOnce(u64) -> Scenario) -> Scenario {
+        Scenario::of(self.open.scenario(seed, fresh(seed).into_open()))
+    }
+
+    #[deprecated(since = "0.1.2", note = "runs without further keys; use `fuzz::fuzz_files_with_corpus`")]
+    pub fn learn(&mut self, ran: &BTreeMap<u64, BTreeMap<Counter, u64>>, of_seed: impl Fn(u64) -> Scenario) {
+        let ran = ran.iter().map(|(seed, counts)| (*seed, open_counts(counts))).collect();
+        self.grow(|corpus| corpus.learn(&ran, |seed| of_seed(seed).into_open()));
+    }
+
+    pub(super) fn grow<T>(&mut self, change: impl FnOnce(&mut corpus::Corpus) -> T) -> T {
+        let known = self.open.kept().len();
+        let result = change(&mut self.open);
+        self.kept.extend(self.open.kept()[known..].iter().filter_map(KeptScenario::of));
+        result
+    }
+}
+
+/// Returns `base` with changed faults, some of which may come from `donor`. If `base` is within the fault budget, the result is too.
+pub fn mutate(base: &Scenario, donor: &Scenario, stream: &mut Stream) -> Scenario {
+    Scenario::of(corpus::mutate(&base.to_open(), &donor.to_open(), stream))
+}

@@ -1,0 +1,135 @@
+//! Runs many seeds on many threads.
+
+use std::collections::BTreeMap;
+
+use cartwheel_check::Judgement;
+use cartwheel_core::internal::Frozen;
+
+use super::checks::{Counter, released_entries};
+use super::corpus::Corpus;
+#[doc(hidden)]
+pub use super::former_names::OnFailure;
+use super::scenario::{Scenario, ScenarioFile};
+use crate::Report;
+pub use crate::internal::fuzz::{FailurePolicy, Shard};
+use crate::internal::{self, fuzz as open};
+
+/// The results of a campaign: the runs of many seeds.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Campaign {
+    pub seeds: u64,
+    /// The sum over all runs.
+    pub simulated_ns: u128,
+    pub events: u64,
+    pub acked_writes: u64,
+    /// The sums of all counters of the reports.
+    pub happened: BTreeMap<Counter, u64>,
+    /// The cases that the guarantees had in all runs, and the uses of the exemptions.
+    pub judgement: Judgement,
+    /// The reports of failed runs, in which an expectation does not hold. They are ordered by seed.
+    pub failures: Vec<Report>,
+    /// The scenarios of failed runs that were mutants. A seed alone is not enough to repeat these runs.
+    pub mutants: BTreeMap<u64, Scenario>,
+}
+
+impl Campaign {
+    fn of(campaign: open::Campaign) -> Self {
+        let open::Campaign { seeds, simulated_ns, events, acked_writes, judgement, failures, .. } = campaign;
+        let happened = released_entries(&campaign.happened);
+        let mutants =
+            campaign.mutants.into_iter().map(|(seed, mutant)| (seed, Scenario::of(mutant))).collect();
+        Self { seeds, simulated_ns, events, acked_writes, happened, judgement, failures, mutants }
+    }
+
+    /// Returns the events that no run has reached.
+    pub fn never_happened(&self) -> impl Iterator<Item = Counter> {
+        Counter::ALL.iter().copied().filter(|counter| !self.happened.contains_key(counter))
+    }
+
+    /// Returns whether the campaign says nothing, although no seed has failed: it had no seed, or its clients made no request.
+    pub fn has_checked_nothing(&self) -> bool {
+        self.failures.is_empty() && self.judgement.guarantees.values().all(|ruling| ruling.cases() == 0)
+    }
+}
+
+/// Calls `run` for each of `seeds`, on `threads` threads. The campaign ends when that returns `None`, and such a seed does not count.
+///
+/// `progress` gets the report of each run, and returns whether to continue. The number of threads does not matter.
+///
+/// ```no_run
+/// use cartwheel_sim::fuzz::{FailurePolicy, fuzz_by};
+///
+/// let run = |seed| Some(cartwheel_sim::swarm::file(seed).run(seed));
+/// let campaign = fuzz_by(0..100, 2, FailurePolicy::Stop, run, |_| true);
+/// assert!(campaign.failures.is_empty());
+/// ```
+pub fn fuzz_by(
+    seeds: impl Iterator<Item = u64> + Send,
+    threads: usize,
+    on_failure: FailurePolicy,
+    run: impl Fn(u64) -> Option<Report> + Sync,
+    progress: impl Fn(&Report) -> bool + Sync,
+) -> Campaign {
+    Campaign::of(open::fuzz(seeds, threads, on_failure, run, progress))
+}
+
+/// Runs seeds like [`fuzz_by`], and learns from the runs. Also returns the whole scenarios of the failed mutants.
+///
+/// The seeds run in generations. For each seed, `corpus` provides a scenario: a new one from `fresh`, or a mutant of an earlier one.
+/// After each generation, the corpus keeps the scenarios that reached something new.
+pub fn fuzz_files_with_corpus(
+    seeds: impl Iterator<Item = u64>,
+    threads: usize,
+    on_failure: FailurePolicy,
+    corpus: &mut Corpus,
+    fresh: impl Fn(u64) -> ScenarioFile + Sync,
+    run: impl Fn(&ScenarioFile, u64) -> Option<Report> + Sync,
+    progress: impl Fn(&Report) -> bool + Sync,
+) -> (Campaign, BTreeMap<u64, ScenarioFile>) {
+    let fresh = |seed| fresh(seed).to_open();
+    let run = |scenario: &internal::Scenario, seed| run(&ScenarioFile::of(scenario.clone()), seed);
+    let campaign = corpus
+        .grow(|corpus| open::fuzz_with_corpus(seeds, threads, on_failure, corpus, fresh, run, progress));
+    let mutants =
+        campaign.mutants.iter().map(|(seed, mutant)| (*seed, ScenarioFile::of(mutant.clone()))).collect();
+    (Campaign::of(campaign), mutants)
+}
+
+#[deprecated(since = "0.1.2", note = "runs without further keys; use `fuzz_by` with `ScenarioFile::run`")]
+pub fn fuzz(
+    seeds: impl Iterator<Item = u64> + Send,
+    threads: usize,
+    on_failure: FailurePolicy,
+    scenario: impl Fn(u64) -> Scenario + Sync,
+    progress: impl Fn(&Report) -> bool + Sync,
+) -> Campaign {
+    fuzz_by(seeds, threads, on_failure, |seed| Some(scenario(seed).into_open().run(seed)), progress)
+}
+
+#[deprecated(since = "0.1.2", note = "runs without further keys; use `fuzz_files_with_corpus`")]
+pub fn fuzz_with_corpus(
+    seeds: impl Iterator<Item = u64>,
+    threads: usize,
+    on_failure: FailurePolicy,
+    corpus: &mut Corpus,
+    fresh: impl Fn(u64) -> Scenario + Sync,
+    progress: impl Fn(&Report) -> bool + Sync,
+) -> Campaign {
+    let run = |file: &ScenarioFile, seed| Some(file.base.to_open().run(seed));
+    fuzz_files_with_corpus(seeds, threads, on_failure, corpus, |seed| fresh(seed).into(), run, progress).0
+}
+
+#[doc(hidden)]
+#[deprecated(since = "0.1.2", note = "runs without further keys; use `fuzz_files_with_corpus`")]
+pub fn fuzz_with_corpus_by(
+    seeds: impl Iterator<Item = u64>,
+    threads: usize,
+    on_failure: FailurePolicy,
+    corpus: &mut Corpus,
+    fresh: impl Fn(u64) -> Scenario + Sync,
+    run: impl Fn(&Scenario, u64) -> Option<Report> + Sync,
+    progress: impl Fn(&Report) -> bool + Sync,
+) -> Campaign {
+    let run = |file: &ScenarioFile, seed| run(&file.base, seed);
+    fuzz_files_with_corpus(seeds, threads, on_failure, corpus, |seed| fresh(seed).into(), run, progress).0
+}

@@ -1,0 +1,192 @@
+//! Turns a failing run into the smallest scenario that fails in the same way.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use cartwheel_check::{Guarantee, Judge, Violation};
+use cartwheel_core::internal::{Frozen, frozen_enum};
+
+use super::checks::Promise;
+#[expect(deprecated, reason = "programs for earlier releases call it")]
+pub use super::deprecated::shrink;
+#[expect(deprecated, reason = "programs for earlier releases use the old name")]
+#[doc(hidden)]
+pub use super::former_names::Shrunk;
+use super::scenario::{Scenario, ScenarioFile};
+use crate::Report;
+use crate::internal::shrink as open;
+
+/// Runs a candidate with a seed, and returns whether it fails like the first run.
+pub type Trial<'a> = &'a mut dyn FnMut(&Scenario, u64) -> (bool, Report);
+
+/// The smallest run that was found for a [`Symptom`].
+#[derive(Clone, Debug)]
+pub struct ShrinkResult {
+    /// The smallest scenario that was found, with its seed.
+    pub scenario: Scenario,
+    pub report: Report,
+    /// The symptom that it shares with the first run.
+    pub symptom: Symptom,
+    pub runs: u64,
+}
+
+/// The smallest run that was found.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ShrunkRun {
+    /// The whole scenario, with its seed. Run this one.
+    pub file: ScenarioFile,
+    /// The base of `file`.
+    pub scenario: Scenario,
+    pub report: Report,
+    /// The failure that it shares with the first run.
+    pub failure: Failure,
+    pub runs: u64,
+}
+
+impl ScenarioFile {
+    /// Shrinks like [`Self::shrink_failure`], but only a run that has a [`Symptom`].
+    pub fn shrink(&self, seed: u64, may_continue: &dyn Fn() -> bool) -> Option<ShrinkResult> {
+        let symptom = Symptom::of(&self.run(seed))?;
+        let ShrunkRun { scenario, report, runs, .. } = self.shrink_failure(seed, may_continue)?;
+        Some(ShrinkResult { scenario, report, symptom, runs })
+    }
+
+    /// Shrinks the scenario, which fails with `seed`, until nothing more can be removed or `may_continue` returns false. Returns
+    /// the smallest scenario found so far, or `None` if the run has a leader or no [`Failure`].
+    pub fn shrink_failure(&self, seed: u64, may_continue: &dyn Fn() -> bool) -> Option<ShrunkRun> {
+        let open::ShrunkRun { scenario, report, failure, runs } =
+            self.to_open().shrink_failure(seed, may_continue)?;
+        let file = Self::of(scenario);
+        Some(ShrunkRun {
+            scenario: file.base.clone(),
+            file,
+            report,
+            failure: Failure::from_open(failure),
+            runs,
+        })
+    }
+}
+
+frozen_enum! {
+    /// The ways in which a run can break a promise, the most serious one first. A [`Failure`] can also name a newer promise.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum Symptom for open::Symptom {
+        /// An acknowledged write was lost.
+        LostWrite,
+        Broken(promise: Promise as frozen),
+        /// A judge has found a violation. `Writable` stands for all judges of availability, which [`Symptom::judge`] tells apart.
+        Guarantee(guarantee: Guarantee),
+        /// At the end of the run, the replicas of more keys differ than the scenario allows.
+        Diverged,
+        HintsLeft,
+        Unfinished,
+    }
+}
+
+impl Symptom {
+    /// Returns the most serious symptom of `report` that this type can name.
+    pub fn of(report: &Report) -> Option<Self> {
+        open::Symptom::all().into_iter().filter(|symptom| symptom.is_in(report)).find_map(Self::from_open)
+    }
+
+    /// Returns whether `report` has this symptom. Lost writes and diverged keys count only above the scenario's limits.
+    pub fn is_in(self, report: &Report) -> bool {
+        self.into_open().is_in(report)
+    }
+
+    /// Returns the name of the oracle that finds this symptom.
+    pub fn oracle(self) -> String {
+        self.into_open().oracle()
+    }
+
+    /// Returns the names of all oracles and judges.
+    pub fn oracles() -> BTreeSet<String> {
+        Promise::oracles()
+    }
+
+    /// Returns the names of the oracles and judges that report a problem in `report`.
+    pub fn seen_by(report: &Report) -> BTreeSet<String> {
+        open::Symptom::seen_by(report)
+    }
+
+    /// Returns the first judge that has found this symptom in `report`.
+    pub fn judge(self, report: &Report) -> Option<Judge> {
+        self.into_open().judge(report)
+    }
+
+    /// Explains what went wrong in `report`, with the oracle and an example.
+    pub fn cause(self, report: &Report) -> String {
+        self.into_open().cause(report)
+    }
+}
+
+impl fmt::Display for Symptom {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.into_open().fmt(f)
+    }
+}
+
+/// A failure that can be explained and shrunk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Failure {
+    Symptom(Symptom),
+    /// More gets were stale than `stale_reads_max` allows.
+    StaleReads,
+    /// Fewer requests succeeded than `availability_min` demands.
+    LowAvailability,
+    /// A failure that none of the other variants can name. [`Failure::check`] does.
+    Other(OtherFailure),
+}
+
+/// A failure that is newer than the variants of [`Failure`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OtherFailure(open::Failure);
+
+impl Failure {
+    /// Returns the most serious failure of `report`. An event that did not happen as expected is none.
+    pub fn of(report: &Report) -> Option<Self> {
+        open::Failure::of(report).map(Self::from_open)
+    }
+
+    /// Returns whether `report` has this failure.
+    pub fn is_in(self, report: &Report) -> bool {
+        self.into_open().is_in(report)
+    }
+
+    /// Returns the name of the check that has found the failure in `report`.
+    pub fn check(self, report: &Report) -> String {
+        self.into_open().check(report)
+    }
+
+    /// Says in one sentence what went wrong in `report`, with an example.
+    pub fn summary(self, report: &Report) -> String {
+        self.into_open().summary(report)
+    }
+
+    /// Returns the first cases of the failure in `report`.
+    pub fn violations(self, report: &Report) -> impl Iterator<Item = &Violation> {
+        self.into_open().violations(report)
+    }
+
+    fn from_open(failure: open::Failure) -> Self {
+        match failure {
+            open::Failure::Symptom(symptom) if let Some(symptom) = Symptom::from_open(symptom) => {
+                Self::Symptom(symptom)
+            }
+            open::Failure::StaleReads => Self::StaleReads,
+            open::Failure::LowAvailability => Self::LowAvailability,
+            _ => Self::Other(OtherFailure(failure)),
+        }
+    }
+
+    fn into_open(self) -> open::Failure {
+        match self {
+            Self::Symptom(symptom) => open::Failure::Symptom(symptom.into_open()),
+            Self::StaleReads => open::Failure::StaleReads,
+            Self::LowAvailability => open::Failure::LowAvailability,
+            Self::Other(OtherFailure(failure)) => failure,
+        }
+    }
+}

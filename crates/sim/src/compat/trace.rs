@@ -1,0 +1,91 @@
+//! The released entry points of traces, pages and clients that take a frozen type.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+
+use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::Frozen;
+use cartwheel_core::message::Message;
+use cartwheel_core::{Input, Node, Output};
+
+use super::cause::Cause;
+use super::checks::{Counter, released_entries};
+use super::scenario::{Scenario, ScenarioFile};
+use crate::Report;
+use crate::replay::View;
+use crate::report::page::{PageHead, write_run};
+use crate::streams::Streams;
+use crate::trace::{Recording, TraceDigest, TraceMerger, message_size};
+use crate::workload::Clients;
+
+impl TraceDigest {
+    /// Adds an input to the digest, and returns its size in bytes.
+    pub fn add(&mut self, now_ns: u64, node: u32, input: &Input) -> u64 {
+        self.push(now_ns, node, &input.clone().into_open())
+    }
+}
+
+/// Returns the approximate size of `message` on the network: its data without encoding, and a small frame.
+pub fn size(message: &Message) -> u64 {
+    message_size(&message.clone().into_open())
+}
+
+impl TraceMerger {
+    /// Adds an input that `node` has got.
+    pub fn add_input(&mut self, at_ns: u64, node: NodeId, input: &Input) {
+        self.push_input(at_ns, node, &input.clone().into_open());
+    }
+
+    /// Adds an output of `node`.
+    pub fn add_output(&mut self, at_ns: u64, node: NodeId, output: &Output) {
+        self.push_output(at_ns, node, &output.clone().into_open());
+    }
+}
+
+impl View {
+    /// Returns what `node` knows of the cluster.
+    pub fn of(node: &Node) -> Self {
+        Self::of_status(node.status())
+    }
+}
+
+impl PageHead {
+    #[doc(hidden)]
+    pub fn of(scenario: &Scenario, report: &Report) -> Self {
+        Self::of_run(&scenario.to_open(), report)
+    }
+}
+
+/// Writes the page of a run. The page of a failure opens at the chain of events that led to it.
+pub fn write(
+    scenario: &Scenario,
+    report: &Report,
+    recording: &Recording,
+    out: &mut dyn Write,
+) -> io::Result<()> {
+    write_with_cause(scenario, report, Cause::of_recording(report, recording).as_ref(), recording, out)
+}
+
+#[doc(hidden)]
+pub fn write_with_cause(
+    scenario: &Scenario,
+    report: &Report,
+    cause: Option<&Cause>,
+    recording: &Recording,
+    out: &mut dyn Write,
+) -> io::Result<()> {
+    write_run(&scenario.to_open(), report, cause, recording, out)
+}
+
+impl Clients {
+    /// Creates the clients of `file`, in their zones. They send no conditions, and [list](Self::visits) only the visits that are in
+    /// flight, so that their memory does not grow.
+    pub fn of_file(file: &ScenarioFile, streams: Streams) -> Self {
+        Self::for_scenario(&file.to_open(), streams)
+    }
+
+    /// Returns the clients' share of the report's counters, such as missed visits.
+    pub fn counters(&self) -> &BTreeMap<Counter, u64> {
+        self.released_counters.get_or_init(|| released_entries(self.counts()))
+    }
+}

@@ -1,0 +1,18 @@
+//! The items that only Cartwheel's other crates need. They can change in any release.
+//!
+//! Most are types that must be able to grow, and the functions that take them. The public item of the same name is in `compat`.
+
+pub use crate::explanation::cause;
+pub use crate::explanation::trace::describe::fault as fault_in_words;
+pub use crate::explanation::trace::fault_name::fault_name;
+pub use crate::scenario::counter::Counter;
+pub use crate::scenario::expect::ExpectSpec;
+pub use crate::scenario::faults::{DiskDamage, Fault, Stall, Trigger};
+pub use crate::scenario::file::Scenario;
+pub use crate::scenario::nemesis::{FaultKind, NemesisSpec};
+pub use crate::scenario::promise::Promise;
+pub use crate::search::{corpus, fuzz, shrink, swarm};
+pub use crate::simulator::{NodeStep, Observers, StepCause, application, nemesis};
+
+/// Whether the compiler has optimized the simulator.
+pub const IS_OPTIMIZED: bool = option_env!("CARTWHEEL_BUILD_IS_OPTIMIZED").is_some();

@@ -1,0 +1,111 @@
+//! The keys that were added to sections after their types were released.
+
+use serde::{Deserialize, Serialize};
+
+use super::{LeaderReads, PlantedBug, RateChange, Replication, RequestFile, Routing, SlowDisk, Span};
+#[cfg(doc)]
+use crate::ScenarioFile;
+
+/// The keys for which [`Scenario`](crate::Scenario) has no field. Each is `None` if the file does not set it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct FurtherKeys {
+    /// These settings apply to all nodes.
+    pub cluster: FurtherClusterKeys,
+    /// These settings apply to every kind of workload.
+    pub workload: FurtherWorkloadKeys,
+    /// These settings apply to single disks.
+    pub disk: FurtherDiskKeys,
+    /// [`ScenarioFile::with_bug`] sets this for a bug that is no `Flaw`.
+    #[serde(skip)]
+    pub(crate) bug: Option<PlantedBug>,
+}
+
+/// The further keys of the section `[disk]`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FurtherDiskKeys {
+    /// These disks take longer than the others.
+    pub slow: Option<Vec<SlowDisk>>,
+}
+
+/// The further keys of the section `[workload]`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FurtherWorkloadKeys {
+    /// One in this many puts and deletes has the condition that the key is as its client knows it. With 0, none has.
+    pub conditional_every: Option<u32>,
+    /// Beside the workload, further keys get requests of every kind, with exports and imports. This is the mean pause between
+    /// two tasks on one of them. With 0, there are no such keys.
+    pub ledger_every: Option<Span>,
+    /// By default, any node of the client's zone gets the first attempt of a request.
+    pub routing: Option<Routing>,
+    /// A client waits up to this long before its first retry, and up to twice as long before each further one.
+    pub backoff: Option<Span>,
+    /// No pause before a retry is longer. The default is 32 times `backoff`.
+    pub backoff_max: Option<Span>,
+    /// Values are padded to this size.
+    pub value_bytes: Option<u32>,
+    /// Sizes are log-normal with this sigma, and `value_bytes` is their median.
+    pub value_bytes_sigma: Option<f64>,
+    /// The `rate` of an open loop holds until the first of these.
+    pub rate_changes: Option<Vec<RateChange>>,
+    /// The requests come from this CSV or Parquet file.
+    pub file: Option<String>,
+    /// [`ScenarioFile::set_requests`] sets this.
+    #[serde(skip)]
+    pub(crate) requests: Option<RequestFile>,
+}
+
+/// The further keys of the section `[cluster]`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FurtherClusterKeys {
+    /// By default, fallbacks without the key fill the quorum of a get whose other homes cannot be reached.
+    pub fallbacks_fill_reads: Option<bool>,
+    /// A node refuses new work while its store has a queue of this length. With 0, there is no such limit. The default is
+    /// that of a real node.
+    pub storage_wait_max: Option<Span>,
+    /// Tombstones stay this long after all nodes have agreed on them. The default is 0.
+    pub tombstone_retention: Option<Span>,
+    /// The only founder keeps its configuration, and listens this long before it founds a cluster on an empty disk. By default it does
+    /// not wait, and an operator lists the other members in its configuration.
+    pub founding_wait: Option<Span>,
+    /// If `true`, operators neither commit nor cancel while that would need a node which cannot be reached, and restart a
+    /// node only if `ok-to-stop` agrees.
+    pub careful_operators: Option<bool>,
+    /// If `true`, a new node takes the name and the address of one that has gone.
+    pub reuses_names: Option<bool>,
+    /// The default is `leaderless`.
+    pub replication: Option<Replication>,
+    /// A group elects another leader after 1 to 1.5 times this long without a heartbeat of its leader. The default is 500 ms.
+    pub election_timeout: Option<Span>,
+    /// The default is `log`.
+    pub leader_reads: Option<LeaderReads>,
+}
+
+impl FurtherKeys {
+    /// Each key is listed with its section. The reader refuses a key that is missing here.
+    pub(super) const PATHS: &[(&str, &str)] = &[
+        ("cluster", "fallbacks_fill_reads"),
+        ("cluster", "storage_wait_max"),
+        ("cluster", "tombstone_retention"),
+        ("cluster", "founding_wait"),
+        ("cluster", "careful_operators"),
+        ("cluster", "reuses_names"),
+        ("cluster", "replication"),
+        ("cluster", "election_timeout"),
+        ("cluster", "leader_reads"),
+        ("workload", "conditional_every"),
+        ("workload", "ledger_every"),
+        ("workload", "routing"),
+        ("workload", "backoff"),
+        ("workload", "backoff_max"),
+        ("workload", "value_bytes"),
+        ("workload", "value_bytes_sigma"),
+        ("workload", "rate_changes"),
+        ("workload", "file"),
+        ("disk", "slow"),
+    ];
+}
