@@ -1,4 +1,5 @@
-# Builds a wheel and a binary for each platform, and tests the wheel there. The results are artifacts of the run: nothing is published.
+# Builds a wheel and a binary for each platform, and tests the wheel there. Also builds the container image.
+# The results are artifacts of the run: nothing is published.
 name: release
 on:
   push:
@@ -6,6 +7,9 @@ on:
   workflow_dispatch:
 permissions:
   contents: read
+env:
+  # In a container, git refuses a checkout that belongs to another user, or there is none.
+  CARTWHEEL_COMMIT: ${{ github.sha }}
 jobs:
   build:
     strategy:
@@ -17,12 +21,19 @@ jobs:
           - { runner: macos-15-intel, target: x86_64-apple-darwin }
           - { runner: macos-15, target: aarch64-apple-darwin }
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 90
+    timeout-minutes: 150
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
+      - name: Train the profile
+        env:
+          CARGO_BUILD_TARGET: ${{ matrix.target }}
+        run: |
+          rustup toolchain install 1.95 --profile minimal --component llvm-tools
+          rustup default 1.95
+          ci/dist.sh train >>"$GITHUB_ENV"
       # On Linux, this builds in a container with glibc 2.28, so that the binary runs on older systems too.
       - uses: PyO3/maturin-action@v1
         with:
@@ -30,12 +41,13 @@ jobs:
           target: ${{ matrix.target }}
           rust-toolchain: "1.95"
           manylinux: "2_28"
-          args: --release --locked --out dist
+          docker-options: -e CARTWHEEL_COMMIT -e RUSTFLAGS -e CFLAGS
+          args: --profile dist --locked --out dist
       - name: Test the wheel
         run: |
           pip install python/dist/*.whl -r python/requirements-test.txt
           pytest --timeout 600 python
-          cartwheel fuzz --seeds 0..500 --digests | cmp ci/digests.txt -
+          ci/dist.sh check "$(command -v cartwheel)"
       # An artifact keeps no permissions, so the wheel's binary goes into an archive.
       - name: Pack the binary
         env:
@@ -48,4 +60,24 @@ jobs:
         with:
           name: cartwheel-${{ matrix.target }}
           path: release
+          if-no-files-found: error
+  image:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { runner: ubuntu-24.04, platform: amd64 }
+          - { runner: ubuntu-24.04-arm, platform: arm64 }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 150
+    steps:
+      - uses: actions/checkout@v5
+      - name: Build the image
+        run: |
+          docker build -f deploy/docker/Dockerfile --build-arg PROFILE=dist --build-arg CARTWHEEL_COMMIT -t cartwheel .
+          docker save cartwheel | gzip >cartwheel-image.tar.gz
+      - uses: actions/upload-artifact@v5
+        with:
+          name: cartwheel-image-${{ matrix.platform }}
+          path: cartwheel-image.tar.gz
           if-no-files-found: error

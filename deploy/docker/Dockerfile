@@ -1,12 +1,16 @@
 # Builds a static binary, and an image that contains nothing else. Run this in the root of the repository:
 #   docker build -f deploy/docker/Dockerfile -t cartwheel .
+# Add `--build-arg CARTWHEEL_COMMIT=$(git rev-parse HEAD)` for a binary that names its commit. With that, `--build-arg PROFILE=dist`
+# builds the faster binary of the releases, which takes several times as long.
 FROM rust:1.95-alpine AS build
-RUN apk add --no-cache musl-dev gcc
+ARG PROFILE=release
+ARG CARTWHEEL_COMMIT
+RUN apk add --no-cache bash gcc musl-dev
 WORKDIR /src
 COPY . .
 # The toolchain of this image links statically with musl, for the platform that Docker builds for.
-RUN cargo build --release --locked \
-    && cp target/release/cartwheel /cartwheel \
+RUN if [ "$PROFILE" = dist ]; then rustup component add llvm-tools && ci/dist.sh; else cargo build --release --locked; fi \
+    && cp "target/$PROFILE/cartwheel" /cartwheel \
     && mkdir -p /empty/data
 
 FROM scratch
