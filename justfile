@@ -1,11 +1,11 @@
 # The commands for contributors. CI calls the same scripts.
 
-optimized := "ci/test.sh --exclude cartwheel --profile optimized"
+optimized := "ci/test.sh --profile optimized"
 
 _default:
     @{{just_executable()}} --list
 
-# Check formatting, lints, documentation and licences.
+# Check formatting, lints, documentation and licences, in all workspaces.
 check:
     ci/check.sh
     ci/check-workspaces.sh
@@ -34,6 +34,14 @@ scripts:
 sim seed="42":
     cargo run --release -- sim run sim-scenarios/shopping-cart.toml --seed {{seed}}
     cargo run --release -- sim run sim-scenarios/shopping-cart-lww.toml --seed {{seed}}
+
+# Rebuild after a small change, and run seeds of the swarm. Options go to `cartwheel fuzz`.
+swarm seeds="0..100" *options:
+    cargo run --profile quick -- fuzz --seeds {{seeds}} {{options}}
+
+# Build the fastest binary, target/dist/cartwheel. It needs llvm-profdata, and takes several times as long as a release build.
+dist:
+    ci/dist.sh
 
 # Run the cart scenario and the swarms with many seeds, and the other scenarios with a few.
 fuzz seeds="0..1000":
@@ -78,10 +86,13 @@ bench-page:
 ci:
     .ci/run
 
-# Run CI, and then the checks that take too long for it: more seeds, madsim, the benchmark, damaged disks, longer schedules, digests as wasm32, Prometheus, Riak's clients, and the papers.
+# Run CI, and then the checks that take too long for it: the other workspaces, the release build, more seeds, madsim, the benchmark, damaged disks, longer schedules, digests as wasm32, Prometheus, Riak's clients, the papers, and the distributed binary.
 ci-full $CARGO_INCREMENTAL="0":
     .ci/run
-    ci/fuzz.sh 500..1500
+    ci/check-workspaces.sh
+    cargo build --release --locked
+    CARTWHEEL_BINARY=target/release/cartwheel ci/scenarios.sh
+    CARTWHEEL_BINARY=target/release/cartwheel ci/fuzz.sh 500..1500
     ci/madsim.sh
     ci/bench.sh
     ci/pairs.sh 1500..20000
@@ -94,6 +105,7 @@ ci-full $CARGO_INCREMENTAL="0":
     conformance/run.sh
     cargo run --release --locked -- paper all
     ci/scripts.sh ray
+    ci/dist.sh
 
 # Plant real bugs of similar systems, and check that the simulator finds them.
 museum:
@@ -101,11 +113,11 @@ museum:
 
 # Write the new digests of 500 swarm seeds, after a change that changes them.
 digests:
-    cargo run --release -- fuzz --seeds 0..500 --digests > ci/digests.txt
+    cargo run --profile quick -- fuzz --seeds 0..500 --digests > ci/digests.txt
 
 # Write the digests, and also accept how often these seeds use each exemption. First find out why a sum has grown.
 exemptions:
-    sums=$(cargo run --release -- fuzz --seeds 0..500 --digests 2>&1 > ci/digests.txt) && echo "$sums" | grep '^exemption ' > ci/exemptions.txt
+    sums=$(cargo run --profile quick -- fuzz --seeds 0..500 --digests 2>&1 > ci/digests.txt) && echo "$sums" | grep '^exemption ' > ci/exemptions.txt
 
 # Generate the Rust code of the .proto files again.
 protos:

@@ -7,10 +7,6 @@ cargo fmt --all --check
 cargo clippy --workspace --all-targets --locked -- -D warnings
 RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked
 
-# The fuzz targets are a separate workspace. They are only built here, so that they stay usable. The tests run their corpus.
-# Lints link nothing, so libFuzzer need not be compiled.
-(cd fuzz && cargo fmt --check && CUSTOM_LIBFUZZER_PATH=/dev/null cargo clippy --locked --target-dir "${CARGO_TARGET_DIR:-../target}" -- -D warnings)
-
 # Each crate must have everything that it needs in its own package.
 cargo package --workspace --no-verify --allow-dirty --no-metadata --quiet
 # A package does not contain files from outside of its crate, except through links.
@@ -21,6 +17,7 @@ fi
 
 # The core must not use clocks, I/O, threads or randomness of the operating system.
 ci/core-is-pure.sh
+ci/shared-build.sh
 
 PATH=$PATH:$(realpath -m "${CARGO_TARGET_DIR:-target}")/script-tools/conda/bin
 command -v cargo-deny >/dev/null || { echo "cargo-deny is missing: ci/tools.sh install"; exit 1; }

@@ -5,10 +5,13 @@
 #
 #   ci/docs.sh [PAGE...]
 #
-# `cargo build --release` and `cargo test` must have built the programs.
+# `cargo test` must have built the examples.
 set -euo pipefail
 shopt -s globstar
 cd "$(dirname "$0")/.."
+
+CARTWHEEL_BINARY=$(ci/binary.sh)
+export CARTWHEEL_BINARY
 
 # In a network namespace of its own, all default ports are free. Only root can make one. Downloads leave it through file 9.
 if [ -z "${DOCS_NETWORK-}" ] && unshare --net ip link set lo up 2>/dev/null; then
@@ -22,7 +25,7 @@ fi
 # - handoff_storm takes half a minute, and replaces a figure of the docs;
 # - `paper all` takes minutes, and is part of `just ci-full`;
 # - `riak` is another product.
-skipped='^ *(cargo test|cargo build --release$|export PATH=|just|RUST_LOG=\S+ just|ci/|cargo .* handoff_storm|cartwheel paper all|riak)\b'
+skipped='^ *(cargo test|cargo build --release( |$)|export PATH=|just|RUST_LOG=\S+ just|ci/|cargo .* handoff_storm|cartwheel paper all|riak)\b'
 
 # These parts are replaced: directories of the machine, long runs, downloads, and hosts that do not exist.
 replaced='
@@ -42,7 +45,7 @@ s/=ca\.pem/=tls\/ca.pem/
 target=$(realpath "${CARGO_TARGET_DIR:-target}")
 work=$(mktemp -d)
 trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$work"' EXIT
-export PATH=$target/release:$PATH
+export PATH=${CARTWHEEL_BINARY%/*}:$PATH
 unset "${!CARTWHEEL_@}"
 
 cartwheel() {
@@ -71,6 +74,7 @@ cartwheel() {
 
 cargo() {
   case "$*" in
+    "run -- "*) cartwheel "${@:3}" ;;
     "run --release -- "*) cartwheel "${@:4}" ;;
     "run -p cartwheel-client --example shopping-cart"*)
       sleep 1 # Cargo would take about as long, and the nodes learn of a new bucket type meanwhile.

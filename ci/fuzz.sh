@@ -7,8 +7,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 seeds=${1:-0..1000}
 
-cargo build --release --locked
-cartwheel=${CARGO_TARGET_DIR:-target}/release/cartwheel
+cartwheel=$(ci/binary.sh)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 if [ "$seeds" = short ]; then

@@ -4,17 +4,14 @@
 #
 #   ci/one-fault.sh [OLD_BINARY]      with it, the nodes begin as that build, and are first upgraded one by one under the load
 #
-# FAULTS sets another number of faults, CARTWHEEL_BINARY another build than the release build, and PYTHON a Python with h11 and urllib3.
+# FAULTS sets another number of faults, CARTWHEEL_BINARY another build than CI's, and PYTHON a Python with h11 and urllib3.
 set -euo pipefail
 OLD_BINARY=${1:-${OLD_BINARY:-}}
 OLD_BINARY=${OLD_BINARY:+$(realpath -e "$OLD_BINARY")}
 cd "$(dirname "$0")/.."
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 
-if [ -z "${CARTWHEEL_BINARY:-}" ]; then
-  cargo build --release --quiet --locked
-  CARTWHEEL_BINARY=$target/release/cartwheel
-fi
+CARTWHEEL_BINARY=$(ci/binary.sh)
 if [ -z "${PYTHON:-}" ]; then
   PYTHON=$target/script-tools/bin/python
   [ -x "$PYTHON" ] || python3 -m venv "$target/script-tools"

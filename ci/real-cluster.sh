@@ -13,8 +13,7 @@ unshare --net ip link set lo up || { echo "network namespaces are missing: insta
 [ -e /usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1 ] || { echo "libfaketime is missing: install faketime"; exit 1; }
 
 how=${1:-short} before=${2:-}
-cargo build --release --quiet --locked
-cartwheel=${CARGO_TARGET_DIR:-target}/release/cartwheel
+cartwheel=$(ci/binary.sh)
 
 real() { # real SECONDS OPTIONS...: SECONDS is the duration in a short run. A whole run uses the duration in the scenario.
   local seconds=$1

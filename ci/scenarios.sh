@@ -3,8 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-cargo build --release --locked
-cartwheel=${CARGO_TARGET_DIR:-target}/release/cartwheel
+cartwheel=$(ci/binary.sh)
 cart=sim-scenarios/shopping-cart.toml
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

@@ -18,10 +18,12 @@ tsc --project ci/lint
 actionlint deploy/campaigns/fuzz.yml .github/workflows/*.yml
 
 rm -rf "$tools/wheels"
-(cd python && maturin build --quiet --release --locked --out "$tools/wheels")
+# With the settings of ci/binary.sh, the wheel gets the binary that is already there.
+(cd python && maturin build --quiet --profile optimized --features tokio/test-util --locked --out "$tools/wheels")
 pip install --quiet --force-reinstall --no-deps "$tools"/wheels/*.whl
-pytest --quiet --timeout 600 -p no:cacheprovider python
-node --test --test-concurrency=1 --test-timeout=600000 ci/pages/*.test.mjs
+# The tests must find the binary of the wheel.
+env -u CARTWHEEL_BINARY pytest --quiet --timeout 600 -p no:cacheprovider python
+CARTWHEEL_BINARY=$(ci/binary.sh) node --test --test-concurrency=1 --test-timeout=600000 ci/pages/*.test.mjs
 
 if [ "${1-}" = ray ]; then
   pip install --quiet ray

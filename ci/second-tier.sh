@@ -5,20 +5,20 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+command -v strace >/dev/null || { echo "strace is missing: install it"; exit 1; }
+[ "${1-}" = rust ] || ci/tools.sh
+CARTWHEEL_BINARY=$(ci/binary.sh)
+export CARTWHEEL_BINARY
+
 if [ "${1-}" != rust ]; then
-  ci/tools.sh
   ci/real-cluster.sh
   ci/scripts.sh
 fi
-command -v strace >/dev/null || { echo "strace is missing: install it"; exit 1; }
 
-cargo build --release --quiet --locked
-CARTWHEEL_BINARY=$(realpath "${CARGO_TARGET_DIR:-target}/release/cartwheel")
-export CARTWHEEL_BINARY
 # The tests of the command only start that binary, so they need no optimization. `ci/one-fault.sh` runs the one that is skipped.
 ci/test.sh --lib --bins --test commands --test real -- --ignored --skip one_fault_trial
 # The other test programs are built again with optimization, but only those that have ignored tests.
 programs=$(ci/test.sh --color never --test '*' -- --ignored --list 2>&1 | awk '
   $1 == "Running" { name = $NF; gsub(/.*\/|-.*/, "", name) }
   /: test$/ && name != "commands" && name != "real" && !seen[name]++ { print "--test=" name }')
-ci/test.sh --exclude cartwheel --profile optimized $programs -- --ignored
+ci/test.sh --profile optimized $programs -- --ignored

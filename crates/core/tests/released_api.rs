@@ -45,7 +45,7 @@ impl Driver {
                 match output {
                     Output::Reply(reply) => answer = Some(reply.result),
                     Output::Storage(request) => {
-                        inputs.extend(self.execute(request).into_iter().map(Input::Storage))
+                        inputs.extend(self.execute(request).into_iter().map(Input::Storage));
                     }
                     _ => {}
                 }

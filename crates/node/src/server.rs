@@ -240,7 +240,7 @@ impl Server {
         match input {
             PeerInput::Caller { caller, ip } => self.peers.on_caller(&caller, ip),
             PeerInput::Message { from, message, bytes } => {
-                self.input_from(Input::Peer { from, message }.into(), bytes.as_ref());
+                self.input_from(Input::Peer { from, message }, bytes.as_ref());
             }
             PeerInput::Clock(reading) => self.input(Input::Clock(reading)),
             PeerInput::Contested { node } => self.peers.send(node, Message::Liveness(LivenessMessage::Ping)),

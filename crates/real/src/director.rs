@@ -481,6 +481,13 @@ fn skip_reason(fault: &Fault) -> &'static str {
         | Fault::RestoreCluster { .. } => "runs on real nodes copy disks only for restore_disk",
         Fault::ClockJump { .. } => "libfaketime is not installed",
         Fault::DiskFull { .. } => "the node has no small disk of its own, which needs root",
-        _ => "the nodes use the machine's real disk",
+        Fault::RestoreDisk { .. }
+        | Fault::LyingSync { .. }
+        | Fault::DamageDisk { .. }
+        | Fault::SyncErrors { .. }
+        | Fault::ReadErrors { .. }
+        | Fault::WriteErrors { .. }
+        | Fault::DiskStall { .. } => "the nodes use the machine's real disk",
+        _ => "runs on real nodes do not have this fault",
     }
 }

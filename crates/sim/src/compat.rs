@@ -4,8 +4,6 @@
 //! exists twice. The project uses the open one from [`crate::internal`]. Programs get the frozen copy from this module, whose
 //! functions convert their arguments, and call those of the simulator.
 
-#![expect(clippy::disallowed_fields, reason = "this module converts them")]
-
 pub mod application;
 pub mod cause;
 pub mod checks;

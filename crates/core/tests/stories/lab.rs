@@ -543,7 +543,7 @@ impl TestCluster {
     fn handle(&mut self, node: u64, input: Input) {
         let mut outbox = Outbox::new();
         let now = self.clock(node);
-        self.nodes.get_mut(&node).unwrap().handle(now, input.into(), &mut outbox);
+        self.nodes.get_mut(&node).unwrap().handle(now, input, &mut outbox);
         self.nodes[&node].check_invariants();
         self.carry_out(node, &mut outbox);
     }

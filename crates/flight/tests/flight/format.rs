@@ -149,7 +149,7 @@ fn read_input(value: &Bytes) -> AnyRecordedInput {
         expiry: Expiry::NEVER,
     };
     let result = Ok(Siblings::from_versions(vec![version]));
-    let input = Input::Storage(StorageCompletion::Read { ticket: Ticket(1), result }).into();
+    let input = Input::Storage(StorageCompletion::Read { ticket: Ticket(1), result });
     AnyRecordedInput(RecordedInput { now: since(), input, digest: Some(1) })
 }
 

@@ -9,7 +9,7 @@ use cartwheel_core::{ClientOp, ReadOptions};
 use cartwheel_flight::{BootRecording, Item, Limits, Outcome, Segment, Values, find, re_execute, redact};
 use cartwheel_sim::internal::swarm;
 
-use crate::simulated::{RecordedRun, UNLIMITED, record_file, record_simulation};
+use crate::simulated::{RecordedRun, UNLIMITED, record_simulation};
 
 /// In the last of these, values expire, so the nodes get readings of clocks.
 const SEEDS: [u64; 5] = [1, 2, 3, 4, 7];
@@ -56,7 +56,8 @@ fn every_boot_re_executes_with_equal_outputs_if_only_hashes_are_recorded() {
 #[ignore = "second tier: slow"]
 fn boots_with_large_data_types_re_execute() {
     for (seed, values) in [(0, Values::Whole), (1, Values::Whole), (2, Values::Hashes)] {
-        let run = record_file(&swarm::large_data_types(seed), seed, values, UNLIMITED, &mut |_, _| None);
+        let run =
+            record_simulation(&swarm::large_data_types(seed), seed, values, UNLIMITED, &mut |_, _| None);
         let outcomes: Vec<Outcome> = boots(&run).iter().map(execute_again).collect();
         assert!(outcomes.iter().all(|it| it.is_equal() && it.notes.is_empty()), "seed {seed}: {outcomes:?}");
         assert_eq!(outcomes.iter().map(|outcome| outcome.executed).sum::<u64>(), run.inputs);
@@ -66,7 +67,7 @@ fn boots_with_large_data_types_re_execute() {
 #[test]
 fn each_segment_has_the_bases_of_its_differences() {
     let limits = Limits { bytes_max: 256 << 10, free_min: 0 };
-    let run = record_file(&swarm::large_data_types(0), 0, Values::Whole, limits, &mut |_, _| None);
+    let run = record_simulation(&swarm::large_data_types(0), 0, Values::Whole, limits, &mut |_, _| None);
     let mut large_values = 0;
     for entry in std::fs::read_dir(run.dir.path().join("n1/flight")).expect("listed") {
         let segment = Segment::open(&entry.expect("listed").path()).expect("a segment");

@@ -124,7 +124,7 @@ fn a_recorder_leaves_the_reserved_disk_space_to_the_store() {
     let begin = |limits| Recorder::begin(&dir, limits, origin.clone(), birth.clone(), (&[], None));
     let mut recorder = begin(several).expect("a recorder");
     recorder.keep_free(u64::MAX);
-    recorder.record_input(birth.now, &Input::Timeout.into(), None);
+    recorder.record_input(birth.now, &Input::Timeout, None);
     drop(recorder);
     assert_eq!(files(&dir).len(), 1, "the recorder has deleted its older segments");
     let greedy = Limits { bytes_max: 1 << 40, free_min: u64::MAX };

@@ -40,16 +40,6 @@ pub fn record_simulation(
     limits: Limits,
     replace: &mut dyn FnMut(u64, &Input) -> Option<Input>,
 ) -> RecordedRun {
-    record_file(&scenario.clone().into(), seed, values, limits, replace)
-}
-
-pub fn record_file(
-    scenario: &Scenario,
-    seed: u64,
-    values: Values,
-    limits: Limits,
-    replace: &mut dyn FnMut(u64, &Input) -> Option<Input>,
-) -> RecordedRun {
     let dir = tempfile::tempdir().expect("a directory");
     let mut recorders: BTreeMap<u32, (Recorder, u64)> = BTreeMap::new();
     let mut inputs = 0;

@@ -145,7 +145,7 @@ fn pass_event_on(step: NodeStep<'_>, on_event: &mut dyn FnMut(NodeEvent<'_>)) {
     let NodeStep { node, now, cause, outputs, next } = step;
     match cause {
         StepCause::Start(config, boot) => {
-            on_event(NodeEvent::Born { node, config, boot, now, outputs, next })
+            on_event(NodeEvent::Born { node, config, boot, now, outputs, next });
         }
         StepCause::Input(input) => {
             if let Some(input) = &input.to_base() {

@@ -407,24 +407,34 @@ impl Fault {
     pub fn downtime(&self) -> Option<(Span, Span)> {
         match self {
             Self::CopyStopped { nodes, .. } | Self::RollBack { nodes, .. } if nodes.len() != 1 => None,
-            Self::Crash { at, lasts, .. }
-            | Self::Kill { at, lasts, .. }
-            | Self::Restart { at, lasts, .. }
-            | Self::RestoreDisk { at, lasts, .. }
-            | Self::StartCopy { at, lasts, .. }
-            | Self::WipeDisk { at, lasts, .. }
-            | Self::DamageDisk { at, lasts, .. }
-            | Self::Pause { at, lasts, .. }
-            | Self::Suspend { at, lasts, .. }
-            | Self::CopyStopped { at, lasts, .. }
-            | Self::RollBack { at, lasts, .. }
-            | Self::CrashLoop { at, lasts, .. } => {
-                Some((*at, Span::from_ns(at.ns().saturating_add(lasts.ns()))))
-            }
             // The length of a rolling restart depends on the number of members, so this assumes the worst case.
             Self::RollingRestart { at, .. } => Some((*at, Span::from_ns(u64::MAX))),
+            Self::Pause { .. } | Self::Suspend { .. } | Self::CrashLoop { .. } => self.period(),
+            _ if self.stops_nodes() => self.period(),
             _ => None,
         }
+    }
+
+    /// Returns whether the fault stops the nodes that it names once, and starts them again after `lasts`.
+    pub(crate) fn stops_nodes(&self) -> bool {
+        matches!(
+            self,
+            Self::Crash { .. }
+                | Self::Kill { .. }
+                | Self::Restart { .. }
+                | Self::RestoreDisk { .. }
+                | Self::StartCopy { .. }
+                | Self::WipeDisk { .. }
+                | Self::DamageDisk { .. }
+                | Self::CopyStopped { .. }
+                | Self::RollBack { .. }
+        )
+    }
+
+    fn period(&self) -> Option<(Span, Span)> {
+        let mut fault = self.clone();
+        let (at, lasts) = fault.times();
+        Some((*at, Span::from_ns(at.ns().saturating_add(lasts?.ns()))))
     }
 
     /// Replaces the node numbers, or removes them where `rename` returns `None`. It returns whether an effect is left.

@@ -55,7 +55,7 @@ pub fn large_data_types(seed: u64) -> Scenario {
 /// If `data_type` is given, it is the workload.
 fn draw(seed: u64, data_type: Option<TypeSpec>) -> Scenario {
     let streams = Streams::new(seed);
-    let mut scenario = shared_stream::draw(&mut streams.stream(Component::Swarm), data_type);
+    let mut scenario = shared_stream::draw(streams, data_type);
     expiry::draw(&mut streams.stream(Component::Expiry), &mut scenario);
     expiry::draw_renewals(&mut streams.of_swarm_subject(3), &mut scenario);
     expiry::draw_leases(&mut streams.of_swarm_subject(4), &mut scenario);

@@ -25,7 +25,7 @@ fn count(report: &Report, counter: Counter) -> u64 {
 fn careful_operators_commit_nothing_while_a_member_is_down() {
     let faults =
         ["crash = { at = '500ms', lasts = '1500ms', node = 3 }", "raise_n = { at = '600ms', n = 3 }"];
-    let mut file = Scenario::from(with_faults("nodes = 3\nn = 2", &faults));
+    let mut file = with_faults("nodes = 3\nn = 2", &faults);
     for is_careful in [false, true] {
         file.further.cluster.careful_operators = Some(is_careful);
         let report = file.run(1);

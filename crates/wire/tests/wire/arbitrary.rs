@@ -643,7 +643,7 @@ fn node_input(g: &mut Gen) -> Input {
             let asked = Now { monotonic: Instant(any(g)), wall: WallTime(any(g)) };
             Input::Clock(ClockReading::new(node(g), asked, WallTime(any(g))))
         }
-        input => input.into(),
+        input => input,
     }
 }
 

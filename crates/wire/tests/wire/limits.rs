@@ -308,6 +308,6 @@ fn a_cluster_state_beyond_a_limit_is_neither_encoded_nor_decoded() {
 #[test]
 fn a_request_with_a_name_that_is_too_long_can_be_decoded() {
     let changes = vec![(vec![b'x'; METADATA_NAME_BYTES_MAX + 1], None)];
-    let request = Input::Admin(AdminRequest { call: CallId(1), op: AdminOp::SetMetadata { changes } }).into();
+    let request = Input::Admin(AdminRequest { call: CallId(1), op: AdminOp::SetMetadata { changes } });
     assert_eq!(decode_input(encode_input(&request).into()), Ok(request));
 }

@@ -55,7 +55,6 @@ fn the_large_values_of_frequent_inputs_are_not_copied() {
         Input::Storage(StorageCompletion::Applied { ticket, result: Ok(Ok(change)) }),
         Input::Client(ClientRequest { call: CallId(1), request: RequestId(1), key, op, timeout: None }),
     ] {
-        let input = input.into();
         let mut split = SplitMessage::default();
         put_input(&mut split, &input, Some(&bytes));
         assert!(split.bytes.len() < 200 && split.values().len() == 1, "{input:?}");
@@ -91,7 +90,7 @@ cartwheel_laws::laws! {
     fn split_inputs_from_peers(message: AnyMessage) -> bool {
         let bytes = encode_message(&message.0);
         [decode_message(bytes.clone()).expect("encoded bytes can be decoded"), message.0].into_iter().all(|message| {
-            let input = Input::Peer { from: NodeId(7), message }.into();
+            let input = Input::Peer { from: NodeId(7), message };
             decode_input(join_values(&input, Some(&bytes))) == Ok(input)
         })
     }

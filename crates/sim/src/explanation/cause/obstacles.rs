@@ -253,19 +253,7 @@ pub fn interruption<'a>(
 pub fn behind_stop<'a>(trail: &'a Trail, down: &Event, now: &Event) -> Option<&'a Event> {
     let stops = |fault: &Fault| {
         let is_of_all = matches!(fault, Fault::PowerCut { .. } | Fault::RestoreCluster { .. });
-        let is_stop = [
-            "crash",
-            "kill",
-            "restart",
-            "wipe_disk",
-            "restore_disk",
-            "start_copy",
-            "damage_disk",
-            "copy_stopped",
-            "roll_back",
-        ]
-        .contains(&fault.name());
-        is_of_all || ((is_stop || destroys(fault)) && fault_takes(fault, down.lane))
+        is_of_all || ((fault.stops_nodes() || destroys(fault)) && fault_takes(fault, down.lane))
     };
     let first =
         trail.before(down).take_while(|it| it.at_ns == down.at_ns).find(|it| it.fault().is_some_and(stops));

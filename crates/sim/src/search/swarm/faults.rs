@@ -41,6 +41,9 @@ pub(super) const RESTORE_CLUSTER: Weight = Weight(|nemesis| &mut nemesis.restore
 pub(super) const SET_PROPS: Weight = Weight(|nemesis| &mut nemesis.set_props, &[0, 0, 1, 2]);
 pub(super) const AFTER: Weight = Weight(|nemesis| &mut nemesis.after, &[0, 0, 3, 12]);
 
+/// The weights that are drawn from a stream of their own. A new one goes last, and then changes no other draw.
+pub(super) const FURTHER_WEIGHTS: &[Weight] = &[];
+
 pub(super) fn draw_weights(stream: &mut Stream, scenario: &mut Scenario, weights: &[Weight]) {
     let nemesis = scenario.nemesis.get_or_insert_default();
     for Weight(field, values) in weights {

@@ -7,10 +7,13 @@ use super::{
 };
 use crate::internal::{ExpectSpec, Scenario};
 use crate::scenario::{FurtherKeys, Span, TypeSpec};
-use crate::simulator::streams::Stream;
+use crate::simulator::streams::{Component, Stream, Streams};
 
-pub(super) fn draw(stream: &mut Stream, data_type: Option<TypeSpec>) -> Scenario {
+pub(super) fn draw(streams: Streams, data_type: Option<TypeSpec>) -> Scenario {
+    let stream = &mut streams.stream(Component::Swarm);
     let mut scenario = draw_base(stream);
+    // These come before the options, some of which leave the nemesis only harmless faults.
+    faults::draw_weights(&mut streams.of_swarm_subject(15), &mut scenario, faults::FURTHER_WEIGHTS);
     draw_options(stream, &mut scenario, data_type);
     scenario
 }

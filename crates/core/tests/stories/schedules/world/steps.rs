@@ -88,7 +88,7 @@ impl World<'_> {
         let now = machine.clock(self.now);
         let core = machine.node.as_mut().expect("only a running node takes steps");
         let jumps = core.status().clock_jumps();
-        core.handle(now, input.into(), &mut self.outbox);
+        core.handle(now, input, &mut self.outbox);
         core.check_invariants();
         if core.status().clock_jumps() != jumps {
             machine.next_readings.clear();
