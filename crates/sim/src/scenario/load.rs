@@ -38,7 +38,7 @@ pub struct RateChange {
 }
 
 impl RateChange {
-    /// [`Scenario::parse`] checks the values.
+    /// [`ScenarioFile::parse`](crate::ScenarioFile::parse) checks the values.
     pub fn new(at: Span, rate: f64, over: Span) -> Self {
         Self { at, rate, over }
     }

@@ -41,8 +41,7 @@ fn the_explicit_scenario_of_a_run_repeats_the_run() {
     for seed in 0..10 {
         let (report, explicit) = swarm::scenario(seed).run_and_spell_out(seed);
         assert!(!explicit.visit.is_empty() && explicit.nemesis.is_none());
-        let text = toml::to_string(&explicit).unwrap();
-        let again = cartwheel_sim::internal::Scenario::parse("scenario", &text).unwrap().run(seed);
+        let again = Scenario::parse("scenario", &explicit.to_file()).unwrap().run(seed);
         assert_eq!(again.trace_digest, report.trace_digest, "swarm seed {seed}");
     }
 }

@@ -25,6 +25,7 @@ fn a_file_holds_all_that_the_swarm_draws() {
         let drawn = internal::swarm::scenario(seed);
         let file = swarm::file(seed);
         assert_eq!(file.to_file_with_defaults(), drawn.to_file_with_defaults(), "{seed}");
+        assert_eq!(toml::to_string(&file.base).unwrap().parse(), Ok(file.base.clone()), "{seed}");
         assert_eq!(file.with_base(file.base.clone()).to_file(), drawn.into_variant().to_file(), "{seed}");
     }
 }

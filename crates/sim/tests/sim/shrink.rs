@@ -35,7 +35,8 @@ fn check_shrinking(flaw: Flaw, scenario: Scenario, seed: u64, runs_max: u64) {
 #[ignore = "second tier: slow"]
 fn a_failing_seed_shrinks_to_a_small_file_that_needs_the_planted_bug() {
     let mut scenario = swarm::scenario(2);
-    // This seed fails in the wanted way only without killed processes.
+    // This seed fails in the wanted way only without killed processes and further keys.
+    scenario.further = Default::default();
     scenario.nemesis.get_or_insert_default().kill = 0;
     check_shrinking(Flaw::AmnesiaReusesActor, scenario, 2, 600);
 }

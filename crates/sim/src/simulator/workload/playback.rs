@@ -25,7 +25,9 @@ impl Playback {
         let file = keys.requests.clone();
         let error = match &file {
             Some(_) => None,
-            None => Some(format!("{} was not read; `Scenario::set_requests` does that", keys.file.as_ref()?)),
+            None => {
+                Some(format!("{} was not read; `ScenarioFile::set_requests` does that", keys.file.as_ref()?))
+            }
         };
         Some(Self { file, rows: None.into(), played: 0, error, views: BTreeMap::new() })
     }
