@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks formatting and lints of the workspaces that share no build with the main one.
+# Checks formatting, lints and licences of the workspaces that share no build with the main one.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # Nothing here needs optimized code or line tables.
@@ -16,3 +16,8 @@ export CARGO_PROFILE_DEV_OPT_LEVEL=0 CARGO_PROFILE_DEV_DEBUG=false
 
 # The test of this generator fails if the code of a .proto file is out of date.
 (cd ci/protos && cargo fmt --check && cargo clippy --all-targets --locked -- -D warnings && cargo test --quiet --locked)
+
+PATH=$PATH:$(realpath -m "${CARGO_TARGET_DIR:-target}")/script-tools/conda/bin
+for workspace in bench madsim; do
+  (cd "$workspace" && cargo fetch --quiet --locked && cargo deny --offline check bans licenses sources)
+done

@@ -22,6 +22,5 @@ ci/shared-build.sh
 PATH=$PATH:$(realpath -m "${CARGO_TARGET_DIR:-target}")/script-tools/conda/bin
 command -v cargo-deny >/dev/null || { echo "cargo-deny is missing: ci/tools.sh install"; exit 1; }
 # The dependency graph contains crates for other platforms, which the builds on this machine have not downloaded.
-for workspace in . bench madsim; do
-  (cd "$workspace" && cargo fetch --quiet --locked && cargo deny --offline check bans licenses sources)
-done
+cargo fetch --quiet --locked
+cargo deny --offline check bans licenses sources

@@ -25,7 +25,7 @@ fi
 # - handoff_storm takes half a minute, and replaces a figure of the docs;
 # - `paper all` takes minutes, and is part of `just ci-full`;
 # - `riak` is another product.
-skipped='^ *(cargo test|cargo build --release( |$)|export PATH=|just|RUST_LOG=\S+ just|ci/|cargo .* handoff_storm|cartwheel paper all|riak)\b'
+skipped='^ *(cargo test|cargo build --release|export PATH=|just|RUST_LOG=\S+ just|ci/|cargo .* handoff_storm|cartwheel paper all|riak)\b'
 
 # These parts are replaced: directories of the machine, long runs, downloads, and hosts that do not exist.
 replaced='

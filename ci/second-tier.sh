@@ -17,8 +17,8 @@ fi
 
 # The tests of the command only start that binary, so they need no optimization. `ci/one-fault.sh` runs the one that is skipped.
 ci/test.sh --lib --bins --test commands --test real -- --ignored --skip one_fault_trial
-# The other test programs are built again with optimization, but only those that have ignored tests.
+# The other test programs are built again with optimization, but only those that have ignored tests. `just ci-full` runs `examples`.
 programs=$(ci/test.sh --color never --test '*' -- --ignored --list 2>&1 | awk '
   $1 == "Running" { name = $NF; gsub(/.*\/|-.*/, "", name) }
-  /: test$/ && name != "commands" && name != "real" && !seen[name]++ { print "--test=" name }')
+  /: test$/ && name !~ /^(commands|real|examples)$/ && !seen[name]++ { print "--test=" name }')
 ci/test.sh --profile optimized $programs -- --ignored
