@@ -45,7 +45,9 @@ s/=ca\.pem/=tls\/ca.pem/
 target=$(realpath "${CARGO_TARGET_DIR:-target}")
 work=$(mktemp -d)
 trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$work"' EXIT
-export PATH=${CARTWHEEL_BINARY%/*}:$PATH
+mkdir "$work/bin"
+ln -s "$CARTWHEEL_BINARY" "$work/bin/cartwheel"
+export PATH=$work/bin:$PATH
 unset "${!CARTWHEEL_@}"
 
 cartwheel() {
