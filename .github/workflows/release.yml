@@ -30,6 +30,8 @@ jobs:
       - name: Train the profile
         env:
           CARGO_BUILD_TARGET: ${{ matrix.target }}
+          # The container below could not run the build scripts that this machine compiles.
+          CARGO_TARGET_DIR: target/training
         run: |
           rustup toolchain install 1.95 --profile minimal --component llvm-tools
           rustup default 1.95
