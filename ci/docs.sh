@@ -63,7 +63,7 @@ cartwheel() {
     return
   fi
   if [ "$1" != dev ] || [ "${2-}" = add ]; then
-    timeout 60 cartwheel "$@"
+    timeout 300 cartwheel "$@"
     return
   fi
   # `dev` runs until the end of the page. Without it, the other commands could reach a cluster of somebody else.
