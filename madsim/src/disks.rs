@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use cartwheel_check::{Copies, Copy, WriteId};
 use cartwheel_core::Key;
-use cartwheel_core::storage::Ticket;
 use cartwheel_core::internal::{StorageCompletion, StorageOp, StorageRequest};
+use cartwheel_core::storage::Ticket;
 use cartwheel_core::version::{Siblings, Value};
 use cartwheel_node::Settings;
 use cartwheel_riak::content::Content;
