@@ -105,7 +105,8 @@ fn the_loading_phase_of_ycsb_counts_neither_in_latencies_nor_in_the_availability
 #[ignore = "second tier: slow"]
 fn visits_that_never_began_are_counted() {
     let report = report(2, "[workload.registers]\nclients = 2\nkeys = 50\nread = 0\nrate = 2000");
-    let (begun, missed) = (report.puts.attempted, report.count_of(Counter::MissedVisits));
+    let begun = report.puts.attempted;
+    let missed = report.count_of(Counter::MissedVisits);
     assert!(missed > 1_000 && (3_700..4_300).contains(&(begun + missed)), "{begun} + {missed}");
 }
 

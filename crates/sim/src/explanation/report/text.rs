@@ -150,7 +150,8 @@ impl Report {
     }
 
     fn write_measurements(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (measured, count) = (&self.measurements, |counter| self.count_of(counter));
+        let measured = &self.measurements;
+        let count = |counter| self.count_of(counter);
         if self.violations_of(Promise::Merged).is_none() {
             let (stale, conflicts) = (count(Counter::StaleReads), count(Counter::FalseConflicts));
             writeln!(f, "gets          {stale} were stale, {conflicts} showed a false conflict")?;
