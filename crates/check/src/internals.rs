@@ -23,6 +23,8 @@ pub struct Internals {
     pub message_times: Peaks,
     /// The times that operations of disks took, without long queues.
     pub disk_times: Peaks,
+    /// The repeated increments that may count once more, because a counter had no room for their names.
+    pub recounted: Vec<crate::WriteId>,
 }
 
 /// The longest durations of a run, in steps of about 17 ms.

@@ -71,7 +71,7 @@ impl Call {
         Self { frame: encode(message), repetition: None, retry, timeout }
     }
 
-    /// Numbers the attempts. No other write may have the id of this one, because a numbered attempt would replace it.
+    /// Numbers the attempts. No other put or delete may have the id of this one, because a numbered attempt would replace it.
     pub fn number_attempts<M: CodedMessage>(&mut self, message: impl Fn(u32) -> M + Send + Sync + 'static) {
         self.repetition = Some(Box::new(move |in_doubt| encode(&message(in_doubt))));
     }

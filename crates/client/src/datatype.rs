@@ -319,7 +319,9 @@ impl<K: Kind> DataType<K> {
         let pending = std::mem::take(&mut self.pending);
         let id = self.pending_id.take();
         // Set this before sending, because the caller may drop this future before the response arrives.
-        self.unconfirmed = (retry != RetryPolicy::Never).then(|| (message.clone(), retry));
+        let repetition =
+            DtUpdateReq { attempt: message.request_id.is_some().then_some(1), ..message.clone() };
+        self.unconfirmed = (retry != RetryPolicy::Never).then_some((repetition, retry));
         self.send(client, &message, retry).await.inspect_err(|error| {
             if error.fate() == Fate::NotDone {
                 (self.pending, self.pending_id, self.unconfirmed) = (pending, id, None);
@@ -334,7 +336,14 @@ impl<K: Kind> DataType<K> {
         message: &DtUpdateReq,
         retry: RetryPolicy,
     ) -> Result<(), Error> {
-        let call = Call::new(message, retry, self.timeout);
+        let mut call = Call::new(message, retry, self.timeout);
+        if message.request_id.is_some() {
+            let first = message.clone();
+            call.number_attempts(move |earlier| DtUpdateReq {
+                attempt: Some(first.attempt() + earlier),
+                ..first.clone()
+            });
+        }
         let read = |frame| {
             let response: DtUpdateResp = decode(frame)?;
             Ok((written_key(message.key.as_ref(), response.key.as_ref())?, response))

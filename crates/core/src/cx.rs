@@ -16,6 +16,7 @@ use crate::boundary::{Answer, ClientError, ClientReply};
 use crate::bucket::EffectiveProps;
 use crate::clocks::{Clocks, ClusterTime};
 use crate::config::{Boot, Config};
+use crate::coordinator::Leases;
 use crate::deadlines::{Deadlines, Timer};
 use crate::flaw::Flaw;
 use crate::id::{CallId, NodeId, OpId};
@@ -50,6 +51,7 @@ pub(crate) struct Env {
     /// The forwarded puts that this node has begun and not answered, each with the node that waits for it.
     pub waiting_forwarders: BTreeSet<(NodeId, OpId)>,
     pub liveness: Liveness,
+    pub leases: Leases,
     pub hint_totals: HintTotals,
     pub cluster: Arc<Cluster>,
     pub cluster_digest: ClusterDigest,
@@ -110,6 +112,7 @@ impl Env {
             pending_storage,
             waiting_forwarders: BTreeSet::new(),
             liveness,
+            leases: Leases::default(),
             hint_totals,
             cluster_digest: cluster.digest(),
             cluster,

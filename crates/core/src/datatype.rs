@@ -15,7 +15,7 @@
 //! The clock is never pruned, unlike the past of a version. If the clock lost a dot, a removed element would look
 //! like a new one.
 
-mod counter;
+pub(crate) mod counter;
 mod deferred;
 mod difference;
 mod dots;
@@ -41,12 +41,14 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use self::deferred::Arrivals;
 use self::dots::DotStore;
 use self::form::Form;
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
 #[doc(hidden)]
 pub use crate::compat::former_names::{Deferred, Held, Recent, Removed};
 use crate::id::RequestId;
+use crate::limits::Limits;
 use crate::version::{Dot, VersionVector};
 
 pub use counter::{Count, Counter, REQUESTS_MAX, RecentRequest};
@@ -84,10 +86,19 @@ pub enum State {
     GSet(BTreeSet<Bytes>),
 }
 
+/// A change, with all that it needs to be applied.
+#[derive(Clone, Copy)]
+pub(crate) struct Edit<'a> {
+    pub mutation: &'a Mutation,
+    pub dot: Dot,
+    pub request: RequestId,
+    /// The attempt entries of the numbered retries that the key remembers.
+    pub retries: &'a [Dot],
+    pub limits: &'a Limits,
+}
+
 struct OpRun<'a> {
-    /// The dot of the new version.
-    dot: Dot,
-    request: RequestId,
+    edit: &'a Edit<'a>,
     /// The context of the client, if it has sent one.
     seen: Option<&'a VersionVector>,
     /// The fields that lead from the outermost map to the value that is being changed.
@@ -173,60 +184,48 @@ impl DataType {
         merged
     }
 
-    /// Removes everything that was written by dots in `seen`, like a delete by a client that knew exactly these dots.
-    /// Values that only grow keep their content. The dots of the deletes themselves (`tombstones`) are only added to
-    /// the clock.
-    pub(crate) fn delete(&mut self, seen: &VersionVector, tombstones: &[Dot]) {
+    /// Removes everything that was written by versions in `seen`, like a delete by a client that knew exactly these. Values
+    /// that only grow keep their content.
+    pub(crate) fn delete(&mut self, seen: &VersionVector) {
+        let seen = &seen.with_generations_of(&self.clock);
         self.state.change(|selection| selection.add_written_by(seen), |state| state.remove_dots(seen));
-        self.clock.join(seen);
-        tombstones.iter().for_each(|&dot| self.clock.insert(dot));
-        self.apply_deferred();
+    }
+
+    /// Applies the deletes beside this value, and ends the removes that have waited for its siblings.
+    fn meet_siblings(&mut self, arrivals: &Arrivals<'_>) {
+        self.delete(arrivals.deleted);
+        self.deferred.remove_arrived(&self.clock, arrivals, usize::MAX);
     }
 
     pub fn apply(&mut self, mutation: &Mutation, dot: Dot, request: RequestId) -> Result<(), Refusal> {
-        self.apply_with_foreign(&[], mutation, dot, request)
+        let none = &VersionVector::EMPTY;
+        let edit = Edit { mutation, dot, request, retries: &[], limits: &Limits::DEFAULT };
+        self.edit(&edit, &Arrivals { deleted: none, staying: &[], replaced: none })
     }
 
-    /// Applies a client's change if the key also has siblings that cannot be merged into this value. The dots of these
-    /// siblings (`foreign`) are part of the client's context, like those of this value. Removes do not wait for them,
-    /// because nothing in this value was written under these dots.
-    pub(crate) fn apply_with_foreign(
-        &mut self,
-        foreign: &[Dot],
-        mutation: &Mutation,
-        dot: Dot,
-        request: RequestId,
-    ) -> Result<(), Refusal> {
-        if mutation.op.depth() > DEPTH_MAX {
+    fn edit(&mut self, edit: &Edit<'_>, arrivals: &Arrivals<'_>) -> Result<(), Refusal> {
+        let op = &edit.mutation.op;
+        if op.depth() > DEPTH_MAX {
             return Err(Refusal::TooDeep { max: DEPTH_MAX });
         }
-        let seen = mutation.context.as_ref().map(|context| &context.0);
-        let mut run = OpRun { dot, request, seen, path: Vec::new(), deferred: Vec::new() };
-        let op = &mutation.op;
+        let seen = edit.mutation.context.as_ref().map(|context| &context.0);
+        let mut run = OpRun { edit, seen, path: Vec::new(), deferred: Vec::new() };
         self.state.change(|selection| selection.add_op(op), |state| run.change(state, op))?;
-        self.deferred.remove_arrived(&self.clock, foreign);
-        let missing = deferred::missing(seen.map_or(&[], VersionVector::entries), &self.clock, foreign);
-        if !missing.is_empty() && !run.deferred.is_empty() {
+
+        let max = edit.limits.deferred_max;
+        self.deferred.remove_arrived(&self.clock, arrivals, max);
+        if let Some(seen) = seen.filter(|_| !run.deferred.is_empty())
+            && let Some(awaited) = arrivals.awaited(seen, &self.clock)
+        {
             let before = self.deferred.len();
-            run.deferred.into_iter().for_each(|removal| self.deferred.add(&missing, removal));
+            run.deferred.into_iter().for_each(|removal| self.deferred.add(&awaited, removal));
             // A merge can exceed the limit. This is no reason to refuse an operation that defers no further remove.
-            let after = self.deferred.len();
-            if after > before && after > DEFERRED_MAX {
-                return Err(Refusal::TooManyDeferred { max: DEFERRED_MAX });
+            if self.deferred.len() > before.max(max) {
+                return Err(Refusal::TooManyDeferred { max });
             }
         }
-        self.clock.insert(dot);
+        self.clock.insert(edit.dot);
         Ok(())
-    }
-
-    /// Makes room by ending the removes that wait only for dots in `past`. Those that the clock lacks have expired here, and are in
-    /// every context. They can still arrive from a home that has renewed them, so the removes stay for as long as they can.
-    fn stop_waiting_for(&mut self, past: &VersionVector) {
-        if self.deferred.len() > DEFERRED_MAX / 2 {
-            let mut known = self.clock.clone();
-            known.join(past);
-            self.deferred.remove_completed(&known);
-        }
     }
 
     /// Applies the deferred removes to elements that have arrived since, and deletes the completed ones.
@@ -311,7 +310,7 @@ impl OpRun<'_> {
     fn change(&mut self, state: &mut State, op: &Op) -> Result<(), Refusal> {
         match (state, op) {
             (State::Counter(counter), Op::Counter(amount)) => {
-                counter.increment(self.dot, self.request, *amount);
+                counter.increment(self.edit, *amount);
             }
             (State::Set(set), Op::Set(op)) => self.change_set(set, op)?,
             (State::Map(map), Op::Map(op)) => self.change_map(map, op)?,
@@ -326,7 +325,7 @@ impl OpRun<'_> {
     }
 
     fn change_set(&mut self, set: &mut Set, op: &SetOp) -> Result<(), Refusal> {
-        op.adds.iter().for_each(|element| set.add(self.dot, element.clone()));
+        op.adds.iter().for_each(|element| set.add(self.edit.dot, element.clone()));
         for element in &op.removes {
             match self.seen {
                 None => set.remove(element)?,
@@ -353,7 +352,7 @@ impl OpRun<'_> {
         }
         for (name, op) in &op.updates {
             let field = Field { name: name.clone(), kind: op.kind() };
-            let value = map.touch(self.dot, field.clone());
+            let value = map.touch(self.edit.dot, field.clone());
             self.path.push(field);
             self.change_field(value, op)?;
             self.path.pop();
@@ -364,10 +363,10 @@ impl OpRun<'_> {
     fn change_field(&mut self, value: &mut FieldValue, op: &FieldOp) -> Result<(), Refusal> {
         match (value, op) {
             (FieldValue::Counter(counter), FieldOp::Counter(amount)) => {
-                counter.increment(self.dot, self.request, *amount);
+                counter.increment(self.edit, *amount);
             }
             (FieldValue::Register(register), FieldOp::Register(value)) => {
-                register.assign(self.dot, value.clone());
+                register.assign(self.edit.dot, value.clone());
                 // The client may have read values that have not arrived here. They must not win when they do.
                 self.defer(RemovalTarget::Field);
             }
@@ -381,7 +380,7 @@ impl OpRun<'_> {
 
     fn change_flag(&mut self, flag: &mut Flag, op: FlagOp) {
         match (op, self.seen) {
-            (FlagOp::Enable, _) => flag.0.replace(self.dot),
+            (FlagOp::Enable, _) => flag.0.replace(self.edit.dot),
             (FlagOp::Disable, None) => *flag = Flag::default(),
             (FlagOp::Disable, Some(seen)) => {
                 flag.remove_dots(seen);

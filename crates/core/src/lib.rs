@@ -86,6 +86,7 @@ pub mod import;
 pub mod internal;
 mod invariants;
 mod key;
+mod limits;
 pub mod listing;
 pub mod membership;
 pub mod message;

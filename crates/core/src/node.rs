@@ -6,6 +6,7 @@ mod forwards;
 mod invariants;
 mod listings;
 mod old_copy;
+mod reads_before_puts;
 mod storage;
 
 use alloc::vec::Vec;

@@ -90,7 +90,9 @@ fn redact_update(update: &mut Update) {
             redact_content(&mut redacted.value);
             *write = Arc::new(redacted);
         }
-        Update::CoordinateWithin { coordinate, .. } => redact_update(coordinate),
+        Update::CoordinateWithin { coordinate, .. } | Update::KeepingNames(coordinate) => {
+            redact_update(coordinate)
+        }
         Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => redact_siblings(siblings),
         Update::Owe { .. }
         | Update::Redirect { .. }

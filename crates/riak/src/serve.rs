@@ -58,17 +58,27 @@ impl Step {
         Self { is_get_for_write: matches!(self.op, ClientOp::Get(_)), ..self }
     }
 
-    /// Lets a put replace the `earlier` attempts of its request.
-    fn after_attempts(mut self, earlier: u32) -> Self {
-        if let ClientOp::Put { context, .. } = &mut self.op {
-            *context = std::mem::take(context).with_attempt(self.request, earlier);
-        }
-        self
+    fn after_attempts(self, earlier: u32) -> Self {
+        Self { op: after_attempts(self.op, self.request, earlier), ..self }
     }
 
     pub async fn run(self, node: &impl Node) -> Result<Answer, ClientError> {
         node.execute(self).await.map(|reply| reply.answer)
     }
+}
+
+/// Marks a write as a retry after `earlier` attempts that may have been executed.
+fn after_attempts(mut op: ClientOp, request: RequestId, earlier: u32) -> ClientOp {
+    match &mut op {
+        _ if earlier == 0 => {}
+        ClientOp::Put { context, .. } => *context = std::mem::take(context).with_attempt(request, earlier),
+        // The core would take an empty context with a number for no context.
+        ClientOp::Update { context, .. } if context.as_ref().is_none_or(|context| !context.0.is_empty()) => {
+            *context = Some(context.take().unwrap_or_default().with_attempt(request, earlier));
+        }
+        _ => {}
+    }
+    op
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -180,6 +180,8 @@ impl Evidence<'_> {
         observations.rollbacks = self.faults.undone_periods();
         observations.delays = self.delays();
         let internals = observations.internals.insert(self.oracle.facts.internals(self.agenda.now()));
+        let recounted = self.oracle.data_types.recounted.iter();
+        internals.recounted = recounted.filter_map(|request| self.clients.log.change_of(*request)).collect();
         internals.message_times = self.network.outages.times.clone();
         observations.outages = self.oracle.node_outages.until(self.agenda.now());
         observations.outages.extend(self.network.outages.iter().map(|outage| Outage {

@@ -32,7 +32,7 @@ pub const VECTOR_ENTRIES_MAX: usize = 1 << 21;
 pub const ELEMENTS_MAX: usize = 1 << 25;
 
 /// The maximum number of recent requests that one actor remembers for a counter.
-pub const RECENT_REQUESTS_MAX: usize = 2 * cartwheel_core::datatype::REQUESTS_MAX;
+pub const RECENT_REQUESTS_MAX: usize = cartwheel_core::internal::KEPT_REQUESTS_MAX;
 
 /// The maximum number of contexts for which the deferred removals of a value wait. It is larger than the limit of one replica,
 /// because the deferred removals of several replicas are merged.

@@ -21,7 +21,7 @@ T = TypeVar("T")
 ATTEMPT_TIMEOUT = 10.0
 PING_TIMEOUT = 2 * CONNECT_TIMEOUT
 
-Kind = Literal["read", "write", "numbered write", "write once"]
+Kind = Literal["read", "write", "numbered write", "change", "write once"]
 """An attempt of a numbered write replaces the earlier ones, so no other write may have its id."""
 
 Style = Literal["blocking", "async"]
@@ -97,9 +97,9 @@ class Call:
             is_in_doubt = kind != "read" and _may_be_done(error)
             in_doubt += is_in_doubt
             is_pinned = is_in_doubt and (has_responded or isinstance(error, errors.Broken))
-            if in_doubt and kind == "numbered write":
+            if in_doubt and kind in ("numbered write", "change"):
                 request = request._replace(headers=request.headers | {"X-Cartwheel-Attempt": str(in_doubt)})
-                is_pinned &= in_doubt < 2
+                is_pinned &= in_doubt < 2 or kind == "change"
             is_final = isinstance(error, errors.Denied | errors.Refused) or (in_doubt and kind == "write once")
             pause = retries.backoff * 2 ** min(attempt - 1, 8) * (0.5 + self.world.random_bits(8) / 510)
             if is_final or attempt >= retries.attempts:

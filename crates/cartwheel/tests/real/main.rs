@@ -43,6 +43,7 @@ mod pb_security;
 mod recorded;
 mod refused;
 mod replicas;
+mod reused_keys;
 mod scenarios;
 mod security;
 mod shared_security;

@@ -50,7 +50,7 @@ pub(super) fn judge_counter(court: &mut Court<'_>, key: &KeyHistory) {
             {
                 court.exempt(*exemption);
             }
-        } else if is_sum_of_some(sum - required, &[&optional[..], &late_repetitions(key)].concat()) {
+        } else if is_sum_of_some(sum - required, &[&optional[..], &late_repetitions(court, key)].concat()) {
             court.exempt(Exemption::RepeatedByClient);
         } else if sum > required {
             court.convict(Guarantee::Once, key.violation(Other).node(read.node), sentence);
@@ -64,7 +64,7 @@ pub(super) fn judge_counter(court: &mut Court<'_>, key: &KeyHistory) {
     }
 }
 
-fn late_repetitions(key: &KeyHistory) -> Vec<i128> {
+fn late_repetitions(court: &Court<'_>, key: &KeyHistory) -> Vec<i128> {
     let is_late = |write: &&Write| {
         let overlaps =
             |other: &&Write| other.ended_ns() >= write.began_ns() && other.began_ns() <= write.ended_ns();
@@ -73,7 +73,12 @@ fn late_repetitions(key: &KeyHistory) -> Vec<i128> {
     let amount = |write: &Write| {
         if let Change::Increment(amount) = write.change { Some(i128::from(amount)) } else { None }
     };
-    key.writes.iter().filter(is_late).filter_map(amount).collect()
+    let Some(internals) = &court.observations.internals else {
+        return key.writes.iter().filter(is_late).filter_map(amount).collect();
+    };
+    let recounted =
+        internals.recounted.iter().filter_map(|id| key.writes.iter().find(|write| write.id == *id));
+    recounted.filter_map(amount).collect()
 }
 
 fn is_sum_of_some(sum: i128, amounts: &[i128]) -> bool {

@@ -1,5 +1,5 @@
-//! Implements puts that begin with a get: conditional ones (Riak's `if_none_match` and `if_not_modified`), and changes
-//! that the local data type has refused.
+//! Defines puts that begin with a get: conditional ones (Riak's `if_none_match` and `if_not_modified`), and changes of data types
+//! at a node that may be behind.
 //!
 //! The coordinator first runs a get. If the result meets the condition, it runs the put. This is not atomic: if two
 //! clients send such puts at the same time, both may meet their condition. Their writes then become siblings, like all
@@ -9,9 +9,8 @@
 //! was met at that time, so it is not checked again. This applies if the coordinator remembers the request, or if the
 //! get finds the version that it wrote.
 //!
-//! A data type refuses to remove an element that it does not have. If this node was down, or has lost its disk, other homes
-//! may have the element. So the coordinator reads the key, adds what it misses to its own record, and applies the change
-//! again.
+//! Before a change, the coordinator adds what the get finds to its own record. It does so if it has no [lease](super::leases), and
+//! before it tells a client that the element to remove does not exist.
 
 use super::Caller;
 use crate::boundary::{Answer, Condition, UnmetCondition};
@@ -21,11 +20,25 @@ use crate::coordinator::put::PutRequest;
 #[derive(Clone, Debug)]
 pub(crate) struct ConditionalPut {
     pub caller: Caller,
-    /// The condition of the client. `None`: the local data type has refused the change.
-    pub condition: Option<Condition>,
+    pub purpose: ReadPurpose,
     pub put: PutRequest,
     /// This is true if the get has found a version that an earlier attempt of the same request wrote.
     pub is_done: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum ReadPurpose {
+    Condition(Condition),
+    /// The local data type has refused the change, which fails if the get does.
+    Refused,
+    /// The node may be behind. The change goes on if the get fails.
+    CatchUp,
+}
+
+impl ConditionalPut {
+    pub fn new(caller: Caller, purpose: ReadPurpose, put: PutRequest) -> Self {
+        Self { caller, purpose, put, is_done: false }
+    }
 }
 
 impl Condition {

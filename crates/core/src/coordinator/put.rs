@@ -10,6 +10,7 @@
 //! Otherwise the write could get two dots. A write that has its dot can be sent again by any node: to nodes that are
 //! available again, or to the homes of a newer ring.
 
+mod deletes;
 mod merge;
 mod planted_bugs;
 mod request;
@@ -273,7 +274,7 @@ impl Puts {
     pub fn on_refused(&mut self, cx: &mut Cx, op: OpId, refusal: Refusal) -> Vec<(Caller, PutRequest)> {
         let Some(put) = self.running.get_mut(&op) else { return Vec::new() };
         let is_final =
-            put.request.was_refused || matches!(refusal, Refusal::TooDeep { .. } | Refusal::TooLarge { .. });
+            put.request.has_read || matches!(refusal, Refusal::TooDeep { .. } | Refusal::TooLarge { .. });
         if is_final || !put.slots.is_home(cx.me()) {
             // A fallback cannot know which elements the homes have.
             let is_guess = !is_final && matches!(refusal, Refusal::NoElement(_) | Refusal::NoField(_));
@@ -281,14 +282,25 @@ impl Puts {
             self.refuse(cx, op, if is_guess { unread } else { ClientError::Refused(refusal) });
             return Vec::new();
         }
-        put.request.was_refused = true;
+        put.request.has_read = true;
         let returned = put.take_callers(|_| true);
         self.finish(cx, op);
         returned
     }
 
+    /// Handles a put that would take the siblings of its key beyond a limit. The store may still count values whose time is up,
+    /// so the put gets a second chance when these have expired.
     pub fn on_siblings_too_large(&mut self, cx: &mut Cx, op: OpId, bytes: u64) {
-        let Some(key) = self.running.get(&op).map(|put| put.request.key.clone()) else { return };
+        let Some(put) = self.running.get_mut(&op) else { return };
+        let key = put.request.key.clone();
+        if !put.request.has_expired_values && cx.storage_has_room() {
+            let expire = Update::Expire { now: cx.cluster_time().for_deletes(), policy: put.policy };
+            cx.apply(key, expire, Waiter::Ignored);
+            put.request.has_expired_values = true;
+            let requests = put.take_callers(|_| true);
+            self.finish(cx, op);
+            return requests.into_iter().for_each(|(caller, request)| self.start(cx, caller, request));
+        }
         cx.event(Event::SiblingRefused { key: key.clone(), bytes });
         let limit = cx.env.config.siblings_bytes_max.unwrap_or(u64::MAX);
         self.refuse(cx, op, ClientError::SiblingsTooLarge { key, bytes, limit });
@@ -409,7 +421,8 @@ impl Puts {
         let later_context = if cx.has(Flaw::ContextOfLaterWrites) { self.latest_context(op) } else { None };
         let Some(put) = self.running.get_mut(&op) else { return };
         if put.is_met() && !put.callers.is_empty() {
-            if cx.env.lone_writes.awaits_save && put.tally.by() == [cx.me()] {
+            if (cx.env.lone_writes.awaits_save && put.tally.by() == [cx.me()]) || put.awaits_lease_holder(cx)
+            {
                 return;
             }
             let (siblings, dot) = put.new_state.clone().unwrap_or_default();
@@ -450,6 +463,7 @@ impl Puts {
 
     fn finish(&mut self, cx: &mut Cx, op: OpId) {
         let Some(put) = self.running.remove(&op) else { return };
+        put.report_missed_delete(cx);
         cx.env.peer_requests.end(op);
         cx.disarm(put.timer_at, Timer::Put(op));
         self.memory.record_end(put.identity, &put.request.key, op, put.dot(), Retention::of(cx));

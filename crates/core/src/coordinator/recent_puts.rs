@@ -15,7 +15,7 @@ use crate::key::Key;
 use crate::time::Instant;
 
 /// A node remembers this many puts however old they are, unless `request_memory_max` is lower.
-pub(super) const PUTS_MIN: usize = 4_096;
+pub const PUTS_MIN: usize = 4_096;
 
 /// A node remembers further puts for this time, within which a client's timeout ends and its repetition arrives.
 const AGE_MAX: Duration = Duration::from_secs(60);

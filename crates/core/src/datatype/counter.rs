@@ -12,9 +12,9 @@
 //! the request. [`Counter::value`] includes only the one of the lowest actor, and each other actor subtracts the
 //! request from its own count at its next change.
 //!
-//! The memory is limited: all counts of a node together remember [`REQUESTS_MAX`] requests, and each up to twice as many
-//! while another actor still has to subtract one of them. A request is counted twice only if two coordinators have counted
-//! it, and one of them has then made that many further changes to the same counter before it learned of the other.
+//! The memory is limited: all counts of a node together remember its latest [`REQUESTS_MAX`] requests. Beyond that, they keep those that
+//! another actor still has to subtract, and the numbered retries that the key remembers. While the node is out of touch with a member,
+//! they forget nothing until they have [`KEPT_REQUESTS_MAX`].
 //!
 //! A node that restarts can continue as a new actor, and never changes the count of the old one again. But it may
 //! forget requests of that count without a new dot, because they only serve to detect retries. If two copies of the
@@ -25,13 +25,16 @@ use alloc::vec::Vec;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::Edit;
 use super::dots::DotStore;
 use crate::id::RequestId;
 use crate::version::{Actor, Dot, VersionVector};
 
-/// The number of requests that the counts of each node remember together, at ten bytes each. A coordinator with ten
-/// increments per second can therefore be cut off for half a minute.
+/// The number of requests that the counts of each node remember together, at ten bytes each.
 pub const REQUESTS_MAX: usize = 256;
+
+/// The number of requests that a count can keep while its node is out of touch with a member.
+pub const KEPT_REQUESTS_MAX: usize = 4_096;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Counter(pub BTreeMap<Actor, Count>);
@@ -42,7 +45,7 @@ pub struct Count {
     pub counter: u64,
     pub increments: u128,
     pub decrements: u128,
-    /// The latest requests, oldest first. There are at most twice [`REQUESTS_MAX`].
+    /// The latest requests, oldest first. There are usually at most [`REQUESTS_MAX`].
     pub recent: Vec<RecentRequest>,
 }
 
@@ -81,25 +84,25 @@ impl Counter {
     /// Adds `amount` with the dot `dot`. It does nothing if some count remembers `request`. If the count of the actor
     /// already has this very dot, the same operation has changed this counter before, because it names the counter more
     /// than once. The amount is then added as well.
-    pub(super) fn increment(&mut self, dot: Dot, request: RequestId, amount: i64) {
-        let request = request_hash(request);
+    pub(super) fn increment(&mut self, edit: &Edit<'_>, amount: i64) {
+        let dot = edit.dot;
+        let request = request_hash(edit.request);
         let actor = dot.actor;
         if let Some(own) = self.0.get_mut(&actor).filter(|own| own.counter == dot.counter) {
             own.add_to_latest(amount);
             return;
         }
-        let mut others = self.recent_requests();
-        if !entries_of(&others, request).is_empty() {
+        if self.0.values().flat_map(|count| &count.recent).any(|recent| recent.request == request) {
             return;
         }
-        others.retain(|(_, other, _)| *other != actor);
+        let others = self.recent_requests_of(|other| other != actor);
         let own = self.0.entry(actor).or_default();
         own.undo_duplicates(actor, &others);
         own.add(amount);
         own.recent.push(RecentRequest { request, amount });
-        own.drop_oldest(REQUESTS_MAX, |request| is_open(&others, actor, request));
+        own.forget(edit.limits.names_max, edit, |request| is_open(&others, actor, request));
         own.counter = dot.counter;
-        self.forget_requests_of_earlier_actors(actor);
+        self.forget_requests_of_earlier_actors(edit);
     }
 
     /// Replaces all counts by one. It remembers the latest requests of each, because a home may still go on with an old count.
@@ -113,27 +116,34 @@ impl Counter {
 
     /// Limits the requests that all actors of the node of `actor` remember together. The node's other actors make no
     /// further changes, because the node counts as `actor` now.
-    fn forget_requests_of_earlier_actors(&mut self, actor: Actor) {
+    fn forget_requests_of_earlier_actors(&mut self, edit: &Edit<'_>) {
+        let actor = edit.dot.actor;
+        let max = edit.limits.names_max;
         let is_earlier = |other: &Actor| other.node == actor.node && *other != actor;
         let own = self.0.get(&actor).map_or(0, |count| count.recent.len());
         let earlier = self.0.iter().filter(|(other, _)| is_earlier(other));
-        if own + earlier.map(|(_, count)| count.recent.len()).sum::<usize>() <= REQUESTS_MAX {
+        if own + earlier.map(|(_, count)| count.recent.len()).sum::<usize>() <= max {
             return;
         }
         let all = self.recent_requests();
-        let mut remaining = REQUESTS_MAX.saturating_sub(own);
+        let mut remaining = max.saturating_sub(own);
         for (&earlier, count) in self.0.iter_mut().rev().filter(|(other, _)| is_earlier(other)) {
-            count.drop_oldest(remaining, |request| is_open(&all, earlier, request));
+            count.forget(remaining, edit, |request| is_open(&all, earlier, request));
             remaining = remaining.saturating_sub(count.recent.len());
         }
     }
 
     /// Returns all remembered requests, sorted by request and then by actor.
     fn recent_requests(&self) -> Vec<CountedRequest> {
+        self.recent_requests_of(|_| true)
+    }
+
+    fn recent_requests_of(&self, is_selected: impl Fn(Actor) -> bool) -> Vec<CountedRequest> {
         let of_one = |(&actor, count): (&Actor, &Count)| {
             count.recent.iter().map(move |recent| (recent.request, actor, recent.amount)).collect::<Vec<_>>()
         };
-        let mut all: Vec<CountedRequest> = self.0.iter().flat_map(of_one).collect();
+        let mut all: Vec<CountedRequest> =
+            self.0.iter().filter(|(actor, _)| is_selected(**actor)).flat_map(of_one).collect();
         all.sort_unstable();
         all
     }
@@ -184,16 +194,22 @@ impl Count {
         }
     }
 
-    /// Forgets the oldest requests beyond `max`, but keeps open ones, which one of two actors still has to subtract.
-    fn drop_oldest(&mut self, max: usize, is_open: impl Fn(u64) -> bool) {
-        let excess = self.recent.len().saturating_sub(2 * REQUESTS_MAX);
-        self.recent.drain(..excess);
-        let mut spare = self.recent.len().saturating_sub(max);
-        self.recent.retain(|recent| {
-            let goes = spare > 0 && !is_open(recent.request);
-            spare -= usize::from(goes);
-            !goes
-        });
+    /// Forgets the requests before the latest `max`, except those whose first attempt may be on a node that is away, and those that
+    /// are open: one of two actors still has to subtract them.
+    fn forget(&mut self, max: usize, edit: &Edit<'_>, is_open: impl Fn(u64) -> bool) {
+        let old = |count: &Self| count.recent.len().saturating_sub(max);
+        // Earlier releases cannot read longer counts, and none arise while these are members.
+        let is_long = edit.limits.keeps_names || self.recent.len() > 2 * REQUESTS_MAX + 1;
+        let room = if is_long { KEPT_REQUESTS_MAX } else { 2 * REQUESTS_MAX };
+        if !edit.limits.keeps_names {
+            let is_retry = |request| edit.retries.iter().any(|entry| entry.actor.sequence == request);
+            let may_go = |recent: &mut RecentRequest| !is_open(recent.request) && !is_retry(recent.request);
+            self.recent.extract_if(..old(self), may_go).for_each(drop);
+        }
+        // The oldest names matter most, because a node stops counting when it has noticed that it is cut off.
+        let excess = self.recent.len().saturating_sub(room);
+        let end = old(self);
+        self.recent.drain(end - excess..end);
     }
 
     /// Returns this count without the requests that another copy of it has forgotten.

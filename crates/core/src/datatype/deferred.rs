@@ -29,19 +29,37 @@ pub enum RemovalTarget {
     Flag,
 }
 
-/// Returns those of `dots` that can still arrive at a value with this clock. Dots in the clock have already arrived.
-/// Their elements are removed at once, and no copy can bring them back. The dots of `foreign` versions never arrive,
-/// because these versions are never merged into the value.
-pub(super) fn missing(dots: &[Dot], clock: &VersionVector, foreign: &[Dot]) -> Vec<Dot> {
-    let before_foreign = |&dot: &Dot| {
-        let mut dot = dot;
-        while foreign.contains(&dot) {
-            dot.counter -= 1;
-        }
-        dot
-    };
-    let is_missing = |dot: &Dot| dot.counter > 0 && !clock.contains(*dot);
-    dots.iter().map(before_foreign).filter(is_missing).collect()
+/// The versions that have reached a record, beside those that the clock of its value contains.
+pub(super) struct Arrivals<'a> {
+    /// These were deleted, or replaced by plain values.
+    pub deleted: &'a VersionVector,
+    /// These are siblings of the value, and have written nothing into it.
+    pub staying: &'a [Dot],
+    /// These have made the value, or have expired.
+    pub replaced: &'a VersionVector,
+}
+
+impl Arrivals<'_> {
+    /// Returns the dots for which a remove with the context `seen` must wait, if there are any.
+    pub fn awaited(&self, seen: &VersionVector, clock: &VersionVector) -> Option<Vec<Dot>> {
+        let seen = seen.actor_entries();
+        let open: Vec<Dot> = seen.iter().copied().filter(|&dot| !self.is_settled(dot, clock)).collect();
+        // Otherwise the client may have read content that has expired here, and that another home has renewed.
+        let has_read_this_value =
+            || seen.iter().any(|&dot| clock.counter(dot.actor) > 0 && !self.deleted.contains_version_of(dot));
+        let is_done = open.is_empty() || (self.have_arrived(&open, clock) && has_read_this_value());
+        (!is_done).then_some(open)
+    }
+
+    /// Checks whether no further content can come with `dot`.
+    fn is_settled(&self, dot: Dot, clock: &VersionVector) -> bool {
+        let is_sibling = |sibling: &Dot| sibling.actor == dot.actor && sibling.counter >= dot.counter;
+        clock.contains(dot) || self.deleted.contains_version_of(dot) || self.staying.iter().any(is_sibling)
+    }
+
+    fn have_arrived(&self, dots: &[Dot], clock: &VersionVector) -> bool {
+        dots.iter().all(|&dot| self.is_settled(dot, clock) || self.replaced.contains_version_of(dot))
+    }
 }
 
 impl DeferredRemovals {
@@ -68,15 +86,14 @@ impl DeferredRemovals {
         self.0.entry(missing.to_vec()).or_default().insert(removal);
     }
 
-    /// Stops waiting for the dots in `clock` and for those of `foreign` versions. It deletes the removes that are then
-    /// complete.
-    pub(super) fn remove_arrived(&mut self, clock: &VersionVector, foreign: &[Dot]) {
-        for (dots, removals) in core::mem::take(&mut self.0) {
-            let missing = missing(&dots, clock, foreign);
-            if !missing.is_empty() {
-                self.0.entry(missing).or_default().extend(removals);
-            }
-        }
+    /// Deletes the removes whose dots have all arrived. Those that wait only for a renewal of expired content stay, unless they
+    /// take half of the room for `max` removes.
+    pub(super) fn remove_arrived(&mut self, clock: &VersionVector, arrivals: &Arrivals<'_>, max: usize) {
+        let needs_room = self.len() > max / 2;
+        self.0.retain(|dots, _| {
+            let may_go = needs_room || dots.iter().any(|&dot| arrivals.is_settled(dot, clock));
+            !(may_go && arrivals.have_arrived(dots, clock))
+        });
     }
 
     pub(super) fn join(&mut self, other: &Self) {

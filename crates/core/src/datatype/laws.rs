@@ -49,7 +49,7 @@ impl World {
     ) -> Option<Dot> {
         self.minted += 1;
         let mint =
-            Actor { node: NodeId(at as u64), store: StoreId(at as u64), boot: 1, sequence: self.minted };
+            Actor { node: NodeId(at as u64 + 1), store: StoreId(at as u64), boot: 1, sequence: self.minted };
         let update = Update::Coordinate {
             write: Arc::new(Write {
                 request,

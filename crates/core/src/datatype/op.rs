@@ -104,6 +104,21 @@ impl Op {
         }
     }
 
+    pub(crate) fn has_increment(&self) -> bool {
+        matches!(self, Self::Counter(_)) || self.any_field(|op| matches!(op, FieldOp::Counter(_)))
+    }
+
+    pub(crate) fn removes_fields(&self) -> bool {
+        let removes = |op: &MapOp| !op.removes.is_empty();
+        matches!(self, Self::Map(op) if removes(op))
+            || self.any_field(|op| matches!(op, FieldOp::Map(op) if removes(op)))
+    }
+
+    /// Returns whether `is_wanted` holds for the change of any field, at any depth.
+    pub(super) fn any_field(&self, is_wanted: impl Fn(&FieldOp) -> bool) -> bool {
+        matches!(self, Self::Map(op) if op.any_field(&is_wanted))
+    }
+
     /// Returns the depth of nested maps in the operation, or 0 if it changes no map.
     pub fn depth(&self) -> usize {
         if let Self::Map(op) = self { op.depth() } else { 0 }
@@ -142,6 +157,11 @@ impl MapOp {
         let removes = self.removes.iter().map(|field| field.name.len() as u64);
         let updates = self.updates.iter().map(|(name, op)| name.len() as u64 + op.value_bytes());
         removes.chain(updates).sum()
+    }
+
+    fn any_field(&self, is_wanted: &impl Fn(&FieldOp) -> bool) -> bool {
+        let is_within = |op: &FieldOp| matches!(op, FieldOp::Map(inner) if inner.any_field(is_wanted));
+        self.updates.iter().any(|(_, op)| is_wanted(op) || is_within(op))
     }
 
     fn depth(&self) -> usize {

@@ -3,22 +3,41 @@ use alloc::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::dots::{DotSet, DotStore};
+use super::{FieldOp, Op};
+use crate::time::WallTime;
 use crate::version::{Dot, VersionVector};
 
+/// No actor gets this far by counting, and every clock is past it: 13 days, in microseconds since 1970.
+const TIMED_COUNTER_MIN: u64 = 1 << 40;
+
 /// A value that is always assigned as a whole. Concurrent assignments are all kept until the next assignment replaces
-/// them. Clients get the one with the highest dot, which is the same on every node, whatever the clocks say.
+/// them. Clients get the latest one, as in Riak.
+///
+/// The counter of an assignment's dot is a hybrid logical clock: it is raised to the time of the request. So every release can store
+/// the time and pass it on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Register(pub BTreeMap<Dot, Bytes>);
 
 impl Register {
     /// Returns the value for clients, or `None` if all assignments were removed.
     pub fn value(&self) -> Option<&Bytes> {
-        self.0.last_key_value().map(|(_, value)| value)
+        // The assignments of earlier releases have no time, and keep their order by actor.
+        let order = |dot: Dot| (Some(dot.counter).filter(|&time| time >= TIMED_COUNTER_MIN), dot);
+        self.0.iter().max_by_key(|(dot, _)| order(**dot)).map(|(_, value)| value)
     }
 
     pub(super) fn assign(&mut self, dot: Dot, value: Bytes) {
         self.0.clear();
         self.0.insert(dot, value);
+    }
+}
+
+impl Op {
+    /// Returns the dot for this operation, if it was requested at `time`, and `next` is the next dot of its actor.
+    pub(crate) fn timed(&self, next: Dot, time: WallTime) -> Dot {
+        let is_timed = self.any_field(|op| matches!(op, FieldOp::Register(_)))
+            && (TIMED_COUNTER_MIN..Dot::COUNTER_MAX).contains(&time.0);
+        if is_timed { Dot { counter: next.counter.max(time.0), ..next } } else { next }
     }
 }
 

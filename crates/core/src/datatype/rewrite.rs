@@ -6,7 +6,6 @@ use super::{DataType, FieldValue, Map, Set, State};
 use crate::version::Dot;
 
 impl DataType {
-    /// The caller must add `dot` to the clock.
     pub(crate) fn rewrite(&mut self, dot: Dot) {
         let mut state = self.to_state().into_owned();
         match &mut state {
@@ -16,6 +15,7 @@ impl DataType {
             State::Hll(_) | State::GSet(_) => {}
         }
         self.state = Form::of(state);
+        self.clock.insert(dot);
     }
 }
 

@@ -5,12 +5,14 @@ use alloc::{format, vec};
 
 use bytes::Bytes;
 
+use super::counter::KEPT_REQUESTS_MAX;
 use super::{
-    Counter, DEFERRED_MAX, DEPTH_MAX, DataType, Field, FieldKind, FieldOp, FieldValue, FlagOp, Kind, Map,
-    MapOp, Mutation, Op, REQUESTS_MAX, Refusal, SetOp, State,
+    Arrivals, Counter, DEFERRED_MAX, DEPTH_MAX, DataType, Edit, Field, FieldKind, FieldOp, FieldValue,
+    FlagOp, Kind, Map, MapOp, Mutation, Op, REQUESTS_MAX, Refusal, SetOp, State,
 };
 use crate::id::{NodeId, RequestId, StoreId};
-use crate::version::{Actor, Context, Dot};
+use crate::limits::Limits;
+use crate::version::{Actor, Context, Dot, VersionVector};
 
 fn dot(node: u64, counter: u64) -> Dot {
     Dot { actor: Actor { node: NodeId(node), store: StoreId(1), boot: 1, sequence: 1 }, counter }
@@ -96,22 +98,17 @@ fn the_number_of_deferred_removes_is_limited_but_other_operations_are_not_refuse
 fn a_remove_waits_only_for_the_missing_dots_of_its_context() {
     let mut set = DataType::new(Kind::Set);
     apply(&mut set, Op::Set(adds("milk")), dot(1, 1)).unwrap();
-    // Plain values have the first dot of actor 8 and the second dot of actor 7. The first dot of actor 7 has not
-    // arrived.
-    let foreign = [dot(8, 1), dot(7, 2)];
-    let seen: Vec<Dot> = vec![dot(1, 1), dot(8, 1), dot(7, 2)];
-    let context = Some(Context(seen.into_iter().collect()));
-    let mutation = Mutation { op: Op::Set(removes("milk")), context };
-    set.apply_with_foreign(&foreign, &mutation, dot(1, 2), RequestId(2)).unwrap();
+    let edit_beside = |set: &mut DataType, staying: &[Dot], mutation: &Mutation, dot| {
+        let none = &VersionVector::EMPTY;
+        let edit = Edit { mutation, dot, request: RequestId(2), retries: &[], limits: &Limits::DEFAULT };
+        set.edit(&edit, &Arrivals { deleted: none, staying, replaced: none }).unwrap();
+    };
+    // The dot of actor 8 belongs to a plain value beside the set, and that of actor 7 has not arrived.
+    let context = Some(Context([dot(1, 1), dot(8, 1), dot(7, 1)].into_iter().collect()));
+    edit_beside(&mut set, &[dot(8, 1)], &Mutation { op: Op::Set(removes("milk")), context }, dot(1, 2));
     assert_eq!(set.deferred().0.keys().collect::<Vec<_>>(), [&vec![dot(7, 1)]]);
     // The missing dot turns out to belong to a plain value as well. The remove then waits for nothing.
-    set.apply_with_foreign(
-        &[dot(7, 1)],
-        &Mutation { op: Op::Set(adds("bread")), context: None },
-        dot(1, 3),
-        RequestId(3),
-    )
-    .unwrap();
+    edit_beside(&mut set, &[dot(7, 1)], &Mutation { op: Op::Set(adds("bread")), context: None }, dot(1, 3));
     assert!(set.deferred().is_empty());
     assert_eq!(elements(&set), ["bread"]);
 }
@@ -251,7 +248,28 @@ fn the_depth_of_nested_maps_is_limited() {
 }
 
 fn count_request(counter: &mut Counter, node: u64, count: u64, request: u128) {
-    counter.increment(dot(node, count), RequestId(request), 1);
+    count_within(&Limits::DEFAULT, counter, dot(node, count), request);
+}
+
+fn count_within(limits: &Limits, counter: &mut Counter, dot: Dot, request: u128) {
+    let mutation = &Mutation { op: Op::Counter(1), context: None };
+    counter.increment(&Edit { mutation, dot, request: RequestId(request), retries: &[], limits }, 1);
+}
+
+#[test]
+fn a_counter_that_keeps_names_has_the_first_and_the_latest_until_it_may_forget() {
+    let keeping = Limits { keeps_names: true, ..Limits::DEFAULT };
+    let last = 2 * KEPT_REQUESTS_MAX as u64;
+    let mut counter = Counter::default();
+    (1..=last).for_each(|number| count_within(&keeping, &mut counter, dot(1, number), number.into()));
+    let names = |counter: &Counter| counter.0.values().map(|count| count.recent.len()).sum::<usize>();
+    assert_eq!(names(&counter), KEPT_REQUESTS_MAX);
+    for retry in [1, last + 1 - REQUESTS_MAX as u64] {
+        count_within(&keeping, &mut counter, dot(2, 1), retry.into());
+    }
+    assert_eq!(counter.value(), last.into());
+    count_request(&mut counter, 1, last + 1, 0);
+    assert_eq!(names(&counter), REQUESTS_MAX);
 }
 
 #[test]
@@ -269,7 +287,7 @@ fn a_counter_remembers_a_limited_number_of_requests_and_those_that_must_be_subtr
         count_request(&mut counter, 1, n, n.into());
     }
     let own = |counter: &Counter| counter.0[&dot(1, 1).actor].recent.len();
-    assert_eq!(own(&counter), REQUESTS_MAX);
+    assert_eq!(own(&counter), REQUESTS_MAX + 1);
     assert!(remembers_first(&counter));
     assert_eq!(counter.value(), i128::from(REQUESTS_MAX as u64) + 10);
     // The other actor subtracts the request at its next change. After that, the first actor may forget it.

@@ -8,8 +8,9 @@ use alloc::{format, vec};
 use bytes::Bytes;
 
 use super::*;
-use crate::datatype::{FieldOp, FieldValue, FlagOp, MapOp, MergedValue, Mutation, Op, SetOp, State};
+use crate::datatype::{Edit, FieldOp, FieldValue, FlagOp, MapOp, MergedValue, Mutation, Op, SetOp, State};
 use crate::id::{NodeId, RequestId, StoreId};
+use crate::limits::Limits;
 use crate::version::{Actor, Dot, Expiry, VersionVector};
 
 type Steps = Vec<(u8, u8)>;
@@ -59,7 +60,15 @@ impl History {
             }
         };
         let merged = MergedValue::of(seen, op.kind());
-        let value = merged.updated(&Mutation { op, context: None }, version.dot, version.request).unwrap();
+        let mutation = &Mutation { op, context: None };
+        let edit = Edit {
+            mutation,
+            dot: version.dot,
+            request: version.request,
+            retries: &[],
+            limits: &Limits::DEFAULT,
+        };
+        let value = merged.updated(edit).unwrap();
         seen.with(Version { value: Value::DataType(Arc::new(value)), ..version }, self.policy)
     }
 

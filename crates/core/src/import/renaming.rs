@@ -31,7 +31,7 @@ impl Renaming {
     /// another cluster.
     pub fn unused(exported: &Context, fence: u64) -> Self {
         let mut renaming = Self(fence);
-        while writes(&exported.0).iter().any(|dot| exported.0.counter(renaming.actor(dot.actor)) > 0) {
+        while exported.0.actor_entries().iter().any(|dot| exported.0.counter(renaming.actor(dot.actor)) > 0) {
             renaming.0 = renaming.0.wrapping_add(1);
         }
         renaming
@@ -66,7 +66,7 @@ impl Renaming {
     }
 
     fn with_renamed(self, vector: &VersionVector) -> VersionVector {
-        let mut both: VersionVector = self.dots(writes(vector));
+        let mut both: VersionVector = self.dots(vector.actor_entries());
         both.join(vector);
         both
     }
@@ -110,16 +110,11 @@ impl Renaming {
     }
 }
 
-/// Leaves out the attempt entries.
-fn writes(vector: &VersionVector) -> &[Dot] {
-    &vector.entries()[vector.attempt_entries().len()..]
-}
-
 /// The keys are the original actors.
 fn latest_renamings(context: &Context) -> BTreeMap<Actor, u64> {
     let mut latest = BTreeMap::new();
     // The entries are in order, so the latest renaming of an actor comes last.
-    for Dot { actor, .. } in writes(&context.0) {
+    for Dot { actor, .. } in context.0.actor_entries() {
         latest.insert(Actor { boot: actor.boot % (1 << BOOT_BITS), ..*actor }, actor.boot >> BOOT_BITS);
     }
     latest

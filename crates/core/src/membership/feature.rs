@@ -17,16 +17,20 @@ pub enum Feature {
     PackedContexts,
     /// Tombstones can be retained, and an old copy of a disk is merged if it is younger than all that were reaped.
     RetainedTombstones,
+    /// Members grant leases, data types have attempt entries, and a counter can remember more names for a while.
+    Leases,
 }
 
 impl Feature {
-    const ALL: [Self; 3] = [Self::NumberedAttempts, Self::PackedContexts, Self::RetainedTombstones];
+    const ALL: [Self; 4] =
+        [Self::NumberedAttempts, Self::PackedContexts, Self::RetainedTombstones, Self::Leases];
 
     fn field(self) -> &'static str {
         match self {
             Self::NumberedAttempts => "attempts=numbered",
             Self::PackedContexts => "context=packed",
             Self::RetainedTombstones => "tombstones=retained",
+            Self::Leases => "leases=granted",
         }
     }
 }

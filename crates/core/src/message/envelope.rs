@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::{
     AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaMessage,
 };
+use crate::coordinator::LeaseMessage;
 use crate::listing::ListingMessage;
 
 /// A message between nodes. It may be lost, repeated, delayed or overtaken by later messages.
@@ -28,4 +29,6 @@ pub enum Message {
     Swim(Bytes),
     /// Listings: requests for pages of entries, and the pages.
     Coverage(ListingMessage),
+    /// The leases with which a node knows that it is caught up.
+    Lease(LeaseMessage),
 }

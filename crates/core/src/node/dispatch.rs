@@ -1,16 +1,13 @@
 //! Passes each input to the state machine that handles it.
 
-use alloc::boxed::Box;
 use alloc::sync::Arc;
 
 use super::Machines;
 use crate::anti_entropy::ExchangeServer;
-use crate::boundary::{
-    AdminOp, AdminRequest, Answer, ClientError, ClientOp, ClientRequest, InvalidRequest, ReadOptions,
-};
+use crate::boundary::{AdminOp, AdminRequest, ClientError, ClientOp, ClientRequest, InvalidRequest};
 use crate::coordinator::quorum::{GetNeeds, Needs};
 use crate::coordinator::{
-    Caller, CheckedPut, ConditionalPut, EmptyFallbacks, GetCaller, PutRequest, answer_caller,
+    Caller, ConditionalPut, EmptyFallbacks, GetCaller, PutRequest, ReadPurpose, answer_caller,
 };
 use crate::cx::Cx;
 use crate::datatype::Mutation;
@@ -26,7 +23,6 @@ use crate::membership::{
 use crate::message::{AntiEntropyMessage, LivenessMessage, ReapMessage, ReplicaError, ReplicaMessage};
 use crate::overload::Work;
 use crate::peer_requests::Requester;
-use crate::pending_storage::Waiter;
 use crate::replica::{Reaper, ReplicaServer, Rescue, Sweeper, Write, WriteContent};
 use crate::ring::RingVersion;
 use crate::time::Instant;
@@ -155,10 +151,9 @@ impl Machines {
                 return Ok(());
             }
             ClientOp::Put { mut context, value, options } => {
-                // The pasts of data types are never pruned, so attempt entries would pile up there.
-                if context.0.attempt_of(request) > 0
-                    && (props.datatype.is_some() || !cx.env.cluster.has_feature(Feature::NumberedAttempts))
-                {
+                // Earlier releases never prune the attempt entries of a data type.
+                let rule = if props.datatype.is_some() { Feature::Leases } else { Feature::NumberedAttempts };
+                if context.0.attempt_of(request) > 0 && !cx.env.cluster.has_feature(rule) {
                     context = context.without_attempt(request);
                 }
 
@@ -169,11 +164,15 @@ impl Machines {
                 (Write { request, context, value: value.into(), written_at, expiry }, options)
             }
             ClientOp::Update { op, context, options } => {
+                let (context, attempt) = Context::split_attempt(context, request);
+                let is_useful =
+                    |_: &Context| op.has_increment() && cx.env.cluster.has_feature(Feature::Leases);
+                let attempt = attempt.filter(is_useful).unwrap_or_default();
                 let value = WriteContent::Changed(Arc::new(Mutation { op, context }));
                 let expiry = cx.expiry_after(options.ttl.unwrap_or(props.ttl));
                 // A coordinator of an earlier release lets the stored value expire by this time.
                 let written_at = cx.cluster_time().for_reads;
-                (Write { request, context: Context::EMPTY, value, written_at, expiry }, options)
+                (Write { request, context: attempt, value, written_at, expiry }, options)
             }
             ClientOp::Merge { siblings, options } => {
                 let needs = Needs::of_write(&options, &props)?;
@@ -186,9 +185,10 @@ impl Machines {
             ..PutRequest::new(key, Arc::new(write), needs, expires_at)
         };
         Self::check_data_type(cx, &put)?;
-        let (caller, condition) = (Caller::Client(call), options.condition);
-        if condition.is_some() && !self.puts.knows(&put) {
-            return self.read_for_put(cx, ConditionalPut { caller, condition, put, is_done: false });
+        let caller = Caller::Client(call);
+        if let Some(condition) = options.condition.filter(|_| !self.puts.knows(&put)) {
+            let waiting = ConditionalPut::new(caller, ReadPurpose::Condition(condition), put);
+            return self.read_for_put(cx, waiting, expires_at);
         }
         self.coordinate_or_forward(cx, caller, put);
         Ok(())
@@ -205,13 +205,13 @@ impl Machines {
         }
     }
 
-    fn coordinate_or_forward(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
+    pub(super) fn coordinate_or_forward(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
         let is_home = cx.read_homes(&put.key, put.needs.n).contains(&cx.me());
         if !is_home {
             let returned_put = self.forwards.start(cx, caller, put);
             self.coordinate_returned_put(cx, returned_put);
         } else if self.may_coordinate(cx, &put) {
-            self.puts.start(cx, caller, put);
+            self.coordinate(cx, caller, put);
         } else {
             self.coordinate_elsewhere_first(cx, caller, put);
         }
@@ -229,63 +229,6 @@ impl Machines {
         (cx.storage_has_room_for_values() && keeps_up) || self.puts.knows(put)
     }
 
-    /// Reads the key of a change that the local data type has refused, and then applies the change again.
-    pub(super) fn read_for_refused_put(&mut self, cx: &mut Cx, caller: Caller, put: &PutRequest) {
-        let waiting = ConditionalPut { caller, condition: None, put: put.clone(), is_done: false };
-        if let Err(error) = self.read_for_put(cx, waiting) {
-            self.fail_unread_change(cx, caller, put, error);
-        }
-    }
-
-    /// Without the get, "no such element" could be wrong, and the client would take its remove for needless.
-    fn fail_unread_change(&self, cx: &mut Cx, caller: Caller, put: &PutRequest, error: ClientError) {
-        let error = if self.puts.knows(put) { put.timeout() } else { put.unless_in_doubt(error) };
-        answer_caller(cx, caller, Err(error));
-    }
-
-    /// Starts the get that must come before a put. It uses the default R.
-    fn read_for_put(&mut self, cx: &mut Cx, put: ConditionalPut) -> Result<(), ClientError> {
-        // While N is being raised, a get has fewer homes than a put.
-        let n = put.put.needs.n.min(cx.props_of_get(&put.put.key).n);
-        let options = ReadOptions { n: Some(n), ..ReadOptions::default() };
-        let needs = GetNeeds::of(&options, &cx.props_of_get(&put.put.key))?;
-        let (key, expires_at) = (put.put.key.clone(), put.put.expires_at);
-        self.gets.admit(cx, &key, needs.needs)?;
-        self.gets.start(cx, GetCaller::Condition(Box::new(put)), key, needs, expires_at);
-        Ok(())
-    }
-
-    pub(super) fn on_put_checked(&mut self, cx: &mut Cx, checked: CheckedPut) {
-        let Some((conditional, result)) = checked else { return };
-        let ConditionalPut { caller, condition, mut put, is_done } = *conditional;
-        let Some(condition) = condition else {
-            // The local data type has refused the change. If the get has found nothing new, it refuses the change again. Only a
-            // whole state may be merged.
-            match result {
-                Ok(Answer { siblings, seen: None, .. }) if !siblings.is_empty() => {
-                    cx.merge(put.key.clone(), siblings, None, Waiter::Ignored);
-                }
-                Ok(_) => {}
-                Err(error) => return self.fail_unread_change(cx, caller, &put, error),
-            }
-            return self.puts.start(cx, caller, put);
-        };
-        let error = match result {
-            Ok(_) if is_done => None,
-            Ok(answer) => {
-                // The write must be later than everything that the get has found.
-                let write = Arc::make_mut(&mut put.write);
-                write.written_at = write.written_at.max(answer.context().write_time(cx.now.wall));
-                condition.unmet(&answer.expired(|| cx.cluster_time().for_reads)).map(ClientError::Unfit)
-            }
-            Err(error) => Some(error),
-        };
-        match error {
-            None => self.coordinate_or_forward(cx, caller, put),
-            Some(error) => answer_caller(cx, caller, Err(error)),
-        }
-    }
-
     pub(super) fn coordinate_returned_put(
         &mut self,
         cx: &mut Cx,
@@ -296,7 +239,7 @@ impl Machines {
             let error = put.unless_in_doubt(cx.too_many_values());
             return answer_caller(cx, caller, Err(error));
         }
-        self.puts.start(cx, caller, put);
+        self.coordinate(cx, caller, put);
     }
 
     /// Rejects the waiting client requests if the drivers' metadata is no longer the same as in `known`. The driver has
@@ -377,7 +320,8 @@ impl Machines {
                 cx.send(from, Message::Liveness(LivenessMessage::Pong));
             }
             Message::Reap(message) if self.gossip.is_ready() => self.on_reap(cx, from, message),
-            Message::Reap(_) | Message::Liveness(LivenessMessage::Pong) => {}
+            Message::Lease(message) if self.gossip.is_ready() => self.on_lease(cx, from, message),
+            Message::Reap(_) | Message::Lease(_) | Message::Liveness(LivenessMessage::Pong) => {}
             Message::Coverage(message) => self.on_listing_message(cx, from, message),
         }
     }
@@ -605,7 +549,8 @@ impl Machines {
                         .has_put_of_other_n(cx)
                         .then(RingVersion::default)
                         .or_else(|| self.oldest_ring()),
-                    has_puts: self.puts.running() + self.forwards.running() + self.offers.waiting() > 0,
+                    has_puts: self.puts.running() + self.forwards.running() + self.offers.waiting() > 0
+                        || self.gets.conditional_puts().next().is_some(),
                     is_drained: has_handed_over && cx.env.pending_storage.has_only_routine_scans(),
                 };
                 self.gossip.on_timer(cx, work);

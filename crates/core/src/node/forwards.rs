@@ -32,7 +32,7 @@ impl Machines {
                     }
                     (Ok(()), false) => {
                         cx.send(from, Message::Forward(ForwardMessage::Accepted { op }));
-                        self.puts.start(cx, caller, put);
+                        self.coordinate(cx, caller, put);
                     }
                     (Err(error), false) => answer_caller(cx, caller, Err(error)),
                 }
@@ -63,7 +63,7 @@ impl Machines {
                 return answer_caller(cx, caller, Err(ClientError::NotAMember));
             }
             cx.env.waiting_forwarders.insert((from, op));
-            return self.puts.start(cx, caller, put);
+            return self.coordinate(cx, caller, put);
         }
         let message = if cx.env.waiting_forwarders.contains(&(from, op)) {
             ForwardMessage::Accepted { op }

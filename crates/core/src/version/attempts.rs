@@ -6,6 +6,9 @@
 //! a dot of a node that does not exist. Contexts carry the entry into the pasts of later writes, like any other dot. A version
 //! is replaced wherever a past has a higher number for its request than its own past has.
 //!
+//! Attempts can have different pasts, because each also replaces what its coordinator held. If only the earlier one knows of
+//! something, it leaves a tombstone like an expired value, so that this stays replaced.
+//!
 //! The `boot` of such a dot rises with each new entry of the key, so that the oldest entries can be pruned.
 
 #[cfg(test)]
@@ -15,8 +18,12 @@ use alloc::vec::Vec;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Actor, Context, Dot, Siblings, Value, Version, VersionVector};
+use super::{Actor, Context, Dot, Expiry, Siblings, Value, Version, VersionVector};
 use crate::id::{NodeId, RequestId, StoreId};
+use crate::time::WallTime;
+
+/// The tombstone of an earlier attempt has expired at the earliest time that a record can hold.
+const LONG_AGO: Expiry = Expiry(WallTime(1));
 
 fn request_hash(request: RequestId) -> u64 {
     xxh3_64(&request.0.to_le_bytes())
@@ -38,6 +45,20 @@ impl Context {
         self
     }
 
+    /// Splits what a driver has passed with a change of a data type into the client's context and the attempt entry. An entry alone
+    /// means that the client has sent no context.
+    pub(crate) fn split_attempt(passed: Option<Self>, request: RequestId) -> (Option<Self>, Option<Self>) {
+        let Some(context) = &passed else { return (None, None) };
+        match context.0.counter(provisional_actor(request)) {
+            0 => (passed, None),
+            counter => {
+                let attempt =
+                    Self([Dot { actor: provisional_actor(request), counter }].into_iter().collect());
+                (Some(context.without_attempt(request)).filter(|rest| !rest.0.is_empty()), Some(attempt))
+            }
+        }
+    }
+
     /// Undoes [`Self::with_attempt`].
     #[must_use]
     pub fn without_attempt(&self, request: RequestId) -> Self {
@@ -51,6 +72,11 @@ impl VersionVector {
     pub fn attempt_entries(&self) -> &[Dot] {
         let is_attempt = |dot: &&Dot| (dot.actor.node, dot.actor.store) == (NodeId(0), StoreId(0));
         &self.entries()[..self.entries().iter().take_while(is_attempt).count()]
+    }
+
+    /// Returns the entries that are not [attempt entries](Self::attempt_entries).
+    pub(crate) fn actor_entries(&self) -> &[Dot] {
+        &self.entries()[self.attempt_entries().len()..]
     }
 
     /// Returns the number of the latest attempt of `request` that this vector knows. The first attempt has the number 0.
@@ -82,16 +108,17 @@ impl VersionVector {
 
 impl Version {
     /// Checks whether this version is, or has replaced, a later attempt of the request of `other`. That never holds for a data
-    /// type, whose version also contains the changes of other requests.
+    /// type, whose version also contains the changes of other requests, even if it has expired here.
     pub fn knows_later_attempt_of(&self, other: &Self) -> bool {
         !matches!(other.value, Value::DataType(_))
+            && !other.dot.actor.is_change_lane()
             && self.past.attempt_of(other.request) > other.past.attempt_of(other.request)
     }
 }
 
 impl Siblings {
     /// Returns both states without the earlier attempts of repeated requests. `None`: both stay as they are.
-    pub(super) fn without_earlier_attempts(&self, other: &Self) -> Option<[Self; 2]> {
+    pub(super) fn without_earlier_attempts<'a>(&'a self, other: &'a Self) -> Option<[Self; 2]> {
         let all = || self.versions().iter().chain(other.versions());
         let mut entries: Vec<u64> =
             all().flat_map(|it| it.past.attempt_entries()).map(|dot| dot.actor.sequence).collect();
@@ -100,12 +127,28 @@ impl Siblings {
         }
         entries.sort_unstable();
         let is_repeated = |version: &Version| entries.binary_search(&request_hash(version.request)).is_ok();
-        let is_earlier = |old: &Version| is_repeated(old) && all().any(|new| new.knows_later_attempt_of(old));
+        let heirs = |old: &'a Version| all().filter(move |new| new.knows_later_attempt_of(old));
+        let is_earlier = |old: &'a Version| is_repeated(old) && heirs(old).next().is_some();
+        let what_is_left = |old: &'a Version| {
+            if !is_earlier(old) {
+                return Some(old.clone());
+            }
+            let knows_all =
+                |heir: &Version| old.past.actor_entries().iter().all(|&dot| heir.past.contains(dot));
+            // Without a time, the tombstone never wins in a bucket that shows one value.
+            let ended = || Version {
+                value: Value::Tombstone,
+                expiry: LONG_AGO,
+                written_at: WallTime(0),
+                ..old.clone()
+            };
+            (!heirs(old).any(knows_all)).then(ended)
+        };
+        let must_change = |old: &'a Version| is_earlier(old) && what_is_left(old).as_ref() != Some(old);
         // Versions can replace each other if each has won by its time against a repetition of the other.
-        (all().any(is_earlier) && !all().all(is_earlier)).then(|| {
-            [self, other].map(|state| {
-                Self::from_versions(state.versions().iter().filter(|it| !is_earlier(it)).cloned().collect())
-            })
+        (all().any(must_change) && !all().all(is_earlier)).then(|| {
+            [self, other]
+                .map(|state| Self::from_versions(state.versions().iter().filter_map(what_is_left).collect()))
         })
     }
 }

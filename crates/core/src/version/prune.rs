@@ -7,31 +7,42 @@
 //! Pruning never loses a write. However, if a replica turns up that still stores an old version, this version can
 //! come back beside the new one (a false sibling).
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use super::dot::{Actor, Dot};
+use super::lanes::first_lane;
 use super::vector::VersionVector;
+use crate::limits::Limits;
 
 /// A past has room for this many [attempt entries](super::attempts), however many actors it has.
-const ATTEMPT_ENTRIES_MIN: usize = 32;
+pub const RETRIES_MIN: usize = 32;
+/// A past that keeps all its actors has room for as many attempt entries as one with the default limit.
+const PLACES_OF_WHOLE_PAST: usize = 256;
 
 /// Removes the oldest entries of `past` until it has `entries_max`. The paper finds them by a clock. Here, the age of an actor is
-/// the number of later actors of the same store. Of equally old entries, those with the lowest counters go first.
+/// the number of later actors of the same store, and all its lanes have that age. Of equally old entries, those with the lowest counters go first.
 ///
 /// Two kinds of entries stay in any case. `parents` are the actors of the versions that are being replaced, which would come back
 /// at once. The newest actor of each store may have versions on their way to this node.
-///
-/// Attempt entries never displace an actor. They get half of the places that actors leave free, because they are longer.
+/// [Attempt entries](super::attempts) stay too, and do not count.
 pub(crate) fn pruned(past: &VersionVector, parents: &[Actor], entries_max: usize) -> VersionVector {
     let rank = |age, dot: &Dot| (age > 0 && !parents.contains(&dot.actor)).then_some(age);
-    let (attempts, actors) = past.entries().split_at(past.attempt_entries().len());
-    if attempts.is_empty() {
-        return pruned_by_rank(past, entries_max, rank);
+    let actors = past.actor_entries().iter().copied().collect::<VersionVector>().without_generations();
+    let actors = pruned_by_rank(&actors, entries_max, rank);
+    past.attempt_entries().iter().chain(actors.entries()).copied().collect()
+}
+
+/// Removes the oldest attempt entries of `past`. They get half of the places that actors leave free, because they are longer.
+pub(crate) fn with_newest_retries(past: VersionVector, entries_max: usize, limits: &Limits) -> VersionVector {
+    let places = if entries_max >= u32::MAX as usize { PLACES_OF_WHOLE_PAST } else { entries_max };
+    let free = places.saturating_sub(past.actor_entries().len());
+    let room = (free / 2).max(RETRIES_MIN).min(limits.retries_max);
+    match past.attempt_entries().len().saturating_sub(room) {
+        0 => past,
+        excess => past.entries()[excess..].iter().copied().collect(),
     }
-    let room = ATTEMPT_ENTRIES_MIN.max(entries_max.saturating_sub(actors.len()) / 2);
-    let actors = pruned_by_rank(&actors.iter().copied().collect(), entries_max, rank);
-    attempts[attempts.len().saturating_sub(room)..].iter().chain(actors.entries()).copied().collect()
 }
 
 /// Removes the entries with the highest `rank`, which gets the age of an entry. An entry without a rank stays.
@@ -44,10 +55,14 @@ pub(super) fn pruned_by_rank(
     if entries.len() <= entries_max {
         return past.clone();
     }
-    // Entries are ordered by actor, so those of one store follow each other, the oldest first. Each entry is visited only once,
+    // Entries are ordered by actor, so those of one store follow each other. Each entry is visited only once,
     // because a client can send a past with thousands of entries.
     let stores = entries.chunk_by(|one, next| is_same_store(one.actor, next.actor));
-    let aged = stores.flat_map(|dots| dots.iter().rev().enumerate());
+    let aged = stores.flat_map(|dots| {
+        let actors: BTreeSet<Actor> = dots.iter().map(|dot| first_lane(dot.actor)).collect();
+        let ages: BTreeMap<Actor, usize> = actors.into_iter().rev().zip(0..).collect();
+        dots.iter().map(move |dot| (ages[&first_lane(dot.actor)], dot))
+    });
     let mut order: Vec<_> = aged.map(|(age, dot)| (Reverse(rank(age, dot)), dot.counter, *dot)).collect();
     order.sort_unstable();
     let removable = order.iter().filter(|(Reverse(rank), ..)| rank.is_some()).count();

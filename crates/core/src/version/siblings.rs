@@ -144,8 +144,11 @@ impl Siblings {
         for version in self.versions() {
             seen.join(&version.past);
             seen.insert(version.dot);
+        }
+        let mut seen = seen.without_generations();
+        for version in self.versions() {
             if let Value::DataType(value) = &version.value {
-                // The clock of a data type is never pruned, unlike a past.
+                // Removes need the dots of the content themselves, and so do the deletes of earlier releases.
                 seen.join(value.clock());
             }
         }
@@ -199,10 +202,15 @@ impl Siblings {
     }
 
     /// Checks whether the values of several siblings take more than `bytes_max`, and also more than the `before` bytes
-    /// that the key had earlier. A single version is always allowed, whatever its size. Otherwise no write could reduce
+    /// that the key had earlier. A single value is always allowed, whatever its size. Otherwise no write could reduce
     /// the key to one version again.
     pub fn outgrows(&self, before: u64, bytes_max: u64) -> bool {
-        self.versions().len() > 1 && self.value_bytes() > before.max(bytes_max)
+        self.value_count() > 1 && self.value_bytes() > before.max(bytes_max)
+    }
+
+    /// Returns the number of versions that are not tombstones.
+    pub(crate) fn value_count(&self) -> usize {
+        self.0.iter().filter(|version| !matches!(version.value, Value::Tombstone)).count()
     }
 
     /// Checks whether there are more than `max` versions, and also more than the `before` versions that the key had
@@ -253,12 +261,7 @@ impl Siblings {
             return other.clone();
         }
         if let Some([ours, theirs]) = self.without_earlier_attempts(other) {
-            let merged = ours.merge(&theirs, policy);
-            return match policy {
-                Policy::KeepSiblings => merged,
-                _ => Self::with_pasts_of_copies(merged.0.to_vec(), other)
-                    .with_pasts_of(self.0.iter().chain(other.versions())),
-            };
+            return ours.merge(&theirs, policy);
         }
         if self.has_expiry() || other.has_expiry() {
             return self.with_expiries_of(other).merge_by(&other.with_expiries_of(self), policy);
@@ -317,8 +320,7 @@ impl Siblings {
     /// has more in its past than its readers have seen, and that must not return.
     fn with_pasts_of<'a>(mut self, versions: impl Iterator<Item = &'a Version>) -> Self {
         for replaced in versions.filter(|version| version.past.entries().len() < LONG_PAST_ENTRIES) {
-            let is_heir =
-                |heir: &Version| heir.past.contains(replaced.dot) || heir.knows_later_attempt_of(replaced);
+            let is_heir = |heir: &Version| heir.past.contains(replaced.dot);
             let Some(at) = self.0.iter().position(is_heir) else { continue };
             let has_survivor = self.0.iter().any(|version| replaced.past.contains(version.dot));
             if !has_survivor && !self.0[at].past.covers(&replaced.past) {

@@ -33,9 +33,6 @@ impl Siblings {
                     kinds.push(value.kind());
                     let Some(mut merged) = MergedValue::of(self, value.kind()).value else { continue };
                     Arc::make_mut(&mut merged).rewrite(dot);
-                    // Removes would wait for ever for dots that are in the context, but not in the clock.
-                    let known = [past.entries(), &[dot]].concat();
-                    Arc::make_mut(&mut merged).delete(&VersionVector::EMPTY, &known);
                     // The tombstone stays, as it does beside a change.
                     (Value::DataType(merged), self.context().0.with_latest(WallTime::default()))
                 }

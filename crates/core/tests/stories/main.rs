@@ -1,6 +1,7 @@
 //! Tests puts and gets on a small cluster. Each test checks one guarantee.
 
 mod abandoned_writes;
+mod catching_up;
 mod clocks;
 mod digests;
 mod filled_gets;

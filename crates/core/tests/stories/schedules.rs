@@ -146,7 +146,7 @@ fn the_docs_show_the_cases_that_one_fault_causes() {
     let page =
         std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/design/schedules.md"))
             .unwrap();
-    for (story, case, schedules) in [(RETRY, Exemption::LaterAttempt, 1), (SET, Exemption::RepeatedChange, 7)]
+    for (story, case, schedules) in [(RETRY, Exemption::LaterAttempt, 1), (SET, Exemption::RepeatedChange, 9)]
     {
         let report = search(story, Placement::EveryStep, 1);
         let finding = report.findings.get(&(Verdict::Exempt(case), 1)).expect("the case still exists");

@@ -84,7 +84,7 @@ fn a_set_stops_growing_at_its_limit_but_merges_beyond_it_and_can_shrink() {
             key(),
             ClientOp::Update { op, context: None, options: WriteOptions::default() },
         );
-        cluster.advance(2 * SHORT);
+        cluster.advance(6 * SHORT);
         cluster.reply(call).unwrap().clone().map(drop)
     };
     for (node, cut, elements) in [(2, vec![1, 5], ["milk", "eggs"]), (1, vec![2, 3, 4], ["salt", "corn"])] {

@@ -143,6 +143,7 @@ impl CounterHistory {
                 update:
                     Update::Coordinate { .. }
                     | Update::CoordinateWithin { .. }
+                    | Update::KeepingNames(_)
                     | Update::Merge { .. }
                     | Update::Stamp { .. },
                 ..

@@ -15,7 +15,7 @@ use cartwheel_wire::ContextFormat;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, LOCATION};
 use http::{Method, StatusCode};
 
-use super::call::Head;
+use super::call::{Head, attempt};
 use super::condition::Preconditions;
 use super::fields::is_json;
 use super::refusal::Refusal;
@@ -39,6 +39,7 @@ pub struct DataType {
     /// The client expects one of these data types, with commas between them. JSON does not tell their operations apart.
     expected_kinds: Option<String>,
     pub timeout: Option<Duration>,
+    pub(crate) attempt: u32,
     preconditions: Preconditions,
     /// The options of the read that checks the preconditions of a change.
     check: Option<ReadOptions>,
@@ -105,6 +106,7 @@ impl DataType {
             invalid_bytes: head.query.invalid_bytes(),
             expected_kinds: head.query.text("datatype").map(str::to_owned),
             timeout,
+            attempt: if is_change { attempt(head.headers)? } else { 0 },
             preconditions,
             check,
         })

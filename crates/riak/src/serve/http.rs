@@ -35,7 +35,6 @@ pub async fn get(node: &impl Node, id: RequestId, get: &Get) -> Response {
 pub async fn put(node: &impl Node, id: RequestId, put: &Put, body: Bytes) -> Result<Response, Box<Response>> {
     let key = put.key(id).map_err(|refusal| boxed(&refusal))?;
     let mut op = put.op(body);
-    let mut attempt = put.attempt;
     if let Some(read) = put.read_op() {
         let found = Step::new(id, &key, read, put.timeout).unfilled().run(node).await;
         if let Some(response) = put.check_preconditions(id, &found) {
@@ -43,17 +42,13 @@ pub async fn put(node: &impl Node, id: RequestId, put: &Put, body: Bytes) -> Res
         }
         if let (Ok(found), ClientOp::Put { context, .. }) = (&found, &mut op)
             && *context == Context::default()
+            && !found.siblings.is_found()
         {
-            if found.siblings.is_found() {
-                // An earlier attempt may have replaced tombstones that this one does not know, so it must stay.
-                attempt = 0;
-            } else {
-                // The conditions hold because of the tombstones that were read, so these must not stay as siblings of the value.
-                *context = found.context();
-            }
+            // The conditions hold because of the tombstones that were read, so these must not stay as siblings of the value.
+            *context = found.context();
         }
     }
-    Ok(put.render(&key, &Step::new(id, &key, op, put.timeout).after_attempts(attempt).run(node).await))
+    Ok(put.render(&key, &Step::new(id, &key, op, put.timeout).after_attempts(put.attempt).run(node).await))
 }
 
 pub async fn delete(node: &impl Node, id: RequestId, delete: &Delete) -> Result<Response, Box<Response>> {
@@ -98,6 +93,7 @@ pub async fn data_type<B: AsRef<Bytes>>(
     {
         return Ok(response);
     }
+    let op = super::after_attempts(op, id, call.attempt);
     let result = update(node, id, &key, op, call.timeout, call.shows_value()).await;
     Ok(call.render(&admitted, &key, &result))
 }

@@ -64,6 +64,7 @@ pub async fn fetch(node: &impl Node, request: &DtFetchReq) -> Result<DtFetchResp
 
 pub async fn update(node: &impl Node, request: DtUpdateReq) -> Result<DtUpdateResp, Refusal> {
     let id = request_id_or_new(node, request.request_id.as_ref())?;
+    let attempt = if request.request_id.is_some() { request.attempt() } else { 0 };
     let update = DtUpdate::new(request, node.defaults())?;
     let limit = node.value_bytes_max();
     if update.value_bytes() > limit as u64 {
@@ -73,7 +74,7 @@ pub async fn update(node: &impl Node, request: DtUpdateReq) -> Result<DtUpdateRe
     let kind = kind_of(&update.bucket, effective_props.as_ref())?;
     let effective_props = effective_props.ok_or(Refusal::NoDataType)?;
     let key = update.key(id)?;
-    let op = update.op(kind, &effective_props)?;
+    let op = super::after_attempts(update.op(kind, &effective_props)?, id, attempt);
     update.answer(&key, &super::update(node, id, &key, op, update.timeout, update.returns_value).await?)
 }
 
@@ -96,7 +97,8 @@ pub async fn update_counter(
     let id = request_id_or_new(node, request.request_id.as_ref())?;
     let counter = LegacyCounter::update(request, node.defaults())?;
     let effective_props = effective_props(node, &counter.bucket).await?.ok_or(Refusal::NoDataType)?;
-    let op = counter.op(&effective_props)?;
+    let attempt = if request.request_id.is_some() { request.attempt() } else { 0 };
+    let op = super::after_attempts(counter.op(&effective_props)?, id, attempt);
     let answer = super::update(node, id, &counter.key, op, None, counter.returns_value).await?;
     Ok(RpbCounterUpdateResp { value: counter.value(&answer)? })
 }

@@ -206,6 +206,7 @@ impl Checkpoints {
         let undone = run.clients.undo(&run.faults.undone_periods());
         let truth = run.clients.truth();
         floors.retain(|key, floor| *floor > truth.first_place(*key));
+        run.oracle.data_types.note_recounts(truth);
         let obsolete = Obsolete { floors, ..run.oracle.data_types.obsolete(truth, &settled_changes) };
         let changed = truth.changes().iter().filter(|(change, _)| obsolete.changes.contains(&change.request));
         let keys = obsolete.floors.keys().copied().chain(changed.map(|(change, _)| change.key));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use cartwheel_core::datatype::DataType;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::{Change, Update};
 use cartwheel_core::replica::WriteContent;
@@ -15,20 +16,34 @@ use crate::simulator::nodes::disk::Disk;
 
 /// Applies `update` without its limit, and compares the result with the limits of the scenario.
 pub fn is_too_large(cluster: &ClusterSpec, disk: &Disk, key: &Key, update: &Update) -> bool {
-    let Update::CoordinateWithin { coordinate, .. } = update else { return false };
-    let Ok((_, Change { siblings: after, .. })) = coordinate.apply(disk.record(key)) else { return false };
-    let before = disk.read(key);
-    if coordinate.write().is_some_and(|write| matches!(write.value, WriteContent::Changed(_))) {
-        let sizes = after.versions().iter().filter_map(|version| match &version.value {
-            Value::DataType(value) => Some(value.size_bytes()),
-            _ => None,
-        });
-        return cluster.data_type_bytes_max.is_some_and(|max| sizes.max() > Some(max));
+    let mut unlimited = disk.limits.of_records;
+    let deferred_max = std::mem::replace(&mut unlimited.deferred_max, usize::MAX);
+    let trial = without_size_limit(update).apply_within(disk.record(key), &unlimited);
+    let (Some(write), Ok((_, Change { siblings: after, .. }))) = (update.write(), trial) else {
+        return false;
+    };
+    if matches!(write.value, WriteContent::Changed(_)) {
+        let exceeds = |value: &DataType| {
+            value.deferred().len() > deferred_max
+                || cluster.data_type_bytes_max.is_some_and(|max| value.size_bytes() > max)
+        };
+        return after
+            .versions()
+            .iter()
+            .any(|version| matches!(&version.value, Value::DataType(value) if exceeds(value)));
     }
-    let count = |state: &Siblings| state.versions().iter().filter(|it| !it.has_expired()).count();
+    let before = disk.read(key);
+    let count = |state: &Siblings| state.versions().iter().filter(|it| it.value != Value::Tombstone).count();
     let bytes_max = cluster.siblings_bytes_max.unwrap_or(u64::MAX).max(before.value_bytes());
-    count(&after) > SIBLINGS_MAX.max(count(before))
-        || (after.versions().len() > 1 && after.value_bytes() > bytes_max)
+    count(&after) > SIBLINGS_MAX.max(count(before)) || (count(&after) > 1 && after.value_bytes() > bytes_max)
+}
+
+fn without_size_limit(update: &Update) -> Update {
+    match update {
+        Update::CoordinateWithin { coordinate, .. } => without_size_limit(coordinate),
+        Update::KeepingNames(change) => Update::KeepingNames(Box::new(without_size_limit(change))),
+        other => other.clone(),
+    }
 }
 
 /// The bytes of the hints that each disk has taken for each home since it last had none. A node measures a hint when it stores it,

@@ -18,6 +18,7 @@ mod exemption_tests;
 mod expiry;
 mod findings;
 mod forgetting;
+mod growth;
 mod handoff;
 mod hints;
 mod hints_suffice;
@@ -71,6 +72,7 @@ use self::dots::DotOracle;
 use self::durable::Claim;
 use self::expiry::ExpiryOracle;
 use self::findings::found;
+use self::growth::GrowthOracle;
 use self::handoff::HandoffOracle;
 use self::hints::{DeliveryLimit, HintOracle};
 use self::hints_suffice::HintsSufficeOracle;
@@ -111,6 +113,7 @@ pub(crate) struct Oracle {
     pub node_outages: NodeOutages,
     pub facts: Facts,
     dots: DotOracle,
+    growth: GrowthOracle,
     pub once_per_request: OncePerRequestOracle,
     pub version_drops: VersionDrops,
     known: NodeKnowledge,
@@ -168,6 +171,8 @@ impl Oracle {
             node_outages: NodeOutages::new(cluster.nodes + cluster.spares),
             facts: Facts::new(scenario),
             dots: DotOracle::new(ignores_owners),
+            growth: GrowthOracle::new(scenario),
+            once_per_request: OncePerRequestOracle::new(scenario),
             hints: HintOracle::new(DeliveryLimit::of(scenario)),
             data_types: DataTypeOracle::new(scenario),
             undo: UndoOracle::new(scenario),
@@ -248,6 +253,7 @@ impl Oracle {
     /// A fault has taken a synced record, or its latest state, from the disk of `node`.
     pub fn on_key_lost(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, key: &Key) {
         self.outdated_disks.insert(node.id());
+        self.growth.on_record_lost(node, key);
         self.known.losses.on_key_lost(snapshot.at_ns, node.id(), key);
         self.regular_reads.on_copy_lost(node.id(), Some(key));
         self.overlap.on_data_lost(|of| of == key && snapshot.homes(key).contains(&node.id()));
@@ -326,7 +332,8 @@ impl Oracle {
             // After a change of the cluster's state, a node may continue requests of its own clients.
             Input::Peer { message: Message::Membership(_), .. } => {}
             Input::Peer { message, .. } => {
-                self.is_serving_peer = true;
+                // The coordinator of a forwarded change may begin with a get of its own.
+                self.is_serving_peer = !matches!(message, Message::Forward(_));
                 if let Message::Forward(
                     ForwardMessage::Request { request, value, .. }
                     | ForwardMessage::Offer { request, value, .. },
@@ -412,6 +419,7 @@ impl Oracle {
                 if let StorageOp::Read { key } = &request.op
                     && !self.is_serving_peer
                 {
+                    self.ledger.on_read(node, key);
                     self.local_reads.insert((node, request.ticket), (snapshot.at_ns, key.clone()));
                 }
             }

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
+use cartwheel_core::datatype::{DEFERRED_MAX, REQUESTS_MAX};
+use cartwheel_core::internal::{PUTS_MIN, RETRIES_MIN};
 use cartwheel_core::ring::Ring;
 use cartwheel_core::{InvalidRequest, Quorum, id::NodeId};
 
@@ -29,6 +31,7 @@ impl Scenario {
         self.disk.sync.check("disk.sync")?;
         self.check_store_limits()?;
         self.workload.check()?;
+        self.check_memory_limits()?;
         self.check_zones()?;
         self.cluster.check_homes()?;
         self.check_progress()?;
@@ -89,6 +92,19 @@ impl Scenario {
             check_interval("cluster.reap_after", cluster.reap_after)?;
         }
         check_interval("cluster.hint_interval", cluster.hint_interval)
+    }
+
+    fn check_memory_limits(&self) -> Result<(), (String, String)> {
+        let keys = &self.further.cluster;
+        [
+            ("cluster.counter_names_max", keys.counter_names_max, REQUESTS_MAX),
+            ("cluster.retries_remembered_max", keys.retries_remembered_max, RETRIES_MIN),
+            ("cluster.deferred_removes_max", keys.deferred_removes_max, DEFERRED_MAX),
+            ("cluster.puts_remembered_max", keys.puts_remembered_max, PUTS_MIN),
+        ]
+        .into_iter()
+        .filter_map(|(key, value, max)| Some((key, value?, max as u32)))
+        .try_for_each(|(key, value, max)| check_range(key, value, 1..=max, Some("a real node")))
     }
 
     fn check_store_limits(&self) -> Result<(), (String, String)> {

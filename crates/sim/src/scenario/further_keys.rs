@@ -1,5 +1,6 @@
 //! The keys that were added to sections after their types were released.
 
+use cartwheel_core::internal::Limits;
 use serde::{Deserialize, Serialize};
 
 use super::{LeaderReads, PlantedBug, RateChange, Replication, RequestFile, Routing, SlowDisk, Span};
@@ -83,6 +84,24 @@ pub struct FurtherClusterKeys {
     pub election_timeout: Option<Span>,
     /// The default is `log`.
     pub leader_reads: Option<LeaderReads>,
+    /// The names of increments that a counter remembers for each node. Real nodes have the highest value.
+    pub counter_names_max: Option<u32>,
+    /// The numbered retries that a key remembers. By default, it has as many as on a real node.
+    pub retries_remembered_max: Option<u32>,
+    /// The removes of one value that can wait for changes. Real nodes have the highest value.
+    pub deferred_removes_max: Option<u32>,
+    /// The ended puts that a node remembers. By default, it has as many as a real node.
+    pub puts_remembered_max: Option<u32>,
+}
+
+impl FurtherClusterKeys {
+    pub(crate) fn record_limits(&self) -> Limits {
+        let mut limits = Limits::default();
+        limits.names_max = self.counter_names_max.map_or(limits.names_max, |max| max as usize);
+        limits.retries_max = self.retries_remembered_max.map_or(limits.retries_max, |max| max as usize);
+        limits.deferred_max = self.deferred_removes_max.map_or(limits.deferred_max, |max| max as usize);
+        limits
+    }
 }
 
 impl FurtherKeys {
@@ -97,6 +116,10 @@ impl FurtherKeys {
         ("cluster", "replication"),
         ("cluster", "election_timeout"),
         ("cluster", "leader_reads"),
+        ("cluster", "counter_names_max"),
+        ("cluster", "retries_remembered_max"),
+        ("cluster", "deferred_removes_max"),
+        ("cluster", "puts_remembered_max"),
         ("workload", "conditional_every"),
         ("workload", "ledger_every"),
         ("workload", "routing"),

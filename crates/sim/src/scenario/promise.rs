@@ -36,6 +36,7 @@ pub enum Promise {
     AtRest,
     NewHomesWhole,
     Expires,
+    Bounded,
 }
 
 impl Promise {
@@ -71,7 +72,9 @@ impl Promise {
     /// Returns why a run has no case of the promise.
     pub(crate) fn lack_of_cases(self) -> &'static str {
         match self {
-            Self::DotUnique | Self::ClockMonotone | Self::OncePerRequest => "no node coordinated a write",
+            Self::DotUnique | Self::ClockMonotone | Self::OncePerRequest | Self::Bounded => {
+                "no node coordinated a write"
+            }
             Self::DurableAck => "no node acknowledged a write to another one",
             Self::QuorumTruth => "no request succeeded",
             Self::Regular | Self::Overlap => "no get followed a plain write that its homes had acknowledged",
@@ -132,6 +135,7 @@ impl Promise {
             }
             Self::NewHomesWhole => "Gets switched to a new home that lacks data of the old ones",
             Self::Expires => "A value expired too early or too late, or came back after it had expired",
+            Self::Bounded => "The metadata of a key grows with its use",
             Self::AtRest => "Nodes keep changing or sending data although there is nothing left to do",
         }
     }

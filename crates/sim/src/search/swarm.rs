@@ -21,6 +21,7 @@ mod resurrections;
 mod service;
 mod shapes;
 mod shared_stream;
+mod small_limits;
 mod upheaval;
 mod workload;
 
@@ -32,13 +33,13 @@ const DATA_TYPES: [TypeSpec; 3] = [TypeSpec::Counter, TypeSpec::Set, TypeSpec::M
 
 /// Returns the scenario of `seed`. Its faults stay within the budget, so every red verdict is a bug.
 pub fn scenario(seed: u64) -> Scenario {
-    draw(seed, None)
+    with_long_or_large_key(seed, draw(seed, None))
 }
 
 /// Returns the scenario of `seed` with a counter, sets or maps as its workload. The scenario has no deletes, and no
 /// buckets with a single value.
 pub fn data_types(seed: u64) -> Scenario {
-    let mut scenario = draw(seed, Some(DATA_TYPES[(seed % 3) as usize]));
+    let mut scenario = with_long_or_large_key(seed, draw(seed, Some(DATA_TYPES[(seed % 3) as usize])));
     scenario.name = "data-types-swarm".into();
     scenario
 }
@@ -70,6 +71,14 @@ fn draw(seed: u64, data_type: Option<TypeSpec>) -> Scenario {
     old_copies::draw_further_faults(&mut streams.of_swarm_subject(10), &mut scenario);
     cluster::draw_long_timeouts(&mut streams.of_swarm_subject(11), &mut scenario);
     load::draw(&mut streams.of_swarm_subject(13), &mut scenario);
+    small_limits::draw_limits(&mut streams.of_swarm_subject(20), &mut scenario);
+    scenario
+}
+
+fn with_long_or_large_key(seed: u64, mut scenario: Scenario) -> Scenario {
+    let streams = Streams::new(seed);
+    small_limits::draw_hot_key(&mut streams.of_swarm_subject(21), &mut scenario);
+    small_limits::draw_large_values(&mut streams.of_swarm_subject(22), &mut scenario);
     scenario
 }
 

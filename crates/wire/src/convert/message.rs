@@ -3,7 +3,7 @@ use std::sync::Arc;
 use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::{LEAVES_PER_STEP, Leaf, TreeHash, TreeNode};
 use cartwheel_core::id::{NodeId, OpId, StoreId};
-use cartwheel_core::internal::Message;
+use cartwheel_core::internal::{LeaseMessage, Message};
 use cartwheel_core::membership::{BootConflict, BootId, ClusterDigest, StoreMark};
 use cartwheel_core::message::{
     AntiEntropyMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaError, ReplicaMessage,
@@ -33,6 +33,7 @@ impl From<&Message> for proto::Envelope {
             Message::Membership(message) => Conversation::Membership(message.into()),
             Message::Reap(message) => Conversation::Reap(message.into()),
             Message::Coverage(message) => Conversation::Listing(message.into()),
+            Message::Lease(message) => Conversation::Lease(message.into()),
             Message::Swim(payload) => Conversation::Swim(payload.clone()),
         };
         Self { conversation: Some(conversation) }
@@ -50,10 +51,30 @@ impl TryFrom<proto::Envelope> for Message {
             Conversation::Membership(message) => Self::Membership(message.try_into()?),
             Conversation::Reap(message) => Self::Reap(message.try_into()?),
             Conversation::Listing(message) => Self::Coverage(message.try_into()?),
+            Conversation::Lease(message) => Self::Lease(message.try_into()?),
             Conversation::Swim(payload) => {
                 check_limit("bytes of a failure-detection message", payload.len(), SWIM_BYTES_MAX)?;
                 Self::Swim(payload)
             }
+        })
+    }
+}
+
+impl From<&LeaseMessage> for proto::Lease {
+    fn from(message: &LeaseMessage) -> Self {
+        match *message {
+            LeaseMessage::Ask { op } => Self { op: op.0, body: Some(proto::lease::Body::Ask(())) },
+            LeaseMessage::Grant { op } => Self { op: op.0, body: Some(proto::lease::Body::Grant(())) },
+        }
+    }
+}
+
+impl TryFrom<proto::Lease> for LeaseMessage {
+    type Error = DecodeError;
+    fn try_from(proto::Lease { op, body }: proto::Lease) -> Result<Self> {
+        Ok(match choice("lease.body", body)? {
+            proto::lease::Body::Ask(()) => Self::Ask { op: OpId(op) },
+            proto::lease::Body::Grant(()) => Self::Grant { op: OpId(op) },
         })
     }
 }

@@ -12,7 +12,9 @@ use cartwheel_core::anti_entropy::{Leaf, TreeHash, TreeNode};
 use cartwheel_core::bucket::{Bucket, BucketType, Datatype, Props};
 use cartwheel_core::datatype::Mutation;
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId, StoreId};
-use cartwheel_core::internal::{Change as RecordChange, Input, Message, Record, Stamp, StorageCompletion};
+use cartwheel_core::internal::{
+    Change as RecordChange, Input, LeaseMessage, Message, Record, Stamp, StorageCompletion,
+};
 use cartwheel_core::listing::{
     Entry, EntryPage, Listing, ListingMessage, ListingOp, ListingRequest, Query, Refusal as ListingRefusal,
     Scan, Span,
@@ -441,7 +443,9 @@ fn membership(g: &mut Gen) -> MembershipMessage {
 }
 
 fn message(g: &mut Gen) -> Message {
-    match below(g, 13) {
+    match below(g, 14) {
+        13 if any(g) => Message::Lease(LeaseMessage::Ask { op: OpId(any(g)) }),
+        13 => Message::Lease(LeaseMessage::Grant { op: OpId(any(g)) }),
         12 => Message::Coverage(listing(g)),
         11 => Message::Swim(Bytes::from(any::<Vec<u8>>(g))),
         7 | 8 => Message::Membership(membership(g)),

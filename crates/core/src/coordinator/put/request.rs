@@ -25,8 +25,10 @@ pub(crate) struct PutRequest {
     pub expires_at: Instant,
     /// This is true if another node may have executed the put, for example one of an earlier release that has not answered an offer.
     pub may_be_done: bool,
-    /// This is true if the local data type has refused the change before, and the node has read the key since.
-    pub was_refused: bool,
+    /// This is true if the node has read the key from the other homes for this change, or has begun to.
+    pub has_read: bool,
+    /// This is true if the node has let the values of the key expire to make room for this put.
+    pub has_expired_values: bool,
     /// This is true if this node coordinates the put only when no other node does. It then waits for its store.
     pub is_last_resort: bool,
 }
@@ -40,7 +42,8 @@ impl PutRequest {
             cluster_n: None,
             expires_at,
             may_be_done: false,
-            was_refused: false,
+            has_read: false,
+            has_expired_values: false,
             is_last_resort: false,
         }
     }
@@ -86,11 +89,17 @@ impl PutRequest {
             WriteContent::Changed(_) if cx.has(Flaw::DataTypeWithoutLimit) => None,
             WriteContent::Changed(_) => cx.env.config.data_type_bytes_max,
         };
-        match bytes_max {
+        let limited = match bytes_max {
             Some(max) => {
                 Update::CoordinateWithin { siblings_bytes_max: max, coordinate: Box::new(coordinate) }
             }
             None => coordinate,
+        };
+        let is_change = matches!(self.write.value, WriteContent::Changed(_));
+        if is_change && cx.env.leases.is_out_of_touch() {
+            Update::KeepingNames(Box::new(limited))
+        } else {
+            limited
         }
     }
 }

@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use super::deletes::can_be_undone;
 use super::slots::Slots;
 use super::{PutRequest, answer_caller};
 use crate::boundary::{Answer, ClientError, QuorumKind};
@@ -47,6 +48,10 @@ pub(super) struct Put {
     pub is_stalled: bool,
     /// This is true if the put was begun anew to give a fallback to another home.
     pub has_moved_fallback: bool,
+    /// This is true if the write is a delete, or can be undone like one.
+    pub is_delete: bool,
+    /// The end of the leases that homes without the delete had when its quorum was met.
+    pub leases_end_at: Option<Instant>,
     /// The state to send to the other nodes, and the dot of the write, once the write has one.
     pub new_state: Option<(Siblings, Option<Dot>)>,
     pub started_at: Instant,
@@ -87,9 +92,12 @@ impl Put {
         let (slots, hint_home) = Slots::choose(cx.me(), &placement, needs.sloppy, |node| {
             cx.env.is_unavailable(node) || silent_nodes.contains(&node)
         });
+        let policy = cx.policy(&request.key);
         let put = Self {
             identity,
-            policy: cx.policy(&request.key),
+            policy,
+            is_delete: can_be_undone(cx, &request.write, &request.key, policy),
+            leases_end_at: None,
             ring: cx.env.cluster.ring.version(),
             callers,
             tally: if placement.joint.is_some() {

@@ -114,6 +114,10 @@ impl Slots {
         self.add_fallbacks(me, nodes);
     }
 
+    pub fn homes_without_copy(&self) -> impl Iterator<Item = NodeId> {
+        self.slots.iter().filter(|slot| slot.voter != Some(slot.home)).map(|slot| slot.home)
+    }
+
     /// Returns whether a slot is settled without the vote of its home.
     pub fn has_replaced_home(&self) -> bool {
         self.slots.iter().any(|slot| slot.is_settled && slot.voter != Some(slot.home))

@@ -66,7 +66,7 @@ fn run(kind: Kind, steps: &[Step], convert: &dyn Fn(&Bytes) -> Bytes) -> Vec<(Da
         let mut is_accepted = true;
         match action % 16 {
             0..=3 => value = value.merge(&copies[usize::from(n) % COPIES]),
-            4 if n < 64 => value.delete(&seen.unwrap_or(VersionVector::EMPTY), &[dot]),
+            4 if n < 64 => value.delete(&seen.unwrap_or(VersionVector::EMPTY)),
             _ => {
                 let op = match kind {
                     Kind::Set => Op::Set(set_op(n)),

@@ -4,70 +4,112 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::{Record, UpdateError, Write, WriteContent};
-use crate::datatype::MergedValue;
+use crate::datatype::{Edit, MergedValue, Mutation};
+use crate::limits::Limits;
 use crate::time::WallTime;
-use crate::version::{Actor, Dot, Policy, Siblings, Value, Version, VersionVector, pruned};
+use crate::version::{
+    Actor, CHANGE_LANE, Context, Dot, Policy, Siblings, Value, Version, VersionVector, pruned,
+    with_newest_retries,
+};
+
+/// The settings with which a store coordinates a write. [`Update::Coordinate`](super::Update::Coordinate) describes them.
+#[derive(Clone, Copy)]
+pub(super) struct Coordination<'a> {
+    pub mint: Actor,
+    pub continuous_since: u64,
+    pub past_entries_max: usize,
+    pub policy: Policy,
+    pub limits: &'a Limits,
+}
 
 impl Record {
-    /// Issues a dot for `write`, and adds the write to the record. It returns the dot. The dot belongs to the actor
-    /// `mint` if the record has no actor that may continue, for example because that actor is from a boot before
-    /// `continuous_since`.
-    pub(super) fn coordinate(
-        &mut self,
-        write: &Write,
-        (mint, continuous_since): (Actor, u64),
-        past_entries_max: usize,
-        policy: Policy,
-    ) -> Result<Dot, UpdateError> {
-        let (dot, past, written_at, value) = match &write.value {
-            WriteContent::Value(value) => {
-                let past = self.past_of(write, past_entries_max, policy);
-                // Behind a value that lives on, no write can replace the expired ones of the same actor. So they must not pile up.
-                let is_left = |version: &&Version| version.has_expired() && !past.contains(version.dot);
-                let mut left = self.siblings.versions().iter().filter(is_left);
-                let is_blocked = self.last_dot.is_some_and(|last| left.any(|it| it.dot.actor == last.actor));
-                let dot = self.next_dot(
-                    &write.context.0,
-                    mint,
-                    if is_blocked { u64::MAX } else { continuous_since },
-                )?;
-                (dot, past, self.time_of(write, policy), value.clone())
-            }
+    /// Issues a dot for `write`, and adds the write to the record. It returns the dot.
+    pub(super) fn coordinate(&mut self, write: &Write, how: Coordination<'_>) -> Result<Dot, UpdateError> {
+        let version = match &write.value {
+            WriteContent::Value(value) => self.version_of_value(write, value, how)?,
             WriteContent::Changed(mutation) => {
                 // The change must not give a new life to a value that has expired, but is still stored.
                 self.siblings = self.siblings.expired(write.expired_until());
-                let held = MergedValue::of(&self.siblings, mutation.op.kind()).sparing_deletes();
-                let may_continue = self.last_dot.is_some_and(|last| held.may_follow(last));
-                let empty = VersionVector::EMPTY;
-                let context = mutation.context.as_ref().map_or(&empty, |context| &context.0);
-                let dot =
-                    self.next_dot(context, mint, if may_continue { continuous_since } else { u64::MAX })?;
-                let value = held.updated(mutation, dot, write.request).map_err(UpdateError::Mutation)?;
-                // The past contains exactly the versions that were merged. It does not contain the context of the
-                // client, which may know versions that have not arrived here yet.
-                let past = pruned(&held.past(), &held.parents(), past_entries_max);
-                (dot, past, write.written_at, Value::DataType(Arc::new(value)))
+                self.version_of_change(write, mutation, how)?
             }
         };
+        let dot = version.dot;
         assert!(dot.counter > self.siblings.counter(dot.actor), "a write gets a dot that its record knows");
         self.last_dot = Some(dot);
         self.stamp = None;
-        let version = Version { dot, past, request: write.request, written_at, value, expiry: write.expiry };
-        let state = self.siblings.with(version, policy).without_values_behind_tombstone(policy);
+        let state = self.siblings.with(version, how.policy).without_values_behind_tombstone(how.policy);
         let before = core::mem::replace(&mut self.siblings, state);
         // A version that wins by its time takes in the pasts of the losers. An older winner is not pruned again, because the
         // versions that it has replaced may still be on other homes.
         if let [winner] = self.siblings.versions()
             && winner.dot == dot
-            && policy != Policy::KeepSiblings
-            && winner.past.entries().len() + winner.past.attempt_entries().len() > past_entries_max
-            && !before.versions().iter().any(|version| matches!(version.value, Value::DataType(_)))
+            && how.policy != Policy::KeepSiblings
+            && winner.past.entries().len() + winner.past.attempt_entries().len()
+                > how.past_entries_max.min(how.limits.retries_max)
+            && !has_data_type(&before)
+            && let past = pruned(&winner.past, &actors(&before), how.past_entries_max)
+            && let past = with_newest_retries(past, how.past_entries_max, how.limits)
         {
-            let parents: Vec<Actor> = before.versions().iter().map(|version| version.dot.actor).collect();
-            let past = pruned(&winner.past, &parents, past_entries_max);
             self.siblings = Siblings::from_versions(alloc::vec![Version { past, ..winner.clone() }]);
         }
         Ok(dot)
+    }
+
+    fn version_of_value(
+        &self,
+        write: &Write,
+        value: &Value,
+        how: Coordination<'_>,
+    ) -> Result<Version, UpdateError> {
+        let past = self.past_of(write, how);
+        // No write can replace an expired value behind a live one of the same actor, so further ones must not pile up there.
+        let is_left = |version: &Version| version.has_expired() && !past.contains(version.dot);
+        let is_free =
+            |lane: Actor| !self.siblings.versions().iter().any(|it| it.dot.actor == lane && is_left(it));
+        Ok(Version {
+            dot: self.next_dot(0..CHANGE_LANE, is_free, &write.context.0, how)?,
+            past,
+            request: write.request,
+            written_at: self.time_of(write, how.policy),
+            value: value.clone(),
+            expiry: write.expiry,
+        })
+    }
+
+    fn version_of_change(
+        &self,
+        write: &Write,
+        mutation: &Mutation,
+        how: Coordination<'_>,
+    ) -> Result<Version, UpdateError> {
+        let held = MergedValue::of(&self.siblings, mutation.op.kind());
+        let is_free = |lane: Actor| held.staying().iter().all(|dot| dot.actor != lane);
+        let context = mutation.context.as_ref().map_or(&write.context.0, |context| &context.0);
+        let dot = self.next_dot(CHANGE_LANE..CHANGE_LANE + 1, is_free, context, how)?;
+        let dot = mutation.op.timed(dot, write.written_at);
+
+        // The past does not contain the context of the client, which may know versions that have not arrived here yet.
+        let attempt = u32::try_from(write.context.0.attempt_of(write.request)).unwrap_or(u32::MAX);
+        let Context(past) = Context(held.past()).with_attempt(write.request, attempt);
+        let past = past.with_newest_attempt(write.request, &self.siblings);
+        let past = with_newest_retries(past, how.past_entries_max, how.limits);
+
+        let edit = Edit {
+            mutation,
+            dot,
+            request: write.request,
+            retries: past.attempt_entries(),
+            limits: how.limits,
+        };
+        let value = Value::DataType(Arc::new(held.updated(edit).map_err(UpdateError::Mutation)?));
+        Ok(Version {
+            dot,
+            past,
+            request: write.request,
+            written_at: write.written_at,
+            value,
+            expiry: write.expiry,
+        })
     }
 
     /// Returns the past of the version that `write` creates.
@@ -76,13 +118,12 @@ impl Record {
     /// versions, unless the write may be outdated: a client cannot reconcile versions that it does not get, so they
     /// would accumulate.
     ///
-    /// The past is pruned, except if the record contains a data type. An old copy of a data type, written by an actor
-    /// that was pruned, would not be a harmless false sibling. It would bring deleted elements back, and removes
-    /// would be deferred for ever, because they wait for dots that never arrive. A delete is not pruned either, because a
-    /// fallback cannot know which versions it replaces.
-    fn past_of(&self, write: &Write, entries_max: usize, policy: Policy) -> VersionVector {
+    /// Its actors are pruned, except if the record contains a data type. An old copy of a data type, written by an actor
+    /// that was pruned, would not be a harmless false sibling: it would bring deleted elements back. Those of a delete are
+    /// not pruned either, because a fallback cannot know which versions it replaces.
+    fn past_of(&self, write: &Write, how: Coordination<'_>) -> VersionVector {
         let mut seen = write.context.0.clone();
-        if policy == Policy::OneValue && !self.may_be_outdated(write) {
+        if how.policy == Policy::OneValue && !self.may_be_outdated(write) {
             seen.join(&self.siblings.context().0);
         }
         for tombstone in self.spent_tombstones(&write.context.0) {
@@ -90,34 +131,34 @@ impl Record {
             seen.insert(tombstone.dot);
         }
         let seen = seen.with_latest(WallTime::default()).with_newest_attempt(write.request, &self.siblings);
-        let is_data_type = |version: &Version| matches!(version.value, Value::DataType(_));
-        if seen.entries().len() + seen.attempt_entries().len() <= entries_max
+        let seen = with_newest_retries(seen, how.past_entries_max, how.limits);
+        if seen.entries().len() <= how.past_entries_max
             || write.value == Value::Tombstone.into()
-            || self.siblings.versions().iter().any(is_data_type)
+            || has_data_type(&self.siblings)
         {
             return seen;
         }
-        pruned(&seen, &self.actors(), entries_max)
+        pruned(&seen, &actors(&self.siblings), how.past_entries_max)
     }
 
     /// Returns the tombstones that a write with `context` replaces without having read them, because they are no conflict for a
-    /// client: the [stamped](super::Stamp) ones, and those of expired values. None may take an earlier sibling of its actor along.
+    /// client: the [stamped](super::Stamp) ones, and those of expired values. None may take an earlier sibling of its actor along,
+    /// nor content of a data type, which another home may have renewed.
     fn spent_tombstones(&self, context: &VersionVector) -> impl Iterator<Item = &Version> {
-        let (versions, is_stamped) = (self.siblings.versions(), self.is_stamped());
+        let versions = self.siblings.versions();
+        let is_stamped = self.is_stamped();
         let is_needed = move |other: &Version, Dot { actor, counter }| {
             let is_earlier = other.dot.actor == actor && other.dot.counter < counter;
-            // The past of the write would remove content of a data type.
             (is_earlier || matches!(other.value, Value::DataType(_)))
                 && !other.has_expired()
                 && !context.contains(other.dot)
         };
-        versions.iter().filter(move |it| {
-            is_stamped || (it.has_expired() && !versions.iter().any(|other| is_needed(other, it.dot)))
-        })
-    }
-
-    pub(super) fn actors(&self) -> Vec<Actor> {
-        self.siblings.versions().iter().map(|version| version.dot.actor).collect()
+        let is_spent = move |version: &Version| {
+            version.has_expired()
+                && !version.dot.actor.is_change_lane()
+                && !versions.iter().any(|other| is_needed(other, version.dot))
+        };
+        versions.iter().filter(move |version| is_stamped || is_spent(version))
     }
 
     /// Checks whether `write` was forwarded, and a stored version is as late as the write, or later. The client of the
@@ -140,22 +181,36 @@ impl Record {
         }
     }
 
-    /// Returns the next dot for this record. The record's own actor continues only if this store has been continuous
-    /// since the actor was created, and if nobody, not even the client, knows a later dot of that actor. Otherwise the
-    /// new actor `mint` starts.
+    /// Returns the next dot for this record, in the first of `lanes` that is free. The record's own actor continues only if this
+    /// store has been continuous since the actor was created, and if nobody, not even the client, knows a later dot of it.
+    /// Otherwise a new actor starts.
     fn next_dot(
         &self,
+        lanes: core::ops::Range<u64>,
+        is_free: impl Fn(Actor) -> bool,
         context: &VersionVector,
-        mint: Actor,
-        continuous_since: u64,
+        how: Coordination<'_>,
     ) -> Result<Dot, UpdateError> {
         let highest_known = |actor| self.siblings.counter(actor).max(context.counter(actor));
-        let may_continue = |last: &Dot| {
-            last.actor.store == mint.store
-                && last.actor.boot >= continuous_since
-                && highest_known(last.actor) <= last.counter
+        let continued = |last: Dot| {
+            let actor = lanes.clone().map(|lane| last.actor.in_lane(lane)).find(|&actor| is_free(actor))?;
+            let may_continue = actor.store == how.mint.store
+                && actor.boot >= how.continuous_since
+                && highest_known(actor) <= last.counter;
+            Dot { actor, ..last }.next().filter(|_| may_continue)
         };
-        let next = self.last_dot.filter(may_continue).and_then(Dot::next);
-        next.or_else(|| Dot { actor: mint, counter: highest_known(mint) }.next()).ok_or(UpdateError::Spent)
+        let minted = || {
+            let actor = how.mint.in_lane(lanes.start);
+            Dot { actor, counter: highest_known(actor) }.next()
+        };
+        self.last_dot.and_then(continued).or_else(minted).ok_or(UpdateError::Spent)
     }
+}
+
+pub(super) fn actors(state: &Siblings) -> Vec<Actor> {
+    state.versions().iter().map(|version| version.dot.actor).collect()
+}
+
+fn has_data_type(state: &Siblings) -> bool {
+    state.versions().iter().any(|version| matches!(version.value, Value::DataType(_)))
 }

@@ -10,7 +10,7 @@ use crate::version::{SIBLINGS_MAX, Siblings, Value};
 /// The maximum number of entries in the pasts of all siblings together. Only contexts of other keys add so many.
 const PAST_ENTRIES_MAX: usize = 1 << 17;
 
-/// The tombstones of expired values are no siblings for a client, but a record must have room for them too.
+/// Tombstones do not count as siblings, but a record must have room for them too.
 const VERSIONS_MAX: usize = SIBLINGS_MAX + SIBLINGS_MAX / 2;
 
 /// Checks the state that `write` leaves, against `bytes_max` and the state before.
@@ -21,15 +21,14 @@ pub(super) fn check_growth(
     bytes_max: u64,
 ) -> Result<(), UpdateError> {
     if let WriteContent::Changed(mutation) = &write.value {
+        let before = &before.expired(write.expired_until());
         return check_data_type(mutation.op.kind(), before, after, bytes_max).map_err(UpdateError::Mutation);
     }
     let (count, bytes) = (before.versions().len(), before.value_bytes());
     // The past of a write that replaces all siblings has their entries, and their dots.
     let has_long_pasts = past_entries(after) > PAST_ENTRIES_MAX.max(past_entries(before) + count);
-    let unexpired =
-        |state: &Siblings| state.versions().iter().filter(|version| !version.has_expired()).count();
     let has_too_many =
-        unexpired(after) > SIBLINGS_MAX.max(unexpired(before)) || after.outnumbers(count, VERSIONS_MAX);
+        after.value_count() > SIBLINGS_MAX.max(before.value_count()) || after.outnumbers(count, VERSIONS_MAX);
     if after.outgrows(bytes, bytes_max) || has_too_many || has_long_pasts {
         return Err(UpdateError::SiblingsTooLarge { bytes });
     }

@@ -3,6 +3,7 @@
 use alloc::borrow::Cow;
 use alloc::sync::Arc;
 
+use super::coordinate::actors;
 use super::{Record, Write, WriteContent};
 use crate::datatype::{FieldOp, MapOp, Mutation, Op};
 use crate::flaw::Flaw;
@@ -18,7 +19,7 @@ impl Record {
         flaw: Option<Flaw>,
     ) -> Cow<'a, Write> {
         if flaw == Some(Flaw::PruneNewestActor) {
-            let past = pruned_by_counter(&write.context.0, &self.actors(), past_entries_max);
+            let past = pruned_by_counter(&write.context.0, &actors(&self.siblings), past_entries_max);
             let context = Context(past.with_latest(write.context.0.latest()));
             return Cow::Owned(Write { context, ..write.clone() });
         }

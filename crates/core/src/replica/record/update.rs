@@ -5,12 +5,14 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 
+use super::coordinate::Coordination;
 use super::limits::check_growth;
 use super::{Record, Stamp, Write};
 use crate::compat::stamp::{join_dot_and_stamp, to_merge};
 use crate::datatype::Refusal;
 use crate::flaw::Flaw;
 use crate::id::NodeId;
+use crate::limits::Limits;
 use crate::time::WallTime;
 use crate::version::{Actor, Digest, Dot, Policy, Siblings};
 
@@ -64,6 +66,9 @@ pub enum Update {
     Expire { now: WallTime, policy: Policy },
     /// The store must stamp the tombstones of the record, unless they have a stamp with at least the fence `valid_from`.
     Stamp { stamp: Stamp, valid_from: u64 },
+    /// The store must apply this change of a data type, and its counters must forget no names yet. A node that is out of touch
+    /// may have counted the same requests.
+    KeepingNames(Box<Update>),
 }
 
 /// Recordings contain hashes of outputs, so a stamp has the hash of its released form. The others are those that `derive` defines.
@@ -95,6 +100,7 @@ impl Hash for Update {
             }
             Self::Expire { now, policy } => (9_isize, now, policy).hash(state),
             Self::Stamp { stamp, valid_from } => to_merge(*stamp, *valid_from).hash(state),
+            Self::KeepingNames(change) => (20_isize, change).hash(state),
         }
     }
 }
@@ -148,7 +154,9 @@ impl Update {
     pub fn value_bytes(&self) -> u64 {
         match self {
             Self::Coordinate { write, .. } => write.value.value_bytes(),
-            Self::CoordinateWithin { coordinate, .. } => coordinate.value_bytes(),
+            Self::CoordinateWithin { coordinate, .. } | Self::KeepingNames(coordinate) => {
+                coordinate.value_bytes()
+            }
             Self::Merge { siblings, .. } | Self::Salvage { siblings, .. } => siblings.value_bytes(),
             Self::Owe { .. }
             | Self::Redirect { .. }
@@ -164,6 +172,15 @@ impl Update {
     /// and the change to report to the core. This function is pure. If it refuses the update, the store keeps the
     /// record as it is.
     pub fn apply(&self, stored: Option<&Record>) -> Result<(Option<Record>, Change), UpdateError> {
+        self.apply_within(stored, &Limits::DEFAULT)
+    }
+
+    /// Does the same as [`apply`](Self::apply), with other limits than those of real nodes.
+    pub fn apply_within(
+        &self,
+        stored: Option<&Record>,
+        limits: &Limits,
+    ) -> Result<(Option<Record>, Change), UpdateError> {
         let mut record = stored.cloned().unwrap_or_default();
         let mut dot = None;
         let mut stamp = None;
@@ -184,8 +201,14 @@ impl Update {
                     &*record.apply_planted_bugs(write, *mint, (*past_entries_max as usize, *policy), *flaw);
                 dot = match write.dot_in(&record.siblings, *made) {
                     None => {
-                        let actors = (*mint, *continuous_since);
-                        Some(record.coordinate(write, actors, *past_entries_max as usize, *policy)?)
+                        let how = Coordination {
+                            mint: *mint,
+                            continuous_since: *continuous_since,
+                            past_entries_max: *past_entries_max as usize,
+                            policy: *policy,
+                            limits,
+                        };
+                        Some(record.coordinate(write, how)?)
                     }
                     existing => existing,
                 };
@@ -224,8 +247,11 @@ impl Update {
                 record.merge(siblings, *policy);
                 is_kept = record != Record::default();
             }
+            Self::KeepingNames(change) => {
+                return change.apply_within(stored, &Limits { keeps_names: true, ..*limits });
+            }
             Self::CoordinateWithin { siblings_bytes_max, coordinate } => {
-                let (updated, change) = coordinate.apply(stored)?;
+                let (updated, change) = coordinate.apply_within(stored, limits)?;
                 if let Some(write) = coordinate.write() {
                     check_growth(write, &record.siblings, &change.siblings, *siblings_bytes_max)?;
                 }
@@ -239,7 +265,7 @@ impl Update {
     pub fn write(&self) -> Option<&Arc<Write>> {
         match self {
             Self::Coordinate { write, .. } => Some(write),
-            Self::CoordinateWithin { coordinate, .. } => coordinate.write(),
+            Self::CoordinateWithin { coordinate, .. } | Self::KeepingNames(coordinate) => coordinate.write(),
             _ => None,
         }
     }

@@ -85,7 +85,7 @@ impl History {
 }
 
 fn coordinate(write: Write, node: u64, policy: Policy) -> Update {
-    let mint = Actor { node: NodeId(node), store: StoreId(node), boot: 1, sequence: write.written_at.0 };
+    let mint = Actor { node: NodeId(node + 1), store: StoreId(node), boot: 1, sequence: write.written_at.0 };
     let (write, continuous_since, past_entries_max) = (Arc::new(write), 1, u32::MAX);
     Update::Coordinate {
         write,
@@ -190,29 +190,30 @@ fn expired_values_do_not_pile_up_beside_one_that_stays() {
 }
 
 #[test]
-fn removes_wait_for_expired_changes_only_while_there_is_room() {
+fn a_remove_waits_for_expired_changes_only_if_its_client_has_read_them_and_there_is_room() {
+    let add = |step| Op::Set(SetOp { adds: vec![name(step)], removes: vec![] });
     let mut steps = vec![(4, 0, 0)];
+    let before_expiry = History::of_changes(steps.clone(), add).read(WallTime(0)).context();
     steps.extend([(1, 1, 1); DATA_TYPE_TTL_US as usize]);
     steps.push((4, 0, 0));
-    let history =
-        History::of_changes(steps, |step| Op::Set(SetOp { adds: vec![name(step)], removes: vec![] }));
-    for (count, waiting) in [(1, 1), (600, 0)] {
-        let op = Op::Set(SetOp { adds: vec![], removes: (history.now.0..).take(count).map(name).collect() });
-        let value = WriteContent::Changed(Arc::new(Mutation {
-            op,
-            context: Some(history.read(history.now).context()),
-        }));
+    let history = History::of_changes(steps, add);
+    let remove = |record: &Record, count, context: Option<&Context>| {
+        let op = Op::Set(SetOp { adds: vec![], removes: (1_000..).take(count).map(name).collect() });
         let write = Write {
-            request: RequestId(0),
+            request: RequestId(count as u128),
             context: Context::EMPTY,
-            value,
+            value: WriteContent::Changed(Arc::new(Mutation { op, context: context.cloned() })),
             written_at: history.now,
             expiry: Expiry::NEVER,
         };
-        let (_, change) =
-            coordinate(write, 0, Policy::KeepSiblings).apply(Some(&history.records[0])).unwrap();
-        let value = MergedValue::of_any(&change.siblings).unwrap();
-        assert_eq!((value.value_bytes(), value.deferred().len()), (0, waiting));
+        coordinate(write, 0, Policy::KeepSiblings).apply(Some(record)).unwrap().0.unwrap()
+    };
+    let waiting = |record: &Record| MergedValue::of_any(&record.siblings).unwrap().deferred().len();
+    let record = &history.records[0];
+    assert_eq!(waiting(&remove(record, 500, Some(&record.siblings.context()))), 0);
+    for (count, left) in [(500, 500), (600, 0)] {
+        let next = remove(&remove(record, count, Some(&before_expiry)), 0, None);
+        assert_eq!(waiting(&next), left);
     }
 }
 

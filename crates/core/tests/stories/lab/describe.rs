@@ -68,7 +68,11 @@ pub fn message(from: u64, to: u64, message: &Message, lost: bool) -> Option<Stri
         Message::Forward(ForwardMessage::Ended { .. }) => "ended".into(),
         Message::Forward(ForwardMessage::Accepted { .. }) => "accepted".into(),
         Message::Forward(ForwardMessage::Reply { .. }) => "coordinated".into(),
-        Message::AntiEntropy(_) | Message::Membership(_) | Message::Swim(_) | Message::Liveness(_) => {
+        Message::AntiEntropy(_)
+        | Message::Membership(_)
+        | Message::Swim(_)
+        | Message::Liveness(_)
+        | Message::Lease(_) => {
             return None;
         }
         Message::Coverage(ListingMessage::Ask { scan, .. }) => {

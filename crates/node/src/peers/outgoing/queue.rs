@@ -13,7 +13,7 @@ fn classify(message: &Message) -> (&'static str, bool) {
         Message::Replica(ReplicaMessage::Confirm { .. }) => ("handoff", true),
         Message::Replica(_) => ("replica", false),
         Message::Forward(_) => ("forward", false),
-        Message::Liveness(_) => ("liveness", false),
+        Message::Liveness(_) | Message::Lease(_) => ("liveness", false),
         Message::AntiEntropy(_) => ("anti_entropy", true),
         Message::Membership(_) => ("gossip", true),
         Message::Reap(_) => ("reap", true),

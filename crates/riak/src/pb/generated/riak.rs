@@ -273,6 +273,9 @@ pub struct RpbCounterUpdateReq {
     pub node_confirms: ::core::option::Option<u32>,
     #[prost(bytes = "bytes", optional, tag = "1000")]
     pub request_id: ::core::option::Option<::prost::bytes::Bytes>,
+    /// The number of earlier attempts with this `request_id` that a node may have executed.
+    #[prost(uint32, optional, tag = "1002")]
+    pub attempt: ::core::option::Option<u32>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RpbCounterUpdateResp {
@@ -426,6 +429,9 @@ pub struct DtUpdateReq {
     pub request_id: ::core::option::Option<::prost::bytes::Bytes>,
     #[prost(uint32, optional, tag = "1001")]
     pub ttl: ::core::option::Option<u32>,
+    /// The number of earlier attempts with this `request_id` that a node may have executed.
+    #[prost(uint32, optional, tag = "1002")]
+    pub attempt: ::core::option::Option<u32>,
 }
 /// Only one field is set.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cartwheel_core::id::{OpId, RequestId};
-use cartwheel_core::internal::{Change, Event, Input, Message, Output, Update};
+use cartwheel_core::internal::{Change, Event, Input, LeaseMessage, Message, Output, Update};
 use cartwheel_core::listing::{ListingMessage, ListingOp, ListingReply, Part, Query};
 use cartwheel_core::message::{
     AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaMessage,
@@ -168,7 +168,9 @@ fn action(update: &Update, truth: &Truth) -> String {
             WriteContent::Value(Value::DataType(value)) => format!("coordinates {}", datatype::value(value)),
             WriteContent::Changed(mutation) => format!("coordinates {}", datatype::change(&mutation.op)),
         },
-        Update::CoordinateWithin { coordinate, .. } => action(coordinate, truth),
+        Update::CoordinateWithin { coordinate, .. } | Update::KeepingNames(coordinate) => {
+            action(coordinate, truth)
+        }
         Update::Stamp { .. } => "stamps the tombstone".into(),
         Update::Merge { siblings: merged, .. } => format!("merges {}", siblings(merged, truth)),
         Update::Owe { home } => format!("stores a hint for {home}"),
@@ -294,6 +296,10 @@ fn summary(message: &Message, truth: &Truth) -> (MessagePurpose, Summary) {
         ) => (MessagePurpose::Trees, anti_entropy(message)),
         Message::AntiEntropy(message) => (MessagePurpose::AntiEntropy, anti_entropy(message)),
         Message::Reap(message) => (MessagePurpose::Reap, reap(message)),
+        Message::Lease(LeaseMessage::Ask { .. }) => membership("lease-ask", "have I missed a write?".into()),
+        Message::Lease(LeaseMessage::Grant { .. }) => {
+            membership("lease-grant", "you have missed none".into())
+        }
         Message::Liveness(LivenessMessage::Ping) => membership("ping", String::new()),
         Message::Liveness(LivenessMessage::Pong) => membership("pong", String::new()),
         Message::Membership(

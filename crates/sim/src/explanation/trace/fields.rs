@@ -62,7 +62,7 @@ pub(crate) fn response(result: &Result<Answer, ClientError>, truth: &Truth) -> F
 
 pub(crate) fn update(update: &Update, result: &Result<Change, UpdateError>, truth: &Truth) -> Fields {
     let kind = match update {
-        Update::Coordinate { .. } | Update::CoordinateWithin { .. } => "coordinate",
+        Update::Coordinate { .. } | Update::CoordinateWithin { .. } | Update::KeepingNames(_) => "coordinate",
         Update::Stamp { .. } => "stamp",
         Update::Merge { .. } => "merge",
         Update::Owe { .. } => "store_hint",

@@ -209,7 +209,7 @@ fn policy(update: &Update) -> Policy {
         Update::Coordinate { policy, .. } | Update::Merge { policy, .. } | Update::Salvage { policy, .. } => {
             *policy
         }
-        Update::CoordinateWithin { coordinate, .. } => policy(coordinate),
+        Update::CoordinateWithin { coordinate, .. } | Update::KeepingNames(coordinate) => policy(coordinate),
         _ => Policy::KeepSiblings,
     }
 }

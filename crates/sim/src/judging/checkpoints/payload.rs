@@ -46,7 +46,9 @@ impl<'a> Payload<'a> {
     fn of_update(update: &'a Update) -> Option<Self> {
         match update {
             Update::Coordinate { write, .. } => Some(Self::Request(write.request)),
-            Update::CoordinateWithin { coordinate, .. } => Self::of_update(coordinate),
+            Update::CoordinateWithin { coordinate, .. } | Update::KeepingNames(coordinate) => {
+                Self::of_update(coordinate)
+            }
             Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => Some(Self::State(siblings)),
             _ => None,
         }

@@ -1,44 +1,39 @@
 //! Checks the promise `Merged`: at the end of a run, the value of a data type matches the changes that clients made.
 //!
 //! All homes of a key must then hold the same value. In a scenario without repair the homes may differ, so the oracle
-//! merges their values before it checks the result:
-//!
-//! - Counter: each acknowledged increment counts once. Any other increment counts at most once, however often and at
-//!   whichever nodes the client tried. Only a repetition after [`REQUESTS_MAX`] other changes may count again.
-//! - Set: an element is present if no remove had seen an acknowledged add of it. It is absent if acknowledged removes
-//!   had seen all dots under which it was added.
-//! - Register: the value is one that a client has assigned.
-//!
-//! A change that may have expired counts like one of unknown outcome.
+//! merges their values. The [specification](cartwheel_spec) then judges the result, from what each client and each coordinator had
+//! seen.
 
 mod forgetting;
+mod history;
 pub(super) mod lineage;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
 use cartwheel_check::{Exemption, Violation, ViolationKind};
 use cartwheel_core::Key;
-use cartwheel_core::datatype::{DataType, MergedValue, Op, REQUESTS_MAX};
+use cartwheel_core::datatype::MergedValue;
 use cartwheel_core::id::RequestId;
+use cartwheel_core::internal::RETRIES_MIN;
+use cartwheel_core::replica::Write;
 use cartwheel_core::ring::Ring;
-use cartwheel_core::version::{Dot, Policy, Siblings};
+use cartwheel_core::version::{Dot, Policy, Siblings, Version};
+use cartwheel_spec::{History, Wrong};
 
+use self::history::Execution;
 use self::lineage::Lineage;
 use super::durable::has_seen as contains;
 use super::{ClusterSnapshot, Findings, Promise};
 use crate::internal::Scenario;
-use crate::simulator::workload::changes::{
-    Change, Effect, Path, counter_value, effect, elements, register_value,
-};
+use crate::simulator::workload::changes::{Change, Effect, effect};
 use crate::simulator::workload::log::text;
-
-/// With up to this many increments of unknown outcome, the oracle tries all sums. With more, it checks the bounds.
-const UNKNOWN_MAX: usize = 14;
 
 #[derive(Debug, Default)]
 pub struct DataTypeOracle {
-    dots: BTreeMap<RequestId, BTreeSet<Dot>>,
+    executions: BTreeMap<RequestId, Vec<Execution>>,
+    executed: usize,
+    /// The history of a key before its first change.
+    settings: History,
     /// All homes of a key must hold the same value at the end.
     converges: bool,
     /// The oracle knows only the changes that the built-in workload makes.
@@ -49,22 +44,25 @@ pub struct DataTypeOracle {
     pub lineage: Option<Lineage>,
     /// The changes that may have expired. They are known at the end of the run.
     pub expired: BTreeSet<RequestId>,
-    dots_issued: usize,
-    /// The value of `dots_issued` at the first and at the last dot of each change.
-    spans: BTreeMap<RequestId, (usize, usize)>,
+    /// The increments that the specification allows to count once more, each as often as that. They are known at the end of the run.
+    pub recounted: Vec<RequestId>,
 }
 
 impl DataTypeOracle {
     pub fn new(scenario: &Scenario) -> Self {
         let lineage = scenario.expiry.as_ref().map(|_| Lineage::default());
-        Self { converges: scenario.cluster.converges(), lineage, ..Self::default() }
+        let limits = scenario.further.cluster.record_limits();
+        let mut settings = History::default();
+        settings.names_remembered = limits.names_max;
+        settings.retries_remembered = limits.retries_max.min(RETRIES_MIN);
+        Self { converges: scenario.cluster.converges(), lineage, settings, ..Self::default() }
     }
 
-    pub fn on_dot_issued(&mut self, request: RequestId, dot: Dot) {
-        if self.dots.entry(request).or_default().insert(dot) {
-            self.dots_issued += 1;
-            self.spans.entry(request).or_insert((self.dots_issued, 0)).1 = self.dots_issued;
-        }
+    /// A coordinator that held `before` has made `version`.
+    pub fn on_dot_issued(&mut self, request: RequestId, write: &Write, before: &Siblings, version: &Version) {
+        self.executed += 1;
+        let execution = Execution::new(self.executed, write, before, version);
+        self.executions.entry(request).or_default().push(execution);
     }
 
     /// A fault has destroyed copies of the keys for which `is_hit` is true.
@@ -85,8 +83,11 @@ impl DataTypeOracle {
     ) {
         let Some(lineage) = &self.lineage else { return };
         let [mortal, living] = lineage.mortal_and_living(final_states);
+        let has_any = |executions: &[Execution], dots: &BTreeSet<Dot>| {
+            executions.iter().any(|it| dots.contains(&it.dot))
+        };
         let expired =
-            self.dots.iter().filter(|(_, dots)| !dots.is_disjoint(&mortal) && dots.is_disjoint(&living));
+            self.executions.iter().filter(|(_, all)| has_any(all, &mortal) && !has_any(all, &living));
         self.expired = expired.map(|(request, _)| *request).collect();
         // A client that reads an add as expired has seen it too, and removes it with its field.
         for (remove, _) in changes {
@@ -115,13 +116,7 @@ impl DataTypeOracle {
             .map(|key| held_by_homes(key).into_iter().fold(Siblings::default(), merge))
             .collect();
         self.find_expired(states.iter(), changes);
-        let lasting = |change: &Change| Change {
-            is_acked: change.is_acked && !self.expired.contains(&change.request),
-            ..change.clone()
-        };
         for ((at, key), state) in keys.into_iter().zip(states) {
-            let of_key: Vec<Change> =
-                changes.iter().filter(|change| change.0.key == at).map(|change| lasting(&change.0)).collect();
             let values: Vec<_> = held_by_homes(key).into_iter().map(MergedValue::of_any).collect();
             if self.converges && values.windows(2).any(|pair| pair[0] != pair[1]) {
                 let facts = Violation::of(ViolationKind::Diverged).key(key);
@@ -129,110 +124,92 @@ impl DataTypeOracle {
                     format!("at the end the homes of {key} hold different values")
                 });
             }
-            let mut broken = |what: String, suspects: &[&Change]| {
-                findings.add(Promise::Merged, self.facts(&state, suspects).key(key), || {
-                    format!("at the end {what}")
-                });
-            };
-
-            let Some(value) = MergedValue::of_any(&state) else {
-                if of_key.iter().any(|change| change.is_acked && adds_something(&change.op)) {
-                    broken(
-                        format!("no home of {key} has a value, although changes were acknowledged"),
-                        &Vec::from_iter(&of_key),
-                    );
-                }
-                continue;
-            };
-            self.check_key(key, &value, &of_key, &mut broken);
+            let of_key = changes.iter().map(|(change, _)| change).filter(|change| change.key == at);
+            self.check_key(key, &state, of_key, findings);
         }
     }
 
+    fn check_key<'a>(
+        &mut self,
+        key: &Key,
+        state: &Siblings,
+        changes: impl Iterator<Item = &'a Change>,
+        findings: &mut Findings,
+    ) {
+        // An attempt that was never acknowledged, and that no home has heard of, has had no effect.
+        let known = state.context().0;
+        let counts = |change: &Change, execution: &Execution| {
+            let is_lost = || change.is_acked && !self.dots(change).any(|dot| known.contains(dot));
+            known.contains(execution.dot) || execution.may_be_reaped(&known) || is_lost()
+        };
+        let (history, executions) = self.history(changes, counts);
+        let reading = history::reading(MergedValue::of_any(state).as_deref());
+        for mismatch in history.check(&reading, &(0..=history::end_time(state))) {
+            let suspects = mismatch.writes.iter().map(|&id| executions[id].0);
+            let facts = match mismatch.wrong {
+                Wrong::Lost => self.facts(state, suspects),
+                // The remove that is missing can be any change.
+                _ => self.facts(state, executions.iter().map(|(change, _)| *change)),
+            };
+            findings.add(Promise::Merged, facts.key(key), || {
+                format!("at the end {key}{:?} {}", mismatch.path, mismatch.text)
+            });
+        }
+        let recounted =
+            self.recounts(&history, &executions).map(|id| executions[id].0.request).collect::<Vec<_>>();
+        self.recounted.extend(recounted);
+    }
+
+    /// Returns the history of those executions of `changes` that count, and these executions in the same order.
+    fn history<'a, 'b: 'a>(
+        &'a self,
+        changes: impl Iterator<Item = &'b Change>,
+        counts: impl Fn(&Change, &Execution) -> bool,
+    ) -> (History, Vec<(&'a Change, &'a Execution)>) {
+        let mut executions = Vec::new();
+        for change in changes {
+            let all = self.executions.get(&change.request).into_iter().flatten();
+            executions.extend(
+                all.filter(|execution| counts(change, execution)).map(|execution| (change, execution)),
+            );
+        }
+        executions.sort_by_key(|(_, execution)| execution.number);
+        let mut history = self.settings.clone();
+        history::write_down(&mut history, &executions);
+        (history, executions)
+    }
+
+    /// Returns the positions of the retries that a counter may count again.
+    fn recounts(
+        &self,
+        history: &History,
+        executions: &[(&Change, &Execution)],
+    ) -> impl Iterator<Item = usize> {
+        (0..executions.len()).filter(move |&id| {
+            let (change, execution) = executions[id];
+            self.is_repeated_increment(change) && (execution.may_count_again || history.may_count_again(id))
+        })
+    }
+
+    fn is_repeated_increment(&self, change: &Change) -> bool {
+        self.dots(change).nth(1).is_some() && matches!(effect(&change.op), Some(Effect::Count(..)))
+    }
+
     /// Names the first acknowledged change among `suspects` that the final `state` lacks.
-    fn facts(&self, state: &Siblings, suspects: &[&Change]) -> Violation {
-        let is_lost =
-            |change: &&&Change| change.is_acked && !self.dots(change).any(|dot| contains(state, dot));
-        let Some(change) = suspects.iter().find(is_lost) else { return Violation::default() };
+    fn facts<'a>(&self, state: &Siblings, mut suspects: impl Iterator<Item = &'a Change>) -> Violation {
+        let is_lost = |change: &&Change| {
+            change.is_acked
+                && !self.expired.contains(&change.request)
+                && !self.dots(change).any(|dot| contains(state, dot))
+        };
+        let Some(change) = suspects.find(is_lost) else { return Violation::default() };
         let exemption = self.destroyed.contains(&change.request).then_some(Exemption::LastCopyDestroyed);
         let facts = Violation::of(ViolationKind::Lost).request(change.request.0).exemption(exemption);
         facts.detail(effect(&change.op).map(|effect| describe(&effect)).unwrap_or_default())
     }
 
-    /// `broken` gets a sentence, and the changes whose loss would explain it.
-    fn check_key(
-        &self,
-        key: &Key,
-        value: &DataType,
-        changes: &[Change],
-        broken: &mut dyn FnMut(String, &[&Change]),
-    ) {
-        let mut counts: BTreeMap<Path, Vec<(&Change, i64)>> = BTreeMap::new();
-        let mut adds: BTreeMap<(Path, Bytes), Vec<&Change>> = BTreeMap::new();
-        let mut removes: Vec<(Path, Option<Bytes>, &Change)> = Vec::new();
-        let mut registers: BTreeMap<Path, Vec<(&Change, Bytes)>> = BTreeMap::new();
-        for change in changes {
-            match effect(&change.op) {
-                Some(Effect::Count(path, amount)) => counts.entry(path).or_default().push((change, amount)),
-                Some(Effect::Add(path, element)) => adds.entry((path, element)).or_default().push(change),
-                Some(Effect::Remove(path, element)) => removes.push((path, element, change)),
-                Some(Effect::Assign(path, value)) => {
-                    registers.entry(path).or_default().push((change, value));
-                }
-                None => {}
-            }
-        }
-        for (path, increments) in &counts {
-            let is_late = |change: &Change| {
-                self.spans.get(&change.request).is_some_and(|(first, last)| last - first > REQUESTS_MAX)
-            };
-            let late = increments.iter().filter(|(change, _)| is_late(change)).map(|(_, amount)| *amount);
-            if let Some(what) = find_wrong_sum(counter_value(value, path), increments, late) {
-                broken(format!("{key}{path:?}: {what}"), &Vec::from_iter(increments.iter().map(|it| it.0)));
-            }
-        }
-        for ((path, element), added) in &adds {
-            let removed: Vec<&Change> = removes
-                .iter()
-                .filter(|(of, what, _)| of == path && what.as_ref().is_none_or(|what| what == element))
-                .map(|(_, _, change)| *change)
-                .collect();
-            let is_present = elements(value, path).any(|shown| shown == element);
-            if !is_present && self.must_be_present(added, &removed) {
-                let why = "no remove had seen its acknowledged add";
-                broken(format!("{key}{path:?} lacks {element:?}, although {why}"), added);
-            }
-            if is_present && self.must_be_absent(added, &removed) {
-                let why = "an acknowledged remove had seen all its adds";
-                broken(format!("{key}{path:?} has {element:?}, although {why}"), &removed);
-            }
-        }
-        for (path, assignments) in &registers {
-            let shown = register_value(value, path);
-            let all = Vec::from_iter(assignments.iter().map(|it| it.0));
-            let is_acked = all.iter().any(|change| change.is_acked);
-            let is_known = |shown: &Bytes| assignments.iter().any(|(_, value)| value == shown);
-            match shown {
-                None if is_acked => broken(format!("{key}{path:?} shows nothing of what was assigned"), &all),
-                Some(shown) if !is_known(&shown) => {
-                    broken(format!("{key}{path:?} shows {shown:?}, which nobody assigned"), &[]);
-                }
-                _ => {}
-            }
-        }
-    }
-
     fn dots(&self, change: &Change) -> impl Iterator<Item = Dot> {
-        self.dots.get(&change.request).into_iter().flatten().copied()
-    }
-
-    fn must_be_present(&self, added: &[&Change], removed: &[&Change]) -> bool {
-        let is_seen = |dot: Dot| removed.iter().any(|remove| has_seen(remove, dot));
-        added.iter().any(|add| add.is_acked && !self.dots(add).any(is_seen))
-    }
-
-    fn must_be_absent(&self, added: &[&Change], removed: &[&Change]) -> bool {
-        let is_seen = |dot: Dot| removed.iter().any(|remove| remove.is_acked && has_seen(remove, dot));
-        added.iter().flat_map(|add| self.dots(add)).all(is_seen)
+        self.executions.get(&change.request).into_iter().flatten().map(|execution| execution.dot)
     }
 }
 
@@ -247,41 +224,6 @@ fn describe(effect: &Effect) -> String {
     }
 }
 
-fn adds_something(op: &Op) -> bool {
-    !matches!(effect(op), None | Some(Effect::Remove(..)))
-}
-
 fn has_seen(remove: &Change, dot: Dot) -> bool {
     remove.context.as_ref().is_none_or(|context| context.0.contains(dot))
-}
-
-fn find_wrong_sum(
-    sum: i128,
-    increments: &[(&Change, i64)],
-    late_repetitions: impl Iterator<Item = i64>,
-) -> Option<String> {
-    let of = |is_acked: bool| {
-        increments.iter().filter(move |(change, _)| change.is_acked == is_acked).map(|(_, amount)| *amount)
-    };
-    let acked: i128 = of(true).map(i128::from).sum();
-    let unknown: Vec<i64> = of(false).chain(late_repetitions).collect();
-    let rest = sum - acked;
-    let unknown_sum: i128 = unknown.iter().copied().map(i128::from).sum();
-    if rest < 0 {
-        return Some(format!("{sum} of {acked} acknowledged: something was not counted"));
-    }
-    if rest > unknown_sum {
-        return Some(format!("{sum}, although only {acked} was acknowledged and {unknown_sum} more tried"));
-    }
-    if unknown.len() <= UNKNOWN_MAX {
-        let mut sums = BTreeSet::from([0_i128]);
-        for amount in unknown {
-            let with: Vec<i128> = sums.iter().map(|sum| sum + i128::from(amount)).collect();
-            sums.extend(with);
-        }
-        if !sums.contains(&rest) {
-            return Some(format!("{sum} is not a sum of distinct attempted increments"));
-        }
-    }
-    None
 }

@@ -1,7 +1,8 @@
 //! Checks two promises about dots:
 //!
 //! - `DotUnique`: no dot is issued twice.
-//! - `ClockMonotone`: the counter of an actor rises by one for each write of a key, starting at 1. The actor belongs to
+//! - `ClockMonotone`: the counter of an actor rises by one for each write of a key in any of its lanes, starting at 1, or to the time
+//!   of an assignment. The actor belongs to
 //!   the node, to its store, and to a boot since which the store has had no unclean stop.
 
 use std::collections::BTreeMap;
@@ -9,6 +10,7 @@ use std::collections::BTreeMap;
 use cartwheel_check::ViolationKind;
 use cartwheel_core::Key;
 use cartwheel_core::id::{RequestId, StoreId};
+use cartwheel_core::internal::first_lane;
 use cartwheel_core::version::{Actor, Dot};
 
 use super::findings::found;
@@ -58,7 +60,8 @@ impl DotOracle {
         self.issued.retain(|_, (request, _)| !is_old(*request));
     }
 
-    pub fn on_dot_issued(&mut self, issued: IssuedDot<'_>, findings: &mut Findings) {
+    /// `may_skip` says that the counter is the time of an assignment.
+    pub fn on_dot_issued(&mut self, issued: IssuedDot<'_>, may_skip: bool, findings: &mut Findings) {
         findings.count(Promise::DotUnique, 1);
         findings.count(Promise::ClockMonotone, 1);
         let IssuedDot { at_ns, node, key, dot, request } = issued;
@@ -70,9 +73,9 @@ impl DotOracle {
                 format!("{node} issued {dot} for {key} at {second}, which named another write since {first}")
             });
         }
-        let last = self.last.get_or_insert_with((key.clone(), dot.actor), || 0);
+        let last = self.last.get_or_insert_with((key.clone(), first_lane(dot.actor)), || 0);
         let before = std::mem::replace(last, dot.counter);
-        if dot.counter != before + 1 {
+        if dot.counter != before + 1 && !(may_skip && dot.counter > before) {
             let facts = found(ViolationKind::Miscounted, node.id(), at_ns)
                 .key(key)
                 .detail(format!("the count of that actor stood at {before}"));
@@ -113,6 +116,8 @@ mod tests {
     use super::*;
     use crate::judging::oracle::test_history::{dot, key};
 
+    /// Counters from here on stand for the times of assignments.
+    const TIME: u64 = 1_000;
     const START: NodeStart = NodeStart { store: StoreId(1), boot: 1, continuous_since: 1 };
 
     fn check_dots(start: NodeStart, dots: &[(Dot, u128)]) -> Findings {
@@ -122,6 +127,7 @@ mod tests {
             let request = RequestId(request);
             oracle.on_dot_issued(
                 IssuedDot { at_ns: 5_000_000, node: NodeIndex::FIRST, key: &key(), dot, request },
+                dot.counter >= TIME,
                 &mut findings,
             );
         }
@@ -153,6 +159,15 @@ mod tests {
     fn gaps_in_the_count_are_reported() {
         let findings = check_dots(START, &[(dot(1, 1), 1), (dot(1, 3), 2)]);
         assert_eq!(findings.examples(Promise::ClockMonotone).len(), 1);
+    }
+
+    #[test]
+    fn an_assignment_may_raise_the_count_to_its_time_but_not_lower_it() {
+        let violations = |counters: [u64; 2]| {
+            let findings = check_dots(START, &[(dot(1, counters[0]), 1), (dot(1, counters[1]), 2)]);
+            findings.examples(Promise::ClockMonotone).len()
+        };
+        assert_eq!([violations([1, TIME]), violations([TIME + 1, TIME])], [0, 1]);
     }
 
     #[test]

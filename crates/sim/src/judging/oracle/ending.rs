@@ -65,6 +65,9 @@ impl Oracle {
         let has_one_home = snapshot.statuses().any(|status| status.cluster().homes_per_get() == 1);
         if has_one_home || self.known.losses.may_have_last_copy(node) {
             self.excuse_reaped_writes(snapshot, node, |_, _| true);
+            if self.outdated_disks.contains(&node) {
+                self.ledger.on_old_data_kept(snapshot, node, &mut self.findings);
+            }
         }
     }
 

@@ -4,17 +4,21 @@
 //! Reads can be stale, and failed writes can take effect late. So the oracle looks at the disks, to know whether a write is
 //! concurrent with another one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::{Exemption, Violation, ViolationKind};
 use cartwheel_core::datatype::Op;
+use cartwheel_core::id::NodeId;
 use cartwheel_core::import::Outcome;
+use cartwheel_core::internal::Update;
+use cartwheel_core::replica::WriteContent;
 use cartwheel_core::version::{Expiry, Policy, Siblings};
 use cartwheel_core::{Answer, ClientOp, Key};
 
 use super::{ClusterSnapshot, Findings, Promise};
 use crate::internal::Scenario;
 use crate::simulator::ledger::entries::{self, DOUBLED, Entries};
+use crate::simulator::nodes::disk::Disk;
 
 #[derive(Clone, Copy, Debug)]
 pub enum Intent {
@@ -37,6 +41,8 @@ struct Account {
     /// A write of unknown outcome may still take effect. The fence of a reaping ends that.
     is_in_doubt: bool,
     is_pruned: bool,
+    /// The nodes that have begun a get since the running write was sent, or one of unknown outcome.
+    readers: BTreeSet<NodeId>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -81,9 +87,8 @@ impl LedgerOracle {
             claims.present &= !(shown | if seen.is_empty() { 0 } else { account.imported });
             pending.absent = if is_current { shown } else { 0 };
         }
-        if let ClientOp::Update { op: Op::Counter(_) | Op::GSet(_) | Op::Hll { .. }, .. } = op {
-            // If the coordinator has missed a delete, its earlier counts survive with the new one, as does a value that only grows.
-            snapshot.copies(key).for_each(|(_, held)| claims.absent &= !entries::of(held));
+        if !account.is_in_doubt {
+            account.readers.clear();
         }
         let expires = match op {
             ClientOp::Put { options, .. } | ClientOp::Update { options, .. } => options.ttl > Some(0),
@@ -115,6 +120,32 @@ impl LedgerOracle {
         (claims.latest, pending.latest) =
             (0, if is_current && pending.present.is_power_of_two() { pending.present } else { 0 });
         account.pending = pending;
+    }
+
+    pub fn on_read(&mut self, node: NodeId, key: &Key) {
+        self.0.get_mut(key).into_iter().for_each(|account| _ = account.readers.insert(node));
+    }
+
+    /// `node` has applied `update` to `before`. If that copy has missed a delete, its counts survive with a further one, as does a value
+    /// that only grows. But a home for which a hint waits must at least have tried to read the key.
+    pub fn on_update(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        key: &Key,
+        update: &Update,
+        before: &Siblings,
+    ) {
+        let Some(WriteContent::Changed(mutation)) = update.write().map(|write| &write.value) else { return };
+        let Some(account) = self.0.get_mut(key) else { return };
+        let has_hint = |disk: &Disk| disk.hint_index.get(&node).is_some_and(|keys| keys.contains(key));
+        let must_read = snapshot.homes(key).contains(&node)
+            && snapshot.processes.iter().any(|it| it.exists && has_hint(&it.disk));
+        if matches!(mutation.op, Op::Counter(_) | Op::GSet(_) | Op::Hll { .. })
+            && (!must_read || account.readers.contains(&node))
+        {
+            account.claims.absent &= !entries::of(before);
+        }
     }
 
     pub fn on_unknown_outcome(&mut self, key: &Key) {
@@ -150,6 +181,23 @@ impl LedgerOracle {
             }
             *claims = Claims { present: claims.present & copied, latest: 0, absent: claims.absent & !left };
             *pending = Claims::default();
+        }
+    }
+
+    /// `node` has to keep an old copy of its disk. Its entries return if their tombstones have been reaped by now.
+    pub fn on_old_data_kept(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        findings: &mut Findings,
+    ) {
+        for (key, Account { claims, .. }) in &mut self.0 {
+            let kept = entries::of(snapshot.disk(node).read(key));
+            let returning = claims.absent & kept & entries::of(&merged(snapshot.readable_copies(key)));
+            if returning != 0 {
+                findings.exempt(Exemption::OldDataKept);
+                claims.absent &= !returning;
+            }
         }
     }
 

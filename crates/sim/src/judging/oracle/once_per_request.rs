@@ -13,25 +13,25 @@ use std::collections::BTreeMap;
 
 use cartwheel_check::ViolationKind;
 use cartwheel_core::id::{NodeId, RequestId};
+use cartwheel_core::internal::{PUTS_MIN, RETRIES_MIN};
 use cartwheel_core::version::{Dot, Siblings};
 
 use super::dots::IssuedDot;
 use super::findings::found;
 use super::{Findings, Promise, seconds};
+use crate::internal::Scenario;
 use crate::node_index::NodeIndex;
 use crate::simulator::lookup::Lookup;
 
-/// The number of finished requests that a coordinator remembers however old they are.
-const REQUESTS_REMEMBERED: u64 = 4_096;
-
-/// The number of repeated requests that a past remembers in any case.
-const ATTEMPTS_REMEMBERED: usize = 32;
-
 #[derive(Debug, Default)]
 pub struct OncePerRequestOracle {
+    /// The limits that the scenario has lowered.
+    puts_max: Option<u32>,
+    retries_max: Option<u32>,
     dots: Lookup<RequestId, Vec<DotRecord>>,
     starts: BTreeMap<NodeIndex, u64>,
-    dots_issued: BTreeMap<NodeIndex, u64>,
+    /// The number of puts that each node has applied.
+    puts: BTreeMap<NodeId, u64>,
     /// The requests with several dots, each with whether its client had repeated it.
     done_twice: BTreeMap<RequestId, bool>,
     /// The number of such requests that the oracle has forgotten.
@@ -53,6 +53,20 @@ struct DotRecord {
 }
 
 impl OncePerRequestOracle {
+    pub fn new(scenario: &Scenario) -> Self {
+        let keys = &scenario.further.cluster;
+        Self {
+            puts_max: keys.puts_remembered_max,
+            retries_max: keys.retries_remembered_max,
+            ..Self::default()
+        }
+    }
+
+    /// Each put that `node` applies can take the place of an older one in its memory.
+    pub fn on_put_applied(&mut self, node: NodeId) {
+        *self.puts.entry(node).or_default() += 1;
+    }
+
     /// After a start, `node` does not remember earlier requests.
     pub fn on_start(&mut self, node: NodeIndex) {
         *self.starts.entry(node).or_default() += 1;
@@ -84,14 +98,14 @@ impl OncePerRequestOracle {
     ) {
         let IssuedDot { at_ns, node, key, dot, request } = issued;
         findings.count(Promise::OncePerRequest, 1);
-        let count = self.dots_issued.entry(node).or_default();
-        *count += 1;
-        let (start, count) = (self.starts.get(&node).copied().unwrap_or(0), *count);
+        let start = self.starts.get(&node).copied().unwrap_or(0);
+        let count = self.puts.get(&node.id()).copied().unwrap_or(0);
+        let remembered = self.puts_max.map_or(PUTS_MIN as u64, u64::from);
         let now = DotRecord { at_ns, node, start, count, dot };
         let made = self.dots.get_or_insert_with(request, || Vec::with_capacity(1));
         let earlier = made.iter().find(|made| {
             (made.node, made.start) == (now.node, now.start)
-                && now.count - made.count <= REQUESTS_REMEMBERED
+                && now.count - made.count <= remembered
                 && !is_forgotten(made.at_ns)
         });
         let facts = |kind| found(kind, node.id(), at_ns).key(key);
@@ -143,15 +157,20 @@ impl OncePerRequestOracle {
         let remembers = |dot: Dot| {
             state.versions().iter().any(|it| {
                 it.dot == dot
-                    || (it.past.contains(dot) && it.past.attempt_entries().len() < ATTEMPTS_REMEMBERED)
+                    || (it.past.contains(dot)
+                        && it.past.attempt_entries().len()
+                            < self.retries_max.map_or(RETRIES_MIN, |max| max as usize))
             })
         };
-        state.versions().iter().filter(|_| state.versions().len() > 1).find_map(|version| {
-            let attempts = self.numbered.get(&version.request)?;
-            let own = attempts.iter().find(|(dot, _)| *dot == version.dot).map_or(0, |(_, number)| *number);
-            let (later, _) = attempts.iter().find(|(dot, number)| *number > own && remembers(*dot))?;
-            Some((version.dot, *later))
-        })
+        state.versions().iter().filter(|it| state.versions().len() > 1 && !it.has_expired()).find_map(
+            |version| {
+                let attempts = self.numbered.get(&version.request)?;
+                let own =
+                    attempts.iter().find(|(dot, _)| *dot == version.dot).map_or(0, |(_, number)| *number);
+                let (later, _) = attempts.iter().find(|(dot, number)| *number > own && remembers(*dot))?;
+                Some((version.dot, *later))
+            },
+        )
     }
 
     /// Returns whether `request` was done twice because its client had repeated it.

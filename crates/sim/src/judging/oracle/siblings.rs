@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::{ViolationKind, WriteId};
 use cartwheel_core::Key;
-use cartwheel_core::internal::Change;
+use cartwheel_core::internal::{Change, first_lane};
 use cartwheel_core::version::{Actor, Dot, Siblings, Version, VersionVector};
 
 use super::contexts::ContextOracle;
@@ -47,13 +47,17 @@ impl SiblingOracle {
         let is_parent = |actor| before.versions().iter().any(|version| version.dot.actor == actor);
         let keeps_older = |pruned: Actor| {
             let of_store = past.entries().iter().filter(|kept| kept.actor.store == pruned.store);
-            of_store.map(|kept| kept.actor).any(|kept| kept < pruned && !is_parent(kept))
+            of_store
+                .map(|kept| kept.actor)
+                .any(|kept| first_lane(kept) < first_lane(pruned) && !is_parent(kept))
         };
         // In a bucket with one value, a write also replaces versions that are not in its context.
         let replaced = before.versions().iter().filter(|version| past.contains(version.dot));
         let known = context.entries().iter().chain(replaced.flat_map(|version| version.past.entries()));
         let keeps_newer = |pruned: Actor| {
-            past.entries().iter().any(|kept| kept.actor.store == pruned.store && kept.actor > pruned)
+            past.entries()
+                .iter()
+                .any(|kept| kept.actor.store == pruned.store && first_lane(kept.actor) > first_lane(pruned))
         };
         let is_pruned =
             |dot: &&Dot| !past.contains(**dot) && keeps_newer(dot.actor) && !keeps_older(dot.actor);

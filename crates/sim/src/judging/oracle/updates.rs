@@ -26,8 +26,16 @@ impl Oracle {
         before: &Siblings,
         change: &Change,
     ) {
+        if let Update::CoordinateWithin { coordinate, .. } | Update::KeepingNames(coordinate) = update {
+            return self.on_update(snapshot, node, key, coordinate, before, change);
+        }
+        if update.write().is_some() {
+            self.once_per_request.on_put_applied(node.id());
+        }
+        self.growth.on_update((snapshot.at_ns, node), key, update, (before, change), &mut self.findings);
         match update {
             _ if self.ledger.judges(key) => {
+                self.ledger.on_update(snapshot, node.id(), key, update, before);
                 self.facts.hint_room.on_update(node, change);
                 return self.listing.on_key_changed(key, || snapshot.disk(node.id()).read(key));
             }
@@ -44,8 +52,8 @@ impl Oracle {
                     change,
                 );
             }
-            Update::CoordinateWithin { coordinate, .. } => {
-                return self.on_update(snapshot, node, key, coordinate, before, change);
+            Update::CoordinateWithin { .. } | Update::KeepingNames(_) => {
+                unreachable!("the update is unwrapped")
             }
             Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => {
                 let (truth, at) = (snapshot.truth, (snapshot.at_ns, node));
@@ -80,9 +88,8 @@ impl Oracle {
             let incoming_writes =
                 incoming_writes(snapshot.truth, update).into_iter().chain(snapshot.truth.of_siblings(before));
             self.undo.on_update((snapshot, node), key, incoming_writes, &change.siblings, &mut self.findings);
-        } else {
-            self.check_attempts(snapshot, node, key, &change.siblings);
         }
+        self.check_attempts(snapshot, node, key, &change.siblings);
         self.listing.on_key_changed(key, || snapshot.disk(node.id()).read(key));
         let is_done_twice = |version: &Version| {
             self.once_per_request.is_excused(snapshot.truth.own_request(version.request, &version.value))
@@ -205,8 +212,11 @@ impl Oracle {
             .find(is_own)
             .map(|version| version.dot);
         let issued = IssuedDot { at_ns: snapshot.at_ns, node, key, dot, request };
-        self.dots.on_dot_issued(issued, &mut self.findings);
-        if let number @ 1.. = write.context.0.attempt_of(write.request) {
+        let may_skip = matches!(write.value, WriteContent::Changed(_)) && dot.counter == write.written_at.0;
+        self.dots.on_dot_issued(issued, may_skip, &mut self.findings);
+        if let (WriteContent::Value(_), number @ 1..) =
+            (&write.value, write.context.0.attempt_of(write.request))
+        {
             self.once_per_request.on_numbered_attempt(request, dot, number);
         }
         let id = snapshot.truth.of_request(request);
@@ -236,7 +246,7 @@ impl Oracle {
             },
             // A change of a data type replaces the value that the coordinator holds, even an unseen one.
             (WriteContent::Changed(_), Some(version)) => {
-                self.data_types.on_dot_issued(request, dot);
+                self.data_types.on_dot_issued(request, write, before, version);
                 if let Some(lineage) = &mut self.data_types.lineage {
                     // The context of a change carries the microsecond before its coordinator's time.
                     lineage.on_version(before, version, WallTime(write.context.0.latest().0 + 1));

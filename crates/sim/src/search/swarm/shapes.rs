@@ -124,7 +124,7 @@ pub(super) fn keep_harmless_faults(scenario: &mut Scenario) {
 }
 
 /// Lets many clients write `keys` keys for a short time, with fast links and disks.
-fn write_busily(scenario: &mut Scenario, duration: Span, keys: u32, rate: f64) {
+pub(super) fn write_busily(scenario: &mut Scenario, duration: Span, keys: u32, rate: f64) {
     scenario.duration = duration;
     scenario.fault.retain(|fault| fault.at() < duration);
     let workload = &mut scenario.workload;

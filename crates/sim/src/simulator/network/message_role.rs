@@ -1,7 +1,7 @@
 //! Classifies messages, to derive their random numbers.
 
 use cartwheel_core::id::OpId;
-use cartwheel_core::internal::Message;
+use cartwheel_core::internal::{LeaseMessage, Message};
 use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::message::{
     AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaMessage,
@@ -41,6 +41,8 @@ pub fn classify(message: &Message) -> (u8, Role) {
         Message::Swim(_) => (70, Role::OneWay),
         Message::Coverage(ListingMessage::Ask { op, .. }) => (80, Role::Request(*op, Subject::NONE)),
         Message::Coverage(ListingMessage::Answer { op, .. }) => (81, Role::FinalReply(*op)),
+        Message::Lease(LeaseMessage::Ask { .. }) => (90, Role::OneWay),
+        Message::Lease(LeaseMessage::Grant { .. }) => (91, Role::OneWay),
     }
 }
 

@@ -111,7 +111,7 @@ impl Disk {
             removals: Removals::default(),
             is_sound: true,
             has_lied: false,
-            limits: Limits::of(&DiskSpec::default()),
+            limits: Limits::of(&DiskSpec::default(), cartwheel_core::internal::Limits::DEFAULT),
             cluster: None,
         }
     }

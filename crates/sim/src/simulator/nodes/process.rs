@@ -79,7 +79,7 @@ impl Process {
             node: None,
             exists: node.index() < scenario.cluster.nodes,
             disk: Disk::new(StoreId(store_ids.bits()), scenario.cluster.partitions)
-                .with_limits(Limits::of(&scenario.disk)),
+                .with_limits(Limits::of(&scenario.disk, scenario.further.cluster.record_limits())),
             clock: Clock {
                 offset_us: clock.between(0, 2 * offset_max) as i64 - offset_max as i64,
                 drift_ppb: clock.between(0, 2 * drift_max) as i64 - drift_max as i64,
@@ -182,6 +182,8 @@ pub(crate) fn config(scenario: &Scenario, ring: Ring) -> NodeConfig {
     } = scenario.further.cluster;
     let mut config = NodeConfig::from(base_config(scenario, ring));
     config.fallbacks_fill_reads = fallbacks_fill_reads.unwrap_or(config.fallbacks_fill_reads);
+    config.request_memory_max =
+        scenario.further.cluster.puts_remembered_max.unwrap_or(config.request_memory_max);
     config.founding_wait = founding_wait.map_or(config.founding_wait, Span::duration);
     if let Some(wait) = storage_wait_max {
         config.storage_wait_max = (!wait.is_zero()).then(|| wait.duration());

@@ -477,7 +477,12 @@ impl Clients {
                 let ttl = self.expiry.ttl_of(request.0 as u64 + client as u64);
                 ClientOp::Update {
                     op: op.clone(),
-                    context: context.clone(),
+                    context: match (context, pending.attempt_number.unwrap_or(0)) {
+                        (context, 0) => context.clone(),
+                        (context, number) => {
+                            Some(context.clone().unwrap_or_default().with_attempt(request, number))
+                        }
+                    },
                     options: WriteOptions { ttl, ..write_options },
                 }
             }

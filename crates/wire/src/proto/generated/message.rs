@@ -3,7 +3,7 @@
 /// Each frame between two nodes contains one envelope.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Envelope {
-    #[prost(oneof = "envelope::Conversation", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "envelope::Conversation", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
     pub conversation: ::core::option::Option<envelope::Conversation>,
 }
 /// Nested message and enum types in `Envelope`.
@@ -27,6 +27,26 @@ pub mod envelope {
         Swim(::prost::bytes::Bytes),
         #[prost(message, tag = "8")]
         Listing(super::Listing),
+        #[prost(message, tag = "9")]
+        Lease(super::Lease),
+    }
+}
+/// A node asks whether it has missed a write. The grant has the `op` of the request.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Lease {
+    #[prost(fixed64, tag = "1")]
+    pub op: u64,
+    #[prost(oneof = "lease::Body", tags = "2, 3")]
+    pub body: ::core::option::Option<lease::Body>,
+}
+/// Nested message and enum types in `Lease`.
+pub mod lease {
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Body {
+        #[prost(message, tag = "2")]
+        Ask(()),
+        #[prost(message, tag = "3")]
+        Grant(()),
     }
 }
 /// A coordinator reads from a replica or writes to it. The reply has the `op` of the request.

@@ -47,7 +47,8 @@ impl DataTypeOracle {
         for (change, _) in truth.changes() {
             let is_settled = change.is_acked
                 && settled.contains(&change.request)
-                && !self.destroyed.contains(&change.request);
+                && !self.destroyed.contains(&change.request)
+                && !self.is_repeated_increment(change);
             obsolete.changes.extend(is_settled.then_some(change.request));
             match effect(&change.op) {
                 Some(Effect::Count(path, amount)) if is_settled => {
@@ -82,7 +83,7 @@ impl DataTypeOracle {
     /// Takes the changes that one element needs out of `obsolete`.
     fn keep_element(&self, adds: &[&Change], removes: &[&Change], obsolete: &mut BTreeSet<RequestId>) {
         let old: Vec<&Change> = adds.iter().copied().filter(|add| obsolete.contains(&add.request)).collect();
-        let unseen = old.iter().rfind(|add| !self.must_be_absent(&[add], removes));
+        let unseen = old.iter().rfind(|add| !self.is_removed(add, removes));
         old.iter().rev().take(2).chain(unseen).for_each(|add| _ = obsolete.remove(&add.request));
         let kept: Vec<&Change> =
             adds.iter().copied().filter(|add| !obsolete.contains(&add.request)).collect();
@@ -92,8 +93,30 @@ impl DataTypeOracle {
         }
     }
 
+    fn is_removed(&self, add: &Change, removes: &[&Change]) -> bool {
+        self.dots(add).all(|dot| removes.iter().any(|remove| remove.is_acked && has_seen(remove, dot)))
+    }
+
+    /// Notes which retries may count again, because that depends on changes that the run is about to forget.
+    pub fn note_recounts(&mut self, truth: &Truth) {
+        let changes = || truth.changes().iter().map(|(change, _)| change);
+        let keys: BTreeSet<usize> =
+            changes().filter(|it| self.is_repeated_increment(it)).map(|it| it.key).collect();
+        for key in keys {
+            let (history, executions) =
+                self.history(changes().filter(|change| change.key == key), |_, _| true);
+            let recounts = self
+                .recounts(&history, &executions)
+                .map(|id| (executions[id].0.request, executions[id].1.dot));
+            for (request, dot) in recounts.collect::<Vec<_>>() {
+                let all = self.executions.get_mut(&request).into_iter().flatten();
+                all.filter(|execution| execution.dot == dot)
+                    .for_each(|execution| execution.may_count_again = true);
+            }
+        }
+    }
+
     pub fn forget(&mut self, changes: &BTreeSet<RequestId>) {
-        self.dots.retain(|request, _| !changes.contains(request));
-        self.spans.retain(|request, _| !changes.contains(request));
+        self.executions.retain(|request, _| !changes.contains(request));
     }
 }

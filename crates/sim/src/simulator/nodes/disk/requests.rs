@@ -23,7 +23,7 @@ use super::Disk;
 use crate::scenario::DiskSpec;
 use crate::simulator::clients::listings::indexer;
 
-/// The sizes that [`DiskSpec`] sets.
+/// The sizes that a scenario sets.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     pub(super) update_bytes: usize,
@@ -31,11 +31,13 @@ pub struct Limits {
     vector_entries_max: usize,
     page_bytes_max: u64,
     scanned_entries_max: usize,
+    pub of_records: cartwheel_core::internal::Limits,
 }
 
 impl Limits {
-    pub fn of(spec: &DiskSpec) -> Self {
+    pub fn of(spec: &DiskSpec, of_records: cartwheel_core::internal::Limits) -> Self {
         Self {
+            of_records,
             update_bytes: spec.update_bytes as usize,
             record_bytes_max: spec.record_bytes_max as usize,
             vector_entries_max: spec.vector_entries_max as usize,
@@ -135,7 +137,7 @@ impl Disk {
         if self.is_damaged(key) && !matches!(update, Update::Salvage { .. }) {
             return Err(StorageError::Corrupt);
         }
-        match update.apply(self.records.get(key)) {
+        match update.apply_within(self.records.get(key), &self.limits.of_records) {
             Ok((Some(after), _)) if !self.limits.allow(&after) => Err(StorageError::Failed),
             Ok((after, change)) => {
                 self.store(ticket, key, after);

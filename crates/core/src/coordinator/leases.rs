@@ -1,0 +1,122 @@
+//! Tells a node whether it is caught up, so that it can change a data type without reading the key first.
+//!
+//! A change builds on the coordinator's copy. If that copy has missed a delete, the counts and the elements that only grow come back.
+//! A read before each change would prevent this, but would cost a round trip. So a node that changes data types asks all members for
+//! a *lease*. A member grants it if it owes the node nothing. Until the lease ends, the member acknowledges no delete that the node has
+//! not stored. A node that has the leases of all members has therefore stored every acknowledged delete.
+//!
+//! A start, a pause or a partition needs no rule of its own: the leases run out.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use core::time::Duration;
+
+use crate::cx::Cx;
+use crate::id::{NodeId, OpId};
+use crate::internal::Message;
+use crate::membership::Feature;
+use crate::time::Instant;
+
+/// The request for a lease, and its answer. A member that does not grant the lease stays silent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum LeaseMessage {
+    Ask { op: OpId },
+    Grant { op: OpId },
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Leases {
+    round: Option<Round>,
+    /// This node is caught up until this time.
+    held_until: Instant,
+    /// This is true if the last round that has ended lacked a grant.
+    has_failed: bool,
+    /// The end of the last lease that each peer may have got from this node.
+    granted_until: BTreeMap<NodeId, Instant>,
+    /// The peers that have missed a delete of this node, each with the time by which the holder of its hint has stopped granting.
+    refused_until: BTreeMap<NodeId, Instant>,
+}
+
+#[derive(Debug)]
+struct Round {
+    op: OpId,
+    began_at: Instant,
+    unanswered: BTreeSet<NodeId>,
+}
+
+/// Returns how long a granting node honours a lease. The holder asks again after half of that time.
+fn term(cx: &Cx) -> Duration {
+    2 * cx.env.config.replica_timeout
+}
+
+impl Leases {
+    /// Asks all members for a new lease, unless this node has just done so.
+    pub fn renew(cx: &mut Cx) {
+        let is_due = |round: &Round| cx.time().since(round.began_at) >= term(cx) / 2;
+        // Without hints, no member knows what another one has missed.
+        if !cx.env.leases.round.as_ref().is_none_or(is_due)
+            || !cx.env.config.healing.hints
+            || !cx.env.cluster.has_feature(Feature::Leases)
+        {
+            return;
+        }
+        let op = cx.next_op();
+        let me = cx.me();
+        let peers: BTreeSet<NodeId> = cx.env.cluster.active().filter(|member| *member != me).collect();
+        for &peer in &peers {
+            cx.send(peer, Message::Lease(LeaseMessage::Ask { op }));
+        }
+        let round = Round { op, began_at: cx.time(), unanswered: peers };
+        let last = cx.env.leases.round.replace(round);
+        cx.env.leases.has_failed = last.is_some_and(|round| !round.unanswered.is_empty());
+        Self::on_grant(cx, me, op);
+    }
+
+    pub fn on_grant(cx: &mut Cx, from: NodeId, op: OpId) {
+        // The holder gives up a quarter of the term, because the clocks of two nodes run at different rates.
+        let usable = term(cx) * 3 / 4;
+        let leases = &mut cx.env.leases;
+        let Some(round) = leases.round.as_mut().filter(|round| round.op == op) else { return };
+        round.unanswered.remove(&from);
+        if round.unanswered.is_empty() {
+            leases.held_until = round.began_at + usable;
+            leases.has_failed = false;
+        }
+    }
+
+    pub fn is_caught_up(&self, now: Instant) -> bool {
+        now < self.held_until
+    }
+
+    /// Returns whether a member may have writes that this node will not get soon.
+    pub fn is_out_of_touch(&self) -> bool {
+        self.has_failed
+    }
+
+    /// `has_open_delete` says whether this node has acknowledged a delete, or is about to, that `from` has not stored yet.
+    pub fn on_ask(cx: &mut Cx, from: NodeId, op: OpId, has_open_delete: bool) {
+        let now = cx.time();
+        let end = now + term(cx);
+        let leases = &mut cx.env.leases;
+        leases.granted_until.retain(|_, until| now < *until);
+        leases.refused_until.retain(|_, until| now < *until);
+        if cx.env.hint_totals.has_hints(from) || leases.refused_until.contains_key(&from) {
+            return;
+        }
+        // Further deletes wait even if this request fails. Otherwise steady deletes would let none succeed.
+        leases.granted_until.insert(from, end);
+        if !has_open_delete {
+            cx.send(from, Message::Lease(LeaseMessage::Grant { op }));
+        }
+    }
+
+    /// Returns the time until which `peer` may rely on this node.
+    pub fn granted_until(&self, peer: NodeId) -> Instant {
+        self.granted_until.get(&peer).copied().unwrap_or_default()
+    }
+
+    /// Records that a delete has ended without `peer`. The node with the hint may have granted a lease just before it got that.
+    pub fn on_missed_delete(cx: &mut Cx, peer: NodeId) {
+        let until = cx.time() + term(cx);
+        cx.env.leases.refused_until.insert(peer, until);
+    }
+}

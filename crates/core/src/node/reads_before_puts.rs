@@ -1,0 +1,125 @@
+//! Runs the puts that [begin with a get](crate::coordinator::ConditionalPut).
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+
+use super::Machines;
+use crate::boundary::{Answer, ClientError, Condition, QuorumKind, ReadOptions};
+use crate::coordinator::quorum::GetNeeds;
+use crate::coordinator::{
+    Caller, CheckedPut, ConditionalPut, GetCaller, LeaseMessage, Leases, PutRequest, ReadPurpose,
+    answer_caller,
+};
+use crate::cx::Cx;
+use crate::id::NodeId;
+use crate::pending_storage::Waiter;
+use crate::replica::WriteContent;
+use crate::time::Instant;
+
+impl Machines {
+    /// Coordinates a put on this node. A home that may be behind reads the key before it changes a data type.
+    pub(super) fn coordinate(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
+        if matches!(put.write.value, WriteContent::Changed(_)) {
+            Leases::renew(cx);
+            if !cx.env.leases.is_caught_up(cx.time()) && cx.is_home(&put.key) && !self.puts.knows(&put) {
+                // The put goes on without the read if it must, so most of its time stays for that.
+                let give_up_at = cx.time() + put.expires_at.since(cx.time()) / 4;
+                let waiting = ConditionalPut::new(caller, ReadPurpose::CatchUp, put.clone());
+                if self.read_for_put(cx, waiting, give_up_at).is_ok() {
+                    return;
+                }
+            }
+        }
+        self.puts.start(cx, caller, put);
+    }
+
+    pub(super) fn on_lease(&mut self, cx: &mut Cx, from: NodeId, message: LeaseMessage) {
+        match message {
+            LeaseMessage::Ask { op } => {
+                Leases::on_ask(cx, from, op, self.puts.has_open_delete(cx.me(), from))
+            }
+            LeaseMessage::Grant { op } => Leases::on_grant(cx, from, op),
+        }
+    }
+
+    /// Reads the key of a change that the local data type has refused, and then applies the change again.
+    pub(super) fn read_for_refused_put(&mut self, cx: &mut Cx, caller: Caller, put: &PutRequest) {
+        let waiting = ConditionalPut::new(caller, ReadPurpose::Refused, put.clone());
+        if let Err(error) = self.read_for_put(cx, waiting, put.expires_at) {
+            self.fail_unread_change(cx, caller, put, error);
+        }
+    }
+
+    /// Without the get, "no such element" could be wrong, and the client would take its remove for needless.
+    fn fail_unread_change(&self, cx: &mut Cx, caller: Caller, put: &PutRequest, error: ClientError) {
+        let error = if self.puts.knows(put) { put.timeout() } else { put.unless_in_doubt(error) };
+        answer_caller(cx, caller, Err(error));
+    }
+
+    /// Starts the get that must come before a put. It uses the default R.
+    pub(super) fn read_for_put(
+        &mut self,
+        cx: &mut Cx,
+        put: ConditionalPut,
+        expires_at: Instant,
+    ) -> Result<(), ClientError> {
+        let key = put.put.key.clone();
+        // While N is being raised, a get has fewer homes than a put.
+        let n = put.put.needs.n.min(cx.props_of_get(&key).n);
+        let options = ReadOptions { n: Some(n), ..ReadOptions::default() };
+        let needs = GetNeeds::of(&options, &cx.props_of_get(&key))?;
+        self.gets.admit(cx, &key, needs.needs)?;
+        self.gets.start(cx, GetCaller::Condition(Box::new(put)), key, needs, expires_at);
+        Ok(())
+    }
+
+    pub(super) fn on_put_checked(&mut self, cx: &mut Cx, checked: CheckedPut) {
+        let Some((conditional, result)) = checked else { return };
+        let ConditionalPut { caller, purpose, put, is_done } = *conditional;
+        match (purpose, result) {
+            (ReadPurpose::Condition(_), Ok(_)) if is_done => self.coordinate_or_forward(cx, caller, put),
+            (ReadPurpose::Condition(condition), Ok(read)) => self.put_if(cx, caller, put, &condition, read),
+            (ReadPurpose::Condition(_), Err(error)) => answer_caller(cx, caller, Err(error)),
+            (ReadPurpose::Refused | ReadPurpose::CatchUp, Ok(read)) => {
+                // Only a whole state may be merged.
+                if read.seen.is_none() && !read.siblings.is_empty() {
+                    cx.merge(put.key.clone(), read.siblings, None, Waiter::Ignored);
+                }
+                self.puts.start(cx, caller, PutRequest { has_read: true, ..put });
+            }
+            (ReadPurpose::Refused, Err(error)) => self.fail_unread_change(cx, caller, &put, error),
+            (ReadPurpose::CatchUp, Err(_)) => self.change_without_read(cx, caller, put),
+        }
+    }
+
+    fn put_if(
+        &mut self,
+        cx: &mut Cx,
+        caller: Caller,
+        mut put: PutRequest,
+        condition: &Condition,
+        read: Answer,
+    ) {
+        // The write must be later than everything that the get has found.
+        let write = Arc::make_mut(&mut put.write);
+        write.written_at = write.written_at.max(read.context().write_time(cx.now.wall));
+        match condition.unmet(&read.expired(|| cx.cluster_time().for_reads)) {
+            None => self.coordinate_or_forward(cx, caller, put),
+            Some(unmet) => answer_caller(cx, caller, Err(ClientError::Unfit(unmet))),
+        }
+    }
+
+    /// Applies a change to a copy that may be old, unless the change is bound to fail. Its client would repeat it elsewhere, and
+    /// this node could not tell the others for a long time that it has done it too.
+    fn change_without_read(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
+        let reachable =
+            cx.env.cluster.active().filter(|member| !cx.env.liveness.ignores_pings(*member)).count();
+        match u8::try_from(reachable) {
+            Ok(got) if got < put.needs.total => {
+                let error = ClientError::QuorumUnmet { quorum: QuorumKind::W, needed: put.needs.total, got };
+                answer_caller(cx, caller, Err(error));
+            }
+            _ => self.puts.start(cx, caller, put),
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! Changes data types at nodes that have missed a delete, or another node's attempt of an increment.
+
+use cartwheel_core::datatype::{MergedValue, Op, REQUESTS_MAX, State};
+use cartwheel_core::id::CallId;
+use cartwheel_core::internal::Message;
+use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::{ClientError, ClientOp, Quorum, WriteOptions};
+
+use crate::lab::{TestCluster, key};
+use crate::{LONG, SHORT};
+
+fn increment_with(cluster: &mut TestCluster, node: u64, request: u128, amount: i64, w: Quorum) -> CallId {
+    let options = WriteOptions { w, ..WriteOptions::default() };
+    cluster.ask(node, request, ClientOp::Update { op: Op::Counter(amount), context: None, options })
+}
+
+fn increment(cluster: &mut TestCluster, node: u64, amount: i64) {
+    let call = increment_with(cluster, node, amount as u128, amount, Quorum::Default);
+    assert!(cluster.reply(call).is_some_and(Result::is_ok), "{:?}", cluster.reply(call));
+}
+
+fn delete(cluster: &mut TestCluster, node: u64) -> CallId {
+    let read = cluster.get(node, Quorum::Default);
+    let context = cluster.reply(read).unwrap().as_ref().unwrap().context();
+    cluster.delete_key(node, key(), context)
+}
+
+fn sum(cluster: &mut TestCluster) -> i128 {
+    let read = cluster.get(1, Quorum::All);
+    let value = MergedValue::of_any(&cluster.reply(read).unwrap().as_ref().unwrap().siblings).unwrap();
+    let State::Counter(counter) = value.state() else { panic!("{value:?}") };
+    counter.value()
+}
+
+fn settled_cluster(nodes: u64) -> TestCluster {
+    let mut cluster = TestCluster::new(nodes);
+    cluster.advance(LONG);
+    cluster
+}
+
+fn is_write_to_n3(_: u64, to: u64, message: &Message) -> bool {
+    to == 3 && matches!(message, Message::Replica(ReplicaMessage::Write { .. }))
+}
+
+#[test]
+fn a_home_that_has_missed_a_delete_reads_before_it_counts() {
+    for nodes in [3, 5] {
+        let mut cluster = settled_cluster(nodes);
+        increment(&mut cluster, 3, 1);
+        cluster.is_delayed = is_write_to_n3;
+        let deleted = delete(&mut cluster, 1);
+        cluster.advance(LONG);
+        assert!(cluster.reply(deleted).unwrap().is_ok());
+        increment(&mut cluster, 3, 10);
+        increment(&mut cluster, 3, 100);
+        cluster.end_delays();
+        assert_eq!(sum(&mut cluster), 110, "{nodes} nodes");
+    }
+}
+
+#[test]
+fn a_node_with_leases_does_not_read_and_a_delete_waits_for_it() {
+    let mut cluster = settled_cluster(3);
+    increment(&mut cluster, 3, 1);
+    cluster.is_delayed = |_, _, message| {
+        matches!(message, Message::Replica(ReplicaMessage::Read { .. } | ReplicaMessage::ReadDigest { .. }))
+    };
+    increment(&mut cluster, 3, 2);
+    assert!(cluster.delayed.is_empty());
+
+    cluster.is_delayed = is_write_to_n3;
+    let deleted = delete(&mut cluster, 1);
+    assert!(cluster.reply(deleted).is_none());
+    cluster.end_delays();
+    assert!(cluster.reply(deleted).unwrap().is_ok());
+}
+
+#[test]
+fn a_delete_waits_no_longer_than_the_lease_nor_than_its_client() {
+    for (timeout, wait) in [(None, 2 * SHORT), (Some(SHORT), std::time::Duration::ZERO)] {
+        let mut cluster = settled_cluster(3);
+        increment(&mut cluster, 3, 1);
+        cluster.cut.insert(3);
+        cluster.timeout = timeout;
+        let deleted = delete(&mut cluster, 1);
+        cluster.advance(wait);
+        assert!(cluster.reply(deleted).is_some_and(Result::is_ok), "{timeout:?}");
+    }
+}
+
+#[test]
+fn a_node_that_is_cut_off_counts_only_what_it_can_acknowledge() {
+    let mut cluster = settled_cluster(3);
+    cluster.cut.insert(3);
+    cluster.advance(LONG);
+    let calls = [(1, Quorum::One), (10, Quorum::Default)]
+        .map(|(amount, w)| increment_with(&mut cluster, 3, amount as u128, amount, w));
+    cluster.advance(SHORT);
+    assert!(cluster.reply(calls[0]).is_some_and(Result::is_ok));
+    assert!(matches!(cluster.reply(calls[1]), Some(Err(ClientError::QuorumUnmet { .. }))));
+    cluster.cut.clear();
+    cluster.advance(LONG);
+    assert_eq!(sum(&mut cluster), 1);
+}
+
+#[test]
+fn a_retry_without_a_number_counts_once_after_many_increments_beside_a_partition() {
+    const AMOUNT: i64 = 1 << 32;
+    let mut cluster = settled_cluster(3);
+    increment(&mut cluster, 3, 1);
+    cluster.cut.insert(3);
+    increment_with(&mut cluster, 3, AMOUNT as u128, AMOUNT, Quorum::Default);
+    increment(&mut cluster, 1, AMOUNT);
+    let last = 2 * REQUESTS_MAX as i64;
+    for amount in 2..=last {
+        cluster.advance(SHORT / 30);
+        increment(&mut cluster, 1, amount);
+    }
+    cluster.cut.clear();
+    cluster.advance(LONG);
+    assert_eq!(sum(&mut cluster), (AMOUNT + (1..=last).sum::<i64>()).into());
+}

@@ -1,0 +1,149 @@
+//! Checks the promise `Bounded`: the metadata of a key grows only with the starts of nodes, however often the key is written,
+//! deleted, expired or retried.
+//!
+//! - A node gives a key a new actor only after it has started, or has been without a record of the key.
+//! - A past remembers a limited number of retries.
+//!
+//! The tests of `crates/spec` measure the bytes that follow from this.
+
+use cartwheel_check::ViolationKind;
+use cartwheel_core::Key;
+use cartwheel_core::internal::{Change, RETRIES_MIN, Update, first_lane};
+use cartwheel_core::version::{Actor, Siblings};
+
+use super::findings::found;
+use super::{Findings, Promise, seconds};
+use crate::internal::Scenario;
+use crate::node_index::NodeIndex;
+use crate::simulator::lookup::Lookup;
+
+/// The default of `past_entries_max` on real nodes.
+const PAST_ENTRIES: usize = 256;
+
+#[derive(Debug, Default)]
+pub struct GrowthOracle {
+    /// The actor of each node's last write of a key, for as long as the node has had the record.
+    actors: Lookup<(NodeIndex, Key), Option<Actor>>,
+    retries_max: usize,
+}
+
+impl GrowthOracle {
+    pub fn new(scenario: &Scenario) -> Self {
+        let room = (PAST_ENTRIES.max(scenario.cluster.past_entries_max as usize) / 2).max(RETRIES_MIN);
+        let retries_max = room.min(scenario.further.cluster.record_limits().retries_max);
+        Self { actors: Lookup::default(), retries_max }
+    }
+
+    pub fn on_record_lost(&mut self, node: NodeIndex, key: &Key) {
+        if let Some(actor) = self.actors.get_mut(&(node, key.clone())) {
+            *actor = None;
+        }
+    }
+
+    pub fn on_update(
+        &mut self,
+        (at_ns, node): (u64, NodeIndex),
+        key: &Key,
+        update: &Update,
+        (before, change): (&Siblings, &Change),
+        findings: &mut Findings,
+    ) {
+        if before.is_empty() || matches!(update, Update::Salvage { .. }) {
+            self.on_record_lost(node, key);
+        }
+        let is_new = |dot: &_| update.write().is_some() && !before.context().0.contains(*dot);
+        let Some(dot) = change.dot.filter(is_new) else { return };
+        findings.count(Promise::Bounded, 1);
+        let mut report = |what: String| {
+            let facts = found(ViolationKind::Other, node.id(), at_ns).key(key);
+            findings
+                .add(Promise::Bounded, facts, || format!("{node} wrote {key} at {} {what}", seconds(at_ns)));
+        };
+
+        let actor = first_lane(dot.actor);
+        let last = self.actors.get_or_insert_with((node, key.clone()), || None).replace(actor);
+        if let Some(last) =
+            last.filter(|last| *last != actor && (last.store, last.boot) == (actor.store, actor.boot))
+        {
+            report(format!(
+                "as the new actor {actor}, although it has had {last} and the record since its start"
+            ));
+        }
+
+        let version = change.siblings.versions().iter().find(|version| version.dot == dot);
+        let retries = version.map_or(0, |version| version.past.attempt_entries().len());
+        if retries > self.retries_max {
+            report(format!(
+                "with {retries} retries in its past, although {} are the limit",
+                self.retries_max
+            ));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use cartwheel_core::id::RequestId;
+    use cartwheel_core::internal::Record;
+    use cartwheel_core::replica::Write;
+    use cartwheel_core::time::WallTime;
+    use cartwheel_core::version::{Context, Expiry, Policy, Value};
+
+    use super::*;
+    use crate::judging::oracle::test_history::{dot, key};
+
+    /// Lets a node write twice. `between` changes its record in the meantime, and returns the boot of the second write.
+    fn violations(between: fn(&mut Record) -> u64) -> usize {
+        let mut oracle = GrowthOracle::default();
+        let mut findings = Findings::default();
+        let mut record = Record::default();
+        for sequence in [1, 2] {
+            let boot = if sequence == 1 { 1 } else { between(&mut record) };
+            let write = Write {
+                request: RequestId(sequence.into()),
+                context: Context::EMPTY,
+                value: Value::Tombstone.into(),
+                written_at: WallTime(0),
+                expiry: Expiry::NEVER,
+            };
+            let update = Update::Coordinate {
+                write: Arc::new(write),
+                made: None,
+                mint: Actor { boot, sequence, ..dot(1, 1).actor },
+                continuous_since: boot,
+                past_entries_max: 256,
+                owed: None,
+                policy: Policy::KeepSiblings,
+                flaw: None,
+            };
+            let (after, change) = update.apply(Some(&record)).unwrap();
+            oracle.on_update(
+                (0, NodeIndex::FIRST),
+                &key(),
+                &update,
+                (&record.siblings, &change),
+                &mut findings,
+            );
+            record = after.unwrap();
+        }
+        findings.examples(Promise::Bounded).len()
+    }
+
+    #[test]
+    fn a_new_actor_needs_a_start_or_a_new_record() {
+        assert_eq!(violations(|_| 1), 0);
+        assert_eq!(violations(|_| 2), 0);
+        let drop_record = |record: &mut Record| {
+            *record = Record::default();
+            1
+        };
+        assert_eq!(violations(drop_record), 0);
+        let forget_actor = |record: &mut Record| {
+            record.last_dot = None;
+            1
+        };
+        assert_eq!(violations(forget_actor), 1);
+    }
+}

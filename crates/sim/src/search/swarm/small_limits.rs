@@ -1,0 +1,39 @@
+//! Lowers the limits on what keys and nodes remember, and lets a few runs use one key thousands of times. A short run then reaches
+//! what a real key reaches after years.
+
+use super::shapes::{has_rollback, write_busily};
+use super::{large_values, pick};
+use crate::internal::Scenario;
+use crate::scenario::{KindSpec, Span, TypeSpec};
+use crate::simulator::streams::Stream;
+
+pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut Scenario) {
+    let keys = &mut scenario.further.cluster;
+    keys.counter_names_max = pick(stream, &[None, Some(1), Some(4), Some(16)]);
+    keys.retries_remembered_max = pick(stream, &[None, None, Some(2), Some(8)]);
+    keys.deferred_removes_max = pick(stream, &[None, None, Some(1), Some(4)]);
+    keys.puts_remembered_max = pick(stream, &[None, None, None, Some(8), Some(64)]);
+}
+
+/// The size from which a value is large is part of the formats, so the elements grow instead.
+pub(super) fn draw_large_values(stream: &mut Stream, scenario: &mut Scenario) {
+    let has_elements =
+        matches!(scenario.workload.kind, KindSpec::DataTypes { of: TypeSpec::Set | TypeSpec::Map, .. });
+    if stream.below(8) == 0 && has_elements && is_light(scenario) && scenario.workload.clients <= 8 {
+        large_values::draw(stream, scenario);
+    }
+}
+
+pub(super) fn draw_hot_key(stream: &mut Stream, scenario: &mut Scenario) {
+    let has_data_type = matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
+    let is_drawn = stream.below(if has_data_type { 16 } else { 160 }) == 0;
+    if is_drawn && is_light(scenario) && !has_rollback(scenario) {
+        write_busily(scenario, Span::from_ms(5_000), 1, pick(stream, &[300.0, 600.0]));
+        scenario.workload.buckets = 1;
+    }
+}
+
+/// Returns whether no other draw has made the run costly, or has fitted its load to its disks.
+fn is_light(scenario: &Scenario) -> bool {
+    scenario.disk.device.is_none() && scenario.cluster.nodes <= 12 && scenario.workload.keys <= 150
+}

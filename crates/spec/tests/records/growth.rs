@@ -1,0 +1,31 @@
+//! Bounds the size of a key without content, whatever its history.
+
+use cartwheel_core::internal::Record;
+use cartwheel_wire::{encode_context, encode_record};
+
+/// The encoding of an entry of a version vector takes at most this many bytes.
+const ENTRY_BYTES: usize = 48;
+/// A node needs a few actors between two starts, because siblings that outlive each other cannot share one.
+const ACTORS_PER_START: usize = 6;
+/// A tombstone with its request, its times and its dot.
+const TOMBSTONE_BYTES: usize = 160;
+/// The tombstones of one expired value, and of the delete before it.
+const TOMBSTONES_MAX: usize = 2;
+
+/// `starts` counts how often a node has begun without an actor.
+pub fn check_empty_key(record: &Record, starts: usize, retries_max: usize) -> Result<(), String> {
+    let context_max = ENTRY_BYTES * (ACTORS_PER_START * starts + retries_max);
+    let context_bytes = encode_context(&record.siblings.context()).len();
+    if context_bytes > context_max {
+        return Err(format!("after {starts} starts, the context has {context_bytes} bytes"));
+    }
+    let tombstones = Record {
+        siblings: record.siblings.expired(cartwheel_core::time::WallTime(u64::MAX)),
+        ..record.clone()
+    };
+    let record_bytes = encode_record(&tombstones).unwrap().len();
+    if record_bytes > TOMBSTONES_MAX * (TOMBSTONE_BYTES + context_max) {
+        return Err(format!("after {starts} starts, the record has {record_bytes} bytes"));
+    }
+    Ok(())
+}

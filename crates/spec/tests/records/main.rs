@@ -1,0 +1,93 @@
+//! Compares the real records of one key with the specification, in seeded histories that use all features together.
+//!
+//! `CARTWHEEL_HISTORIES=FROM..TO` selects other seeds for the short histories. A failure is shrunk, and printed as steps.
+
+mod growth;
+mod reading;
+mod requests;
+mod rules;
+mod steps;
+mod world;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use self::steps::{Setup, Step};
+use self::world::{Failure, World};
+
+fn run(setup: &Setup, steps: &[Step]) -> Result<(), (usize, Failure)> {
+    let mut world = World::new(setup.clone());
+    steps.iter().enumerate().try_for_each(|(at, step)| world.play(step).map_err(|failure| (at, failure)))
+}
+
+/// Leaves out ever shorter runs of steps, for as long as the history fails in the same way.
+fn shrink(setup: &Setup, mut steps: Vec<Step>, kind: &str) -> Vec<Step> {
+    const STEPS_PLAYED_MAX: usize = 40_000;
+    let mut played = 0;
+    let mut length = steps.len() / 2;
+    while length > 0 && played < STEPS_PLAYED_MAX {
+        let count_before = steps.len();
+        let mut start = 0;
+        while start + length <= steps.len() && played < STEPS_PLAYED_MAX {
+            let shorter = [&steps[..start], &steps[start + length..]].concat();
+            played += shorter.len();
+            match run(setup, &shorter) {
+                Err((at, failure)) if failure.kind == kind => steps = shorter[..=at].to_vec(),
+                _ => start += length,
+            }
+        }
+        if length > 1 || steps.len() == count_before {
+            length /= 2;
+        }
+    }
+    steps
+}
+
+/// Panics with the shortest example of each kind of failure.
+fn check_all(seeds: Range<u64>, draw: fn(u64) -> (Setup, Vec<Step>)) {
+    const SHRUNK_MAX: usize = 2;
+    let mut failed: BTreeMap<String, Vec<u64>> = BTreeMap::new();
+    for seed in seeds {
+        let (setup, steps) = draw(seed);
+        if let Err((_, failure)) = run(&setup, &steps) {
+            failed.entry(failure.kind).or_default().push(seed);
+        }
+    }
+    let mut report = String::new();
+    for (kind, seeds) in &failed {
+        let shrunk = seeds.iter().take(SHRUNK_MAX).map(|&seed| {
+            let (setup, mut steps) = draw(seed);
+            steps.truncate(run(&setup, &steps).unwrap_err().0 + 1);
+            (seed, shrink(&setup, steps, kind), setup)
+        });
+        let (seed, steps, setup) = shrunk.min_by_key(|(_, steps, _)| steps.len()).unwrap();
+        let text = run(&setup, &steps).unwrap_err().1.text;
+        report += &format!(
+            "{kind}, in {} seeds. Seed {seed}, {} steps: {text}\n  {setup:?}\n",
+            seeds.len(),
+            steps.len()
+        );
+        report.extend(steps.iter().take(40).map(|step| format!("  {step:?}\n")));
+    }
+    assert!(failed.is_empty(), "\n{report}");
+}
+
+#[test]
+fn short_histories_follow_the_specification() {
+    let seeds = std::env::var("CARTWHEEL_HISTORIES").map_or(0..1_500, |text| {
+        let (from, to) = text.split_once("..").expect("CARTWHEEL_HISTORIES must be FROM..TO");
+        from.parse().unwrap()..to.parse().unwrap()
+    });
+    check_all(seeds, steps::short_history);
+}
+
+#[test]
+fn histories_of_3_000_steps_follow_the_specification_and_do_not_grow() {
+    check_all(0..steps::SUBJECTS.len() as u64, |seed| steps::long_history(seed, 3_000));
+}
+
+#[test]
+#[ignore = "slow: the second tier of the tests runs it"]
+fn histories_of_100_000_steps_follow_the_specification_and_do_not_grow() {
+    check_all(0..steps::SUBJECTS.len() as u64, |seed| steps::long_history(seed, 100_000));
+}

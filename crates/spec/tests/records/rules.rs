@@ -1,0 +1,111 @@
+//! Gives an example of each rule of the specification, with the nearest reading that it refuses.
+
+use cartwheel_spec::{Action, Change, History, Id, Reading, Write};
+
+const NOW: u64 = 100;
+
+fn write(history: &mut History, action: Action, after: &[Id], adapt: impl FnOnce(&mut Write)) -> Id {
+    let number = history.writes().len() as u64;
+    let mut write = Write::new(number.into(), action, number).after(after.iter().copied().collect());
+    adapt(&mut write);
+    history.push(write)
+}
+
+fn change(history: &mut History, change: Change, after: &[Id], expires: Option<u64>) -> Id {
+    write(history, Action::Change(Vec::new(), change), after, |write| write.expires = expires)
+}
+
+fn allows(history: &History, elements: &[&str], sum: i128) -> bool {
+    let mut reading = Reading::default();
+    let content = reading.parts.entry(Vec::new()).or_default();
+    content.elements.extend(elements.iter().map(ToString::to_string));
+    content.sum = sum;
+    history.check(&reading, &(NOW..=NOW)).is_empty()
+}
+
+fn allows_values(history: &History, names: &[u128]) -> bool {
+    history.check(&Reading::of_values(names.iter().copied()), &(NOW..=NOW)).is_empty()
+}
+
+#[test]
+fn an_add_wins_over_a_remove_that_has_not_seen_it() {
+    let history = &mut History::default();
+    let first = change(history, Change::Add("milk".into()), &[], None);
+    change(history, Change::Remove("milk".into()), &[first], None);
+    assert!(allows(history, &[], 0) && !allows(history, &["milk"], 0));
+    change(history, Change::Add("milk".into()), &[first], None);
+    assert!(allows(history, &["milk"], 0) && !allows(history, &[], 0));
+}
+
+#[test]
+fn a_deleted_count_returns_only_with_a_change_that_has_missed_the_delete() {
+    let history = &mut History::default();
+    let first = change(history, Change::Count(1), &[], None);
+    let delete = write(history, Action::Delete, &[first], |_| {});
+    change(history, Change::Count(10), &[first, delete], None);
+    assert!(allows(history, &[], 10) && !allows(history, &[], 11));
+    change(history, Change::Count(100), &[first], None);
+    assert!(allows(history, &[], 110) && allows(history, &[], 111) && !allows(history, &[], 11));
+}
+
+#[test]
+fn a_register_shows_the_later_of_concurrent_assignments() {
+    let history = &mut History::default();
+    for value in ["second", "third"] {
+        change(history, Change::Assign(value.into()), &[], None);
+    }
+    assert!(allows(history, &["third"], 0));
+    assert!(!allows(history, &["second"], 0) && !allows(history, &[], 0));
+}
+
+#[test]
+fn a_data_type_lives_on_only_if_it_is_changed_in_time() {
+    for (first_expires, sum) in [(1, 10), (2, 11)] {
+        let history = &mut History::default();
+        let first = change(history, Change::Count(1), &[], Some(first_expires));
+        change(history, Change::Count(10), &[first], None);
+        assert!(allows(history, &[], sum) && !allows(history, &[], 21 - sum));
+    }
+}
+
+#[test]
+fn a_bucket_with_one_value_shows_the_latest() {
+    let history = &mut History::default();
+    write(history, Action::Put, &[], |_| {});
+    write(history, Action::Put, &[], |_| {});
+    assert!(allows_values(history, &[0, 1]) && !allows_values(history, &[1]));
+    history.has_one_value = true;
+    assert!(allows_values(history, &[1]) && !allows_values(history, &[0]));
+}
+
+#[test]
+fn only_a_numbered_retry_takes_its_first_attempt_along() {
+    for attempt in [0, 1] {
+        let history = &mut History::default();
+        write(history, Action::Put, &[], |_| {});
+        let retry = write(history, Action::Put, &[], |write| {
+            write.name = 0;
+            write.attempt = attempt;
+        });
+        write(history, Action::Delete, &[retry], |_| {});
+        assert_eq!(allows_values(history, &[0]), attempt == 0);
+    }
+}
+
+#[test]
+fn an_increment_counts_twice_only_if_its_name_may_be_forgotten() {
+    for (attempt, others, may_count_twice) in [(0, 1, false), (0, 2, true), (1, 2, false)] {
+        let history = &mut History::default();
+        history.names_remembered = 2;
+        change(history, Change::Count(1), &[], None);
+        let retry = write(history, Action::Change(Vec::new(), Change::Count(1)), &[], |write| {
+            write.name = 0;
+            write.attempt = attempt;
+        });
+        for _ in 0..others {
+            change(history, Change::Count(0), &[retry], None);
+        }
+        assert!(allows(history, &[], 1) && !allows(history, &[], 0));
+        assert_eq!(allows(history, &[], 2), may_count_twice);
+    }
+}

@@ -1,0 +1,194 @@
+//! Draws histories. Each step makes sense in any state, so that a shrinker can leave out the others.
+
+use cartwheel_core::datatype::Kind;
+use cartwheel_core::version::Policy;
+use rand_chacha::ChaCha8Rng;
+use rand_core::{Rng, SeedableRng};
+
+pub const HOMES: usize = 3;
+/// The node after the homes stands in for them, and drops its record when it has handed it over.
+pub const FALLBACK: usize = HOMES;
+pub const CLIENTS: usize = 3;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Subject {
+    Values(Policy),
+    DataType(Kind),
+}
+
+pub const SUBJECTS: [Subject; 8] = [
+    Subject::Values(Policy::KeepSiblings),
+    Subject::Values(Policy::OneValue),
+    Subject::Values(Policy::LastWriteWins),
+    Subject::DataType(Kind::Counter),
+    Subject::DataType(Kind::Set),
+    Subject::DataType(Kind::Map),
+    Subject::DataType(Kind::GSet),
+    Subject::DataType(Kind::Hll),
+];
+
+#[derive(Clone, Debug)]
+pub struct Setup {
+    pub subject: Subject,
+    pub names_max: usize,
+    pub retries_max: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Step {
+    /// The client keeps the context for its later writes.
+    Read {
+        client: usize,
+        at: usize,
+    },
+    Write {
+        client: usize,
+        at: usize,
+        what: What,
+        context: Source,
+        ttl: Option<u64>,
+    },
+    /// The client sends its last write again. All clients but the first number their attempts.
+    Retry {
+        client: usize,
+        at: usize,
+    },
+    Sync {
+        from: usize,
+        to: usize,
+    },
+    /// The node turns its expired values into tombstones.
+    Sweep {
+        at: usize,
+    },
+    /// The node lets its tombstones begin to wait for their retention.
+    Stamp {
+        at: usize,
+    },
+    Restart {
+        at: usize,
+    },
+    HandOver,
+    /// All tombstones go, if all nodes agree on them.
+    Reap,
+    /// The nodes that are not away agree, and the key is emptied. The specification then forgets all writes.
+    Empty {
+        by: Ending,
+    },
+    /// The last home stops, or is back. Other nodes take its steps meanwhile.
+    Away(bool),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum What {
+    /// A put, or a change of a data type. The number selects which.
+    Usual(u8),
+    Delete,
+    /// A plain value, even under the key of a data type.
+    Put,
+}
+
+/// The context that a client sends.
+#[derive(Clone, Copy, Debug)]
+pub enum Source {
+    None,
+    LastRead,
+    NewRead,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Ending {
+    Delete,
+    /// The key is left alone after the delete, until all homes have stamped its tombstone.
+    DeleteAndPause,
+    Expiry,
+}
+
+struct Dice {
+    rng: ChaCha8Rng,
+    /// Each history has its own mix of steps, in the order of [`Self::step`].
+    weights: [u64; 11],
+    /// So many writes in four have a time to live.
+    ttl_quarters: u64,
+    last_client: usize,
+}
+
+impl Dice {
+    fn new(seed: u64) -> Self {
+        let weights = [2, 8, 3, 1, 3, 4, 2, 1, 1, 1, 1];
+        Self { rng: ChaCha8Rng::seed_from_u64(seed), weights, ttl_quarters: 1, last_client: 0 }
+    }
+
+    fn below(&mut self, bound: usize) -> usize {
+        (self.rng.next_u64() % bound as u64) as usize
+    }
+
+    fn pick<T: Copy>(&mut self, from: &[T]) -> T {
+        from[self.below(from.len())]
+    }
+
+    fn setup(&mut self, subject: Subject) -> Setup {
+        Setup { subject, names_max: self.pick(&[2, 4, 256]), retries_max: self.pick(&[2, 32, 32]) }
+    }
+
+    fn step(&mut self) -> Step {
+        if self.below(3) == 0 {
+            self.last_client = self.below(CLIENTS);
+        }
+        let client = self.last_client;
+        let at = if self.below(10) == 0 { FALLBACK } else { self.below(HOMES) };
+        let context =
+            self.pick(&[Source::None, Source::None, Source::LastRead, Source::NewRead, Source::NewRead]);
+        let ttl = (self.below(4) < self.ttl_quarters as usize).then(|| self.pick(&[1, 2, 4, 8, 30]));
+        let mut roll = self.rng.next_u64() % self.weights.iter().sum::<u64>();
+        let kind = self.weights.iter().position(|&weight| {
+            let is_hit = roll < weight;
+            roll = roll.saturating_sub(weight);
+            is_hit
+        });
+        match kind {
+            Some(0) => Step::Read { client, at },
+            Some(1) => Step::Write { client, at, what: What::Usual(self.below(256) as u8), context, ttl },
+            Some(2) => Step::Write { client, at, what: What::Delete, context, ttl: None },
+            Some(3) => Step::Write { client, at, what: What::Put, context, ttl },
+            Some(4) => Step::Retry { client, at },
+            Some(5) => Step::Sync { from: self.below(HOMES + 1), to: at },
+            Some(6) => Step::Sweep { at },
+            Some(7) => Step::Stamp { at },
+            Some(8) => Step::Restart { at },
+            Some(9) => Step::HandOver,
+            _ => Step::Reap,
+        }
+    }
+}
+
+/// Returns 40 steps, for which some features are turned off, and others up.
+pub fn short_history(seed: u64) -> (Setup, Vec<Step>) {
+    let mut dice = Dice::new(seed);
+    let subject = dice.pick(&[&SUBJECTS[..6], &[SUBJECTS[0], SUBJECTS[5]], &SUBJECTS].concat());
+    dice.ttl_quarters = dice.pick(&[0, 1, 1, 3]);
+    for at in 2..dice.weights.len() {
+        dice.weights[at] *= dice.pick(&[0, 1, 1, 2]);
+    }
+    (dice.setup(subject), (0..40).map(|_| dice.step()).collect())
+}
+
+/// Returns many short episodes on the same records. Restarts are rare, nothing is reaped, and one home is away for a fifth of the time.
+pub fn long_history(seed: u64, length: usize) -> (Setup, Vec<Step>) {
+    let mut dice = Dice::new(seed);
+    let setup = dice.setup(SUBJECTS[seed as usize % SUBJECTS.len()]);
+    dice.weights[8..].fill(0);
+    let mut steps = Vec::new();
+    for fifth in 1..=5 {
+        steps.extend([Step::Away(fifth == 3), Step::HandOver, Step::Restart { at: dice.below(HOMES) }]);
+        while steps.len() < length * fifth / 5 {
+            dice.ttl_quarters = dice.pick(&[0, 1, 4]);
+            let count = dice.pick(&[2, 10, 10, 60]);
+            steps.extend((0..count).map(|_| dice.step()));
+            steps.push(Step::Empty {
+                by: dice.pick(&[Ending::Delete, Ending::DeleteAndPause, Ending::Expiry]),
+            });
+        }
+    }
+    (setup, steps)
+}

@@ -1,0 +1,297 @@
+//! Plays steps on real records, and tells the specification what each client and node had seen.
+
+use std::sync::Arc;
+
+use cartwheel_core::datatype::Mutation;
+use cartwheel_core::id::{NodeId, RequestId, StoreId};
+use cartwheel_core::internal::{Limits, Record, Stamp, Update};
+use cartwheel_core::replica::{Write, WriteContent};
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value};
+use cartwheel_spec::{Action, Change, History, Seen};
+
+use crate::steps::{CLIENTS, Ending, FALLBACK, HOMES, Setup, Source, Step, Subject, What};
+use crate::{growth, reading, requests};
+
+/// Each step takes a millisecond, from a time in 2026 on.
+const TICK: u64 = 1_000;
+const START: u64 = 1_770_000_000_000_000;
+const TTL_MAX: u64 = 30;
+
+#[derive(Debug)]
+pub struct Failure {
+    /// Failures of one kind probably have one cause.
+    pub kind: String,
+    pub text: String,
+}
+
+#[derive(Clone, Default)]
+struct Node {
+    record: Option<Record>,
+    /// The writes of which the node has heard.
+    knows: Seen,
+    boot: u64,
+}
+
+#[derive(Clone, Default)]
+struct Read {
+    context: Context,
+    seen: Seen,
+}
+
+#[derive(Clone)]
+struct Request {
+    name: u128,
+    action: Action,
+    content: WriteContent,
+    read: Option<Read>,
+    ttl: Option<u64>,
+    retries: u32,
+}
+
+pub struct World {
+    setup: Setup,
+    nodes: [Node; HOMES + 1],
+    reads: [Read; CLIENTS],
+    requests: [Option<Request>; CLIENTS],
+    history: History,
+    now: u64,
+    is_away: bool,
+    /// The number of times that a node has begun to write, after a start or a handover.
+    starts: usize,
+}
+
+impl World {
+    pub fn new(setup: Setup) -> Self {
+        let mut history = History::default();
+        history.has_one_value = matches!(setup.subject, Subject::Values(it) if it != Policy::KeepSiblings);
+        history.names_remembered = setup.names_max;
+        history.retries_remembered = setup.retries_max;
+        Self {
+            setup,
+            nodes: Default::default(),
+            reads: Default::default(),
+            requests: Default::default(),
+            history,
+            now: START,
+            is_away: false,
+            starts: HOMES + 1,
+        }
+    }
+
+    pub fn play(&mut self, step: &Step) -> Result<(), Failure> {
+        self.now += TICK;
+        let is_away = self.is_away;
+        let up = |node: usize| if is_away && node == HOMES - 1 { 0 } else { node };
+        match *step {
+            Step::Read { client, at } => self.reads[client] = self.read(up(at)),
+            Step::Write { client, at, what, context, ttl } => {
+                let read = match context {
+                    Source::None => None,
+                    Source::LastRead => Some(self.reads[client].clone()),
+                    Source::NewRead => Some(self.read(up(at))),
+                };
+                self.requests[client] = Some(self.write(up(at), what, read, ttl));
+            }
+            Step::Retry { client, at } => {
+                let Some(request) = &mut self.requests[client] else { return Ok(()) };
+                request.retries += 1;
+                let request = request.clone();
+                self.execute(up(at), &request, if client > 0 { request.retries } else { 0 });
+            }
+            Step::Sync { from, to } => self.sync(up(from), up(to)),
+            Step::Sweep { at } => self.sweep(up(at)),
+            Step::Stamp { at } => self.stamp(up(at)),
+            Step::Restart { at } => {
+                self.nodes[at].boot += 1;
+                self.starts += 1;
+            }
+            Step::HandOver => {
+                (0..HOMES).for_each(|home| self.sync(FALLBACK, up(home)));
+                self.nodes[FALLBACK] = Node { boot: self.nodes[FALLBACK].boot, ..Node::default() };
+                self.starts += 1;
+            }
+            Step::Reap => self.reap(),
+            Step::Empty { by } => self.empty(by)?,
+            Step::Away(is_away) => {
+                self.empty(Ending::Delete)?;
+                self.is_away = is_away;
+                // The specification has forgotten the writes that the node still has, so it must not build on them.
+                if !is_away {
+                    self.sync(0, HOMES - 1);
+                }
+            }
+        }
+        self.check()
+    }
+
+    fn policy(&self) -> Policy {
+        match self.setup.subject {
+            Subject::Values(policy) => policy,
+            Subject::DataType(_) => Policy::KeepSiblings,
+        }
+    }
+
+    fn state(&self, node: usize) -> Siblings {
+        self.nodes[node].record.as_ref().map(|record| record.siblings.clone()).unwrap_or_default()
+    }
+
+    fn read(&self, at: usize) -> Read {
+        let context = self.state(at).expired(WallTime(self.now)).context();
+        Read { context, seen: self.nodes[at].knows.clone() }
+    }
+
+    fn apply(&mut self, at: usize, update: &Update) {
+        let mut limits = Limits::default();
+        limits.names_max = self.setup.names_max;
+        limits.retries_max = self.setup.retries_max;
+        if let Ok((record, _)) = update.apply_within(self.nodes[at].record.as_ref(), &limits) {
+            self.nodes[at].record = record;
+        }
+    }
+
+    fn sync(&mut self, from: usize, to: usize) {
+        let siblings = self.state(from);
+        if !siblings.is_empty() {
+            self.apply(to, &Update::Merge { siblings, owed: None, policy: self.policy() });
+        }
+        let known = self.nodes[from].knows.clone();
+        self.nodes[to].knows.union_with(&known);
+    }
+
+    fn sweep(&mut self, at: usize) {
+        self.apply(at, &Update::Expire { now: WallTime(self.now), policy: self.policy() });
+    }
+
+    fn stamp(&mut self, at: usize) {
+        let stamp = Stamp::new(self.state(at).digest(), 1, WallTime(u64::MAX / 2));
+        self.apply(at, &Update::Stamp { stamp, valid_from: 1 });
+    }
+
+    fn write(&mut self, at: usize, what: What, read: Option<Read>, ttl: Option<u64>) -> Request {
+        let name = u128::from(self.now);
+        let (action, content) = match (what, self.setup.subject) {
+            (What::Delete, _) => (Action::Delete, Value::Tombstone.into()),
+            (What::Usual(choice), Subject::DataType(kind)) => {
+                let (action, op) = requests::change(kind, choice, self.now / TICK);
+                let context = read.as_ref().map(|read| read.context.clone());
+                (action, WriteContent::Changed(Arc::new(Mutation { op, context })))
+            }
+            (What::Usual(_) | What::Put, _) => (Action::Put, Value::Data(name.to_string().into()).into()),
+        };
+        let request = Request { name, action, content, read, ttl, retries: 0 };
+        self.execute(at, &request, 0);
+        request
+    }
+
+    fn execute(&mut self, at: usize, request: &Request, attempt: u32) {
+        let id = RequestId(request.name);
+        let is_change = matches!(request.action, Action::Change(..));
+        let context = request.read.clone().filter(|_| !is_change).unwrap_or_default().context;
+        let expires = request.ttl.map(|ttl| self.now + ttl * TICK);
+        let write = Write {
+            request: id,
+            context: context.with_attempt(id, attempt),
+            value: request.content.clone(),
+            written_at: WallTime(self.now),
+            expiry: expires.map_or(Expiry::NEVER, |time| Expiry(WallTime(time))),
+        };
+        let number = at as u64 + 1;
+        let boot = self.nodes[at].boot + 1;
+        let last_dot = |node: &Node| node.record.as_ref().and_then(|record| record.last_dot);
+        let dot_before = last_dot(&self.nodes[at]);
+        let update = Update::Coordinate {
+            write: Arc::new(write),
+            made: None,
+            mint: Actor { node: NodeId(number), store: StoreId(number), boot, sequence: self.now / TICK },
+            continuous_since: boot,
+            past_entries_max: 256,
+            owed: None,
+            policy: self.policy(),
+            flaw: None,
+        };
+        self.apply(at, &update);
+        if last_dot(&self.nodes[at]) == dot_before {
+            return;
+        }
+
+        let mut write = cartwheel_spec::Write::new(request.name, request.action.clone(), self.now);
+        write.attempt = attempt;
+        write.expires = expires;
+        let knows = &mut self.nodes[at].knows;
+        let seen = request.read.as_ref().map(|read| read.seen.clone());
+        if is_change {
+            write.base = knows.clone();
+            write.seen = seen.unwrap_or_else(|| knows.clone());
+            if matches!(request.action, Action::Change(_, Change::Assign(_))) {
+                write.seen.union_with(knows);
+            }
+        } else {
+            write = write.after(seen.unwrap_or_default());
+            knows.union_with(&write.seen);
+        }
+        knows.grow_and_insert(self.history.push(write));
+    }
+
+    /// Real nodes also wait until no request for the key is under way.
+    fn reap(&mut self) {
+        let state = self.state(0);
+        let agrees = |node: usize| self.state(node).is_same_set(&state);
+        if !state.is_found() && (0..HOMES).all(agrees) && self.state(FALLBACK).is_empty() {
+            self.nodes.iter_mut().for_each(|node| node.record = None);
+            self.forget_history();
+        }
+    }
+
+    fn forget_history(&mut self) {
+        self.history.clear();
+        self.requests = Default::default();
+        self.nodes.iter_mut().for_each(|node| node.knows.clear());
+        self.reads.iter_mut().for_each(|read| read.seen.clear());
+    }
+
+    fn sync_all(&mut self) {
+        let up: Vec<usize> = (1..=FALLBACK).filter(|&node| !self.is_away || node != HOMES - 1).collect();
+        up.iter().for_each(|&node| self.sync(node, 0));
+        up.iter().for_each(|&node| self.sync(0, node));
+    }
+
+    fn empty(&mut self, by: Ending) -> Result<(), Failure> {
+        self.sync_all();
+        let at = (self.now / TICK % 2) as usize;
+        let has_plain_value = self.history.writes().iter().any(|write| write.action == Action::Put);
+        let read = Some(self.read(at));
+        match by {
+            // A change does not replace a plain value beside it.
+            Ending::Expiry if has_plain_value => self.write(at, What::Put, read, Some(1)),
+            Ending::Expiry => self.write(at, What::Usual(0), read, Some(1)),
+            Ending::Delete | Ending::DeleteAndPause => self.write(at, What::Delete, read, None),
+        };
+        self.sync_all();
+        if matches!(by, Ending::DeleteAndPause) {
+            (0..HOMES - usize::from(self.is_away)).for_each(|home| self.stamp(home));
+        }
+        self.now += TTL_MAX * TICK;
+        self.check()?;
+        self.forget_history();
+        Ok(())
+    }
+
+    fn check(&self) -> Result<(), Failure> {
+        let merge = |all: Siblings, node| all.merge(&self.state(node), self.policy());
+        let all = (0..=FALLBACK).fold(Siblings::default(), merge).expired(WallTime(self.now));
+        let subject = self.setup.subject;
+        if let Some(mismatch) =
+            self.history.check(&reading::of(&all.visible(self.policy())), &(self.now..=self.now)).first()
+        {
+            let kind = format!("{:?} in {subject:?} {:?}", mismatch.wrong, mismatch.path);
+            return Err(Failure { kind, text: format!("the key {}: {:?}", mismatch.text, mismatch.writes) });
+        }
+        if !self.history.writes().is_empty() {
+            return Ok(());
+        }
+        let record = self.nodes[0].record.clone().unwrap_or_default();
+        let failure = |text| Failure { kind: format!("Growth in {subject:?}"), text };
+        growth::check_empty_key(&record, self.starts, self.setup.retries_max).map_err(failure)
+    }
+}
