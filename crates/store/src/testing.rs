@@ -1,11 +1,27 @@
 //! Creates the directories, databases and stores of unit tests.
 
+use std::cell::Cell;
 use std::path::Path;
 
 use tempfile::TempDir;
 
 use crate::database::{Builder, Database};
 use crate::{Identity, OpenedStore, Store};
+
+thread_local! {
+    static ENTRIES_READ: Cell<u64> = const { Cell::new(0) };
+}
+
+pub fn count_entry() {
+    ENTRIES_READ.set(ENTRIES_READ.get() + 1);
+}
+
+/// Returns the result of `work`, and the number of entries that its scans have read, including removed ones.
+pub fn with_steps<T>(work: impl FnOnce() -> T) -> (T, u64) {
+    let before = ENTRIES_READ.get();
+    let result = work();
+    (result, ENTRIES_READ.get() - before)
+}
 
 pub fn directory() -> TempDir {
     TempDir::new().expect("a directory")

@@ -1,6 +1,7 @@
-//! Runs the background threads of the database: one flushes generations to tables, and one merges tables.
+//! Runs the background threads of the database: one flushes generations to tables, one merges tables, and one surveys
+//! the index for [removed entries](super::sweep).
 //!
-//! There are two threads, so that a long merge does not delay a flush, which would stall the writer. A thread does not
+//! Merges have their own thread, so that a long merge does not delay a flush, which would stall the writer. A thread does not
 //! start a flush or a merge for which the disk has too little free space. It tries again later. Until then, the store
 //! refuses updates ([`Database::allowed_updates`](super::Database::allowed_updates)).
 //!
@@ -39,6 +40,8 @@ const SMALL_DISK_BYTES: u64 = 16 << 30;
 const RECLAIM_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause before a failed flush or merge is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
+/// The pause between two rounds of the survey.
+const SURVEY_PAUSE: Duration = Duration::from_secs(1);
 
 /// These limits depend on the disk: a small disk has no space for merges of large tables.
 #[derive(Clone, Copy, Debug)]
@@ -133,13 +136,13 @@ impl Tasks {
         self.changed.wait_while(lock(&self.state), waits).unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn pause(&self) {
+    fn pause(&self, duration: Duration) {
         let state = lock(&self.state);
-        drop(self.changed.wait_timeout_while(state, RETRY_PAUSE, |state| !state.is_closing));
+        drop(self.changed.wait_timeout_while(state, duration, |state| !state.is_closing));
     }
 }
 
-/// Owns the threads that flush and merge. Dropping it ends them.
+/// Owns the threads that flush, merge and survey. Dropping it ends them.
 pub struct BackgroundThreads {
     shared: Arc<DatabaseState>,
     threads: Vec<JoinHandle<()>>,
@@ -153,6 +156,7 @@ impl BackgroundThreads {
         let jobs = [
             ("store-flush", DatabaseState::flush_all as fn(&DatabaseState)),
             ("store-merge", DatabaseState::merge_all),
+            ("store-survey", DatabaseState::survey_all),
         ];
         for (name, job) in jobs {
             let shared = Arc::clone(shared);
@@ -367,6 +371,18 @@ impl DatabaseState {
         self.view().tables.iter().map(|tables| tables.runs).max().unwrap_or(0)
     }
 
+    fn survey_all(&self) {
+        while !self.is_closing() {
+            // Listings are correct without the survey, and the scrub reports damage.
+            if !self.sweeps.survey.take_is_busy()
+                && let Err(error) = self.survey()
+            {
+                tracing::debug!(%error, "the index cannot be surveyed");
+            }
+            self.tasks.pause(SURVEY_PAUSE);
+        }
+    }
+
     fn flush_all(&self) {
         loop {
             let state = self.tasks.wait(|state| !state.frozen.is_empty());
@@ -384,7 +400,7 @@ impl DatabaseState {
                 state.has_failed |= self.is_permanent(&flushed, &mut state.flush_lacks_room, what);
             });
             if flushed.is_err() {
-                self.tasks.pause();
+                self.tasks.pause(RETRY_PAUSE);
             }
         }
     }

@@ -69,7 +69,7 @@ impl Snapshot {
     }
 
     /// Unlike [`range`](Self::range), this includes the removed keys that no merge has dropped yet.
-    pub(super) fn writes(&self, keyspace: Keyspace, range: KeyRange) -> Writes {
+    pub fn writes(&self, keyspace: Keyspace, range: KeyRange) -> Writes {
         let recent = self.0.view.generations.iter().map(|generation| {
             source(read_in_chunks(Arc::clone(generation), keyspace, self.0.sequence, range.clone()).map(Ok))
         });
@@ -108,7 +108,7 @@ impl Iterator for Entries {
 }
 
 /// This iterator ends after an error.
-pub(super) struct Writes {
+pub struct Writes {
     /// The generations and the tables, newest first. If several have the same key, the first one is valid.
     sources: Vec<Source>,
     _snapshot: Snapshot,
@@ -132,6 +132,8 @@ impl Iterator for Writes {
         });
         let (newest, _) = heads.min_by(|(_, a), (_, b)| a.cmp(b))?;
         let write = self.sources[newest].next()?;
+        #[cfg(test)]
+        crate::testing::count_entry();
         match &write {
             Ok((key, _)) => {
                 for older in &mut self.sources[newest + 1..] {

@@ -1,131 +1,220 @@
-//! Lets periodic scans jump over the entries that earlier scans have found removed.
+//! Lets scans jump over the entries that earlier scans have found removed or expired.
 //!
-//! A *sweep* takes entries from a keyspace again and again, and these are then removed. Removed entries stay in the memory and in
-//! the tables until a merge drops them, which on an idle node may never happen. So a sweep remembers each long run of them as a
-//! *vacancy*: a range without entries. A write into a vacancy divides it before the next sweep begins, so no entry is missed.
+//! Removed entries stay in the memory and in the tables until a merge drops them, which may never happen. `lsm-tree` can neither
+//! remove a range of keys nor merge a chosen one. So a *sweep* is a scan that remembers each long run of entries that it ignores as
+//! a *vacancy*, and later sweeps jump over it. A write into a vacancy divides it before the write is visible, so no entry is missed.
 //!
-//! Vacancies are only in memory. The first sweep after a start finds them again.
+//! Sweeps run concurrently, and share their vacancies. A sweep may therefore leave out an entry of its snapshot that has been
+//! removed since.
+//!
+//! Vacancies are only in memory. The [survey] finds those of the index before clients need them.
 
+mod additions;
+mod survey;
 mod vacancies;
 
-use std::mem;
-use std::ops::{Bound, Range, RangeBounds};
+use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::sync::{Mutex, MutexGuard};
 
-use self::vacancies::{BYTES_MAX, Vacancies, memory_of, successor};
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::Expiry;
+
+use self::additions::Additions;
+use self::survey::Survey;
+use self::vacancies::{Vacancies, Vacancy, successor};
 use super::snapshot::Writes;
-use super::{Change, Database, EngineError, KEYSPACES, KeyRange, Keyspace, Slice, Snapshot};
+use super::{
+    Change, Database, DatabaseState, EngineError, KEYSPACES, KeyRange, Keyspace, Slice, Snapshot, StoredValue,
+};
 use crate::sync::lock;
 
-/// A seek costs about as much as this many steps, so a shorter run of removed entries is no vacancy.
-const RUN_MIN: usize = 16;
+/// A seek costs about as much as this many steps, so a shorter run of ignored entries is no vacancy.
+const RUN_MIN: u64 = 16;
+
+/// The entries that a sweep ignores, besides the removed ones.
+#[derive(Clone, Copy)]
+pub struct Filter {
+    pub layer: Layer,
+    /// Returns the time from which an entry with this value is ignored. All filters of a layer must agree on it.
+    pub expiry: fn(&[u8]) -> Expiry,
+    pub now: WallTime,
+}
+
+impl Filter {
+    const NONE: Self = Self { layer: Layer::Base, expiry: |_| Expiry::NEVER, now: WallTime(u64::MAX) };
+}
+
+/// A group of filters that share their vacancies.
+#[derive(Clone, Copy)]
+pub enum Layer {
+    Base,
+    /// These filters ignore at least what those of the base ignore, so they use its vacancies too.
+    Strict,
+}
 
 #[derive(Default)]
 pub(super) struct Sweeps {
-    /// A sweep holds the lock of its keyspace until it ends.
-    vacancies: [Mutex<Vacancies>; KEYSPACES.len()],
-    additions: Mutex<AllAdditions>,
+    keyspaces: Mutex<[KeyspaceState; KEYSPACES.len()]>,
+    pub survey: Survey,
 }
 
-/// `None`: the keyspace had no sweep yet, or more additions than the memory holds. Its vacancies are then invalid.
-type AllAdditions = [Option<Additions>; KEYSPACES.len()];
-
-/// The keys that were set since the last sweep of a keyspace began.
-pub(super) struct Additions {
-    /// No sweep has gone beyond this bound, so the keys behind it do not matter.
-    horizon: Bound<Vec<u8>>,
-    keys: Vec<Slice>,
-    bytes: usize,
+#[derive(Default)]
+pub(super) struct KeyspaceState {
+    /// The vacancies of each [`Layer`]. They are true as of the last batch.
+    layers: [Vacancies; 2],
+    /// For each running sweep, the keys that its snapshot lacks.
+    running: BTreeMap<u64, Additions>,
 }
 
 impl Sweeps {
-    /// The caller must hold the result until the changes are visible, so that no sweep begins in between.
-    pub fn note(&self, changes: &[Change]) -> MutexGuard<'_, AllAdditions> {
-        let mut all = lock(&self.additions);
+    /// Takes the keys that `changes` set out of all vacancies. The caller must hold the result until the changes are visible, so
+    /// that no sweep begins in between.
+    pub fn note(&self, changes: &[Change]) -> MutexGuard<'_, [KeyspaceState; KEYSPACES.len()]> {
+        let mut all = lock(&self.keyspaces);
+        self.survey.note(changes);
         for Change { keyspace, key, .. } in changes.iter().filter(|change| change.value.is_some()) {
-            let slot = &mut all[*keyspace as usize];
-            let Some(additions) = slot.as_mut().filter(|it| is_within(key, &it.horizon)) else { continue };
-            additions.keys.push(key.clone());
-            additions.bytes += memory_of(key);
-            slot.take_if(|it| it.bytes > BYTES_MAX);
+            let state = &mut all[*keyspace as usize];
+            state.layers.iter_mut().for_each(|vacancies| vacancies.divide(key));
+            state.running.values_mut().for_each(|additions| additions.note(key));
         }
         all
     }
 }
 
 impl Database {
-    /// Returns a snapshot, and its entries in `range`. Another sweep of the keyspace waits until this one is dropped.
+    /// Returns a snapshot, and its entries in `range`. Entries that a filter of [`Layer::Base`] has ignored may be left out.
     pub fn sweep(&self, keyspace: Keyspace, range: KeyRange) -> (Snapshot, Sweep<'_>) {
-        let mut vacancies = lock(&self.shared.sweeps.vacancies[keyspace as usize]);
-        let mut all = lock(&self.shared.sweeps.additions);
-        let (slot, end) = (&mut all[keyspace as usize], range.1.clone());
-        let added = slot.as_mut().map(|it| mem::take(&mut it.keys));
-        let horizon = slot.take().map_or(end.clone(), |it| later(it.horizon, end.clone()));
-        *slot = Some(Additions { horizon, keys: Vec::new(), bytes: 0 });
-        let snapshot = self.snapshot();
-        drop(all);
-        match added {
-            Some(keys) => keys.iter().for_each(|key| vacancies.divide(key)),
-            None => *vacancies = Vacancies::default(),
-        }
-        let writes = snapshot.writes(keyspace, range);
-        (snapshot.clone(), Sweep { snapshot, keyspace, end, writes, vacancies, steps: 0 })
+        let sweep = self.sweep_with(keyspace, range, Filter::NONE);
+        (sweep.snapshot.clone(), sweep)
+    }
+
+    /// Returns the entries in `range` that `filter` does not ignore.
+    pub fn sweep_with(&self, keyspace: Keyspace, range: KeyRange, filter: Filter) -> Sweep<'_> {
+        self.shared.sweep(keyspace, range, filter)
+    }
+
+    #[cfg(test)]
+    pub fn survey(&self) {
+        self.shared.survey().expect("readable");
     }
 }
 
-/// This iterator ends after an error.
+impl DatabaseState {
+    fn sweep(&self, keyspace: Keyspace, range: KeyRange, filter: Filter) -> Sweep<'_> {
+        let sweeps = &self.sweeps;
+        let mut all = lock(&sweeps.keyspaces);
+        let running = &mut all[keyspace as usize].running;
+        let id = running.last_key_value().map_or(0, |(last, _)| last + 1);
+        running.insert(id, Additions::new(&range));
+        let snapshot = Snapshot::of(&self.view(), &self.snapshots);
+        drop(all);
+        let end = range.1.clone();
+        let writes = snapshot.writes(keyspace, range);
+        Sweep { sweeps, id, snapshot, keyspace, end, filter, writes, run: None }
+    }
+}
+
+/// An iterator over entries that jumps over vacancies, and finds new ones. It ends after an error.
 pub struct Sweep<'a> {
+    sweeps: &'a Sweeps,
+    id: u64,
     snapshot: Snapshot,
     keyspace: Keyspace,
     end: Bound<Vec<u8>>,
+    filter: Filter,
     writes: Writes,
-    vacancies: MutexGuard<'a, Vacancies>,
-    /// The number of removed entries that the sweep has read.
-    steps: usize,
+    run: Option<Run>,
+}
+
+/// The entries that a sweep has ignored since the last one that it returned.
+struct Run {
+    first: Slice,
+    last: Slice,
+    /// The end of the last vacancy that the sweep has jumped over.
+    jumped_to: Vec<u8>,
+    /// The time at which the last of the entries has expired.
+    since: WallTime,
+    steps: u64,
 }
 
 impl Iterator for Sweep<'_> {
     type Item = Result<(Slice, Slice), EngineError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let (before, mut first, mut vacancy) = (self.steps, None, None::<Range<Vec<u8>>>);
-        let entry = loop {
-            let removed = match self.writes.next() {
-                Some(Ok((key, None))) => key,
-                Some(Ok((key, Some(value)))) => break Some(Ok((key, value.into_whole()))),
-                Some(Err(error)) => break Some(Err(error)),
-                None => break None,
-            };
-            self.steps += 1;
-            let first = first.get_or_insert_with(|| removed.clone());
-            if (self.steps - before).is_multiple_of(RUN_MIN) {
-                vacancy = Some(first.to_vec()..self.jump(&removed));
+        loop {
+            match self.step().transpose()? {
+                Ok((key, Some(value))) => return Some(Ok((key, value))),
+                Ok((_, None)) => {}
+                Err(error) => return Some(Err(error)),
             }
-        };
-        vacancy.into_iter().for_each(|vacancy| self.vacancies.add(vacancy));
-        entry
+        }
     }
 }
 
 impl Sweep<'_> {
-    /// Goes to the end of the vacancy of the key `removed`, if it lies in one. It returns the first key that may have an entry.
-    fn jump(&mut self, removed: &[u8]) -> Vec<u8> {
-        let Some(next) = self.vacancies.end_of(removed) else { return successor(removed) };
-        self.writes = self.snapshot.writes(self.keyspace, (Bound::Included(next.to_vec()), self.end.clone()));
-        next.to_vec()
+    /// Reads one entry. Returns its key, and its value unless it is ignored.
+    fn step(&mut self) -> Result<Option<(Slice, Option<Slice>)>, EngineError> {
+        let Some((key, value)) = self.writes.next().transpose()? else { return Ok(None) };
+        let value = value.map(StoredValue::into_whole);
+        let expiry = value.as_deref().map_or(Expiry(WallTime(0)), self.filter.expiry);
+        if expiry.is_due(self.filter.now) {
+            self.ignore(&key, expiry.0);
+            return Ok(Some((key, None)));
+        }
+        self.end_run();
+        Ok(Some((key, value)))
+    }
+
+    /// Adds an entry to the run, and jumps ahead if a long run has led into a vacancy.
+    fn ignore(&mut self, key: &Slice, since: WallTime) {
+        let run = self.run.get_or_insert_with(|| Run {
+            first: key.clone(),
+            last: key.clone(),
+            jumped_to: Vec::new(),
+            since,
+            steps: 0,
+        });
+        run.last = key.clone();
+        run.since = run.since.max(since);
+        run.steps += 1;
+        if !run.steps.is_multiple_of(RUN_MIN) {
+            return;
+        }
+        let all = lock(&self.sweeps.keyspaces);
+        let layers = &all[self.keyspace as usize].layers[..=self.filter.layer as usize];
+        let found = layers.iter().filter_map(|vacancies| vacancies.around(key));
+        let valid = found.filter(|vacancy| vacancy.since <= self.filter.now);
+        let Some(vacancy) = valid.max_by_key(|vacancy| &vacancy.end) else { return };
+        run.since = run.since.max(vacancy.since);
+        run.jumped_to.clone_from(&vacancy.end);
+        drop(all);
+        let rest = (Bound::Included(run.jumped_to.clone()), self.end.clone());
+        self.writes = self.snapshot.writes(self.keyspace, rest);
+    }
+
+    /// Remembers the run if it is long, without the keys that were set since the snapshot.
+    fn end_run(&mut self) {
+        let Some(run) = self.run.take().filter(|run| run.steps >= RUN_MIN) else { return };
+        let mut all = lock(&self.sweeps.keyspaces);
+        let KeyspaceState { layers, running, .. } = &mut all[self.keyspace as usize];
+        let additions = &running[&self.id];
+        let end = additions.limit(successor(&run.last).max(run.jumped_to));
+        if *run.first >= *end {
+            return;
+        }
+        let added = additions.within(&run.first, &end);
+        let vacancies = &mut layers[self.filter.layer as usize];
+        let vacancy = Vacancy { end: end.clone(), since: run.since, weight: run.steps };
+        vacancies.add(run.first.to_vec(), vacancy, self.filter.now);
+        added.for_each(|key| vacancies.divide(key));
     }
 }
 
-fn is_within(key: &[u8], end: &Bound<Vec<u8>>) -> bool {
-    RangeBounds::<[u8]>::contains(&(Bound::Unbounded, end.as_ref().map(Vec::as_slice)), key)
-}
-
-/// Returns an upper bound that includes all keys of the two others.
-fn later(one: Bound<Vec<u8>>, other: Bound<Vec<u8>>) -> Bound<Vec<u8>> {
-    use Bound::{Excluded, Included, Unbounded};
-    match (one, other) {
-        (Included(one) | Excluded(one), Included(other) | Excluded(other)) => Included(one.max(other)),
-        _ => Unbounded,
+impl Drop for Sweep<'_> {
+    fn drop(&mut self) {
+        self.end_run();
+        lock(&self.sweeps.keyspaces)[self.keyspace as usize].running.remove(&self.id);
     }
 }
 

@@ -26,7 +26,7 @@ use cartwheel_wire::{decode_index_key, encode_index_key, encode_key, index_key_f
 use super::expiries::{self, expiry_entry, record_of_entry};
 use super::visibility::Visibility;
 use super::{Engine, RecordChange, decode_stored};
-use crate::database::{Batch, BatchWriter, EngineError, Keyspace, Snapshot, end_of_prefix};
+use crate::database::{Batch, BatchWriter, EngineError, KeyRange, Keyspace, Sweep, end_of_prefix};
 use crate::error::OpenError;
 
 /// The name of the marker in `meta`.
@@ -34,7 +34,7 @@ pub const MARKER: &str = "index";
 
 const FORMAT: u8 = 2;
 
-/// The maximum number of entries that are scanned for a page, including those of keys that the scan does not cover.
+/// The maximum number of visible entries that are scanned for a page, including those of keys that the scan does not cover.
 const SCANNED_MAX: usize = 16_384;
 
 #[derive(Clone, Copy, Debug)]
@@ -181,17 +181,15 @@ impl Engine {
 
     pub fn scan(&self, scan: &Scan) -> Result<EntryPage, StorageError> {
         self.check_not_fenced()?;
-        let snapshot = self.db.snapshot();
         match &scan.query {
-            Query::Buckets { bucket_type } => self.scan_buckets(&snapshot, bucket_type, scan),
-            Query::Keys { bucket, span } => self.scan_entries(&snapshot, bucket, b"", span, scan),
-            Query::Index { bucket, field, span } => self.scan_entries(&snapshot, bucket, field, span, scan),
+            Query::Buckets { bucket_type } => self.scan_buckets(bucket_type, scan),
+            Query::Keys { bucket, span } => self.scan_entries(bucket, b"", span, scan),
+            Query::Index { bucket, field, span } => self.scan_entries(bucket, field, span, scan),
         }
     }
 
     fn scan_entries(
         &self,
-        snapshot: &Snapshot,
         bucket: &Bucket,
         field: &[u8],
         span: &Span,
@@ -205,37 +203,33 @@ impl Engine {
         let after = scan.after.as_ref().map(|after| begins(&[&after.term, &after.key]));
         let from = after.filter(|after| *after >= first).map_or(Bound::Included(first), Bound::Excluded);
         let mut page = PageBuilder::new(scan);
-        for found in snapshot.range(Keyspace::Index, (from, end_of_prefix(&last))) {
-            let (found, value) = found.map_err(|error| self.read_failed(&error))?;
+        for found in self.visible_entries(&bucket.name, (from, end_of_prefix(&last)), scan) {
+            let (found, _) = found.map_err(|error| self.read_failed(&error))?;
             let Some((key, entry)) = decode_index_entry(&found) else { continue };
             if page.is_full() {
                 return Ok(page.page);
             }
-            page.add(1, entry, self.is_covered(scan, &key, &value));
+            page.add(1, entry, self.is_covered(scan, &key));
         }
         Ok(page.finish())
     }
 
     /// Reads the keys of each bucket only until it finds one that the scan covers.
-    fn scan_buckets(
-        &self,
-        snapshot: &Snapshot,
-        bucket_type: &[u8],
-        scan: &Scan,
-    ) -> Result<EntryPage, StorageError> {
+    fn scan_buckets(&self, bucket_type: &[u8], scan: &Scan) -> Result<EntryPage, StorageError> {
         let of_type = index_prefix(&[bucket_type]);
         let mut from =
             scan.after.as_ref().map_or(of_type.to_vec(), |after| end_of_bucket(bucket_type, &after.key));
         let mut page = PageBuilder::new(scan);
-        while let Some(first) =
-            snapshot.range(Keyspace::Index, (Bound::Included(from), end_of_prefix(&of_type))).next()
-        {
+        loop {
+            let rest = (Bound::Included(from), end_of_prefix(&of_type));
+            let first = self.db.sweep_with(Keyspace::Index, rest, Visibility::any_version(scan.now)).next();
+            let Some(first) = first else { break };
             let (first, _) = first.map_err(|error| self.read_failed(&error))?;
             let Some((key, _)) = decode_index_entry(&first) else { break };
             if page.is_full() {
                 return Ok(page.page);
             }
-            let (scanned, is_covered) = self.has_covered_key(snapshot, &key, scan)?;
+            let (scanned, is_covered) = self.has_covered_key(&key, scan)?;
             let entry = Entry { term: Bytes::new(), key: Bytes::copy_from_slice(key.bucket()) };
             page.add(scanned, entry, is_covered);
             from = end_of_bucket(bucket_type, key.bucket());
@@ -244,30 +238,31 @@ impl Engine {
     }
 
     /// Returns the number of entries that were read, and whether the bucket of `key` has a key that the scan covers.
-    fn has_covered_key(
-        &self,
-        snapshot: &Snapshot,
-        key: &Key,
-        scan: &Scan,
-    ) -> Result<(usize, bool), StorageError> {
-        let (keys, mut scanned) = (index_prefix(&[key.bucket_type(), key.bucket(), b""]), 0);
-        for found in snapshot.prefix(Keyspace::Index, &keys) {
-            let (found, value) = found.map_err(|error| self.read_failed(&error))?;
+    fn has_covered_key(&self, key: &Key, scan: &Scan) -> Result<(usize, bool), StorageError> {
+        let prefix = index_prefix(&[key.bucket_type(), key.bucket(), b""]);
+        let keys = (Bound::Included(prefix.to_vec()), end_of_prefix(&prefix));
+        let mut scanned = 0;
+        for found in self.visible_entries(key.bucket(), keys, scan) {
+            let (found, _) = found.map_err(|error| self.read_failed(&error))?;
             scanned += 1;
-            if decode_index_entry(&found).is_some_and(|(key, _)| self.is_covered(scan, &key, &value)) {
+            if decode_index_entry(&found).is_some_and(|(key, _)| self.is_covered(scan, &key)) {
                 return Ok((scanned, true));
             }
         }
         Ok((scanned, false))
     }
 
-    /// Checks whether an index entry of `key` with this `value` belongs to the result.
-    fn is_covered(&self, scan: &Scan, key: &Key, value: &[u8]) -> bool {
-        let Visibility { of_any, of_latest } = Visibility::decode(value);
-        let expiry = if scan.one_value.contains(key.bucket()) { of_latest } else { Some(of_any) };
-        if expiry.is_none_or(|expiry| expiry.is_due(scan.now)) {
-            return false;
-        }
+    /// Returns the entries of the versions that a get would return. `range` must lie within `bucket`.
+    fn visible_entries(&self, bucket: &[u8], range: KeyRange, scan: &Scan) -> Sweep<'_> {
+        let filter = match scan.one_value.contains(bucket) {
+            true => Visibility::latest_version(scan.now),
+            false => Visibility::any_version(scan.now),
+        };
+        self.db.sweep_with(Keyspace::Index, range, filter)
+    }
+
+    /// Checks whether `key` lies in one of the partitions of the scan.
+    fn is_covered(&self, scan: &Scan, key: &Key) -> bool {
         let partitions = self.trees.get().map_or(0, |trees| trees.partitions);
         partitions > 0 && scan.covers(key.token().partition(partitions))
     }
@@ -322,3 +317,6 @@ pub(super) fn decode_index_entry(disk_key: &[u8]) -> Option<(Key, Entry)> {
     let [bucket_type, bucket, _, term, key] = parts;
     Some((Key::typed(&bucket_type, &bucket, &key), Entry { term: term.into(), key: key.into() }))
 }
+
+#[cfg(test)]
+mod tests;

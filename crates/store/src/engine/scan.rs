@@ -14,7 +14,7 @@ use cartwheel_wire::encode_key;
 use cartwheel_wire::limits::KEYS_PER_STEP_MAX;
 
 use super::{Engine, decode_hint, decode_stored, hint_key, partition_range, token_range};
-use crate::database::{Entries, KeyRange, Keyspace, end_of_prefix, token_of};
+use crate::database::{KeyRange, Keyspace, Writes, end_of_prefix, token_of};
 use crate::yielding::yielding;
 
 /// A page takes no further records once their values have this many bytes.
@@ -45,10 +45,11 @@ impl Engine {
         let snapshot = self.db.snapshot();
         let tokens = leaves.iter().map(|leaf| leaf.tokens(partition, partitions));
         let Some((_, end)) = tokens.clone().max() else { return Ok(Vec::new()) };
-        let (mut keys, mut previous) = (Vec::new(), None::<(Token, Peekable<Entries>)>);
+        let (mut keys, mut previous) = (Vec::new(), None::<(Token, Peekable<Writes>)>);
         for (first, last) in yielding(tokens) {
             // A seek reads a block of each table. A node that fetches a partition asks for one leaf with records after the
-            // other, so the scan of the previous leaf usually stands at the right record already.
+            // other, so the scan of the previous leaf usually stands at the right record already. It includes removed records,
+            // because the search for the next stored one could lead far beyond the leaf.
             let mut records = previous
                 .take()
                 .filter(|(read_until, _)| *read_until < first)
@@ -56,13 +57,14 @@ impl Engine {
                     let is_behind = matches!(records.peek(), Some(Ok((key, _))) if token_of(key) < first.0);
                     (!is_behind).then_some(records)
                 })
-                .unwrap_or_else(|| snapshot.range(Keyspace::Records, token_range(first, end)).peekable());
+                .unwrap_or_else(|| snapshot.writes(Keyspace::Records, token_range(first, end)).peekable());
             while let Some(entry) =
                 records.next_if(|next| !matches!(next, Ok((key, _)) if token_of(key) > last.0))
             {
-                let (disk_key, encoded) = entry.map_err(|error| self.read_failed(&error))?;
-                let stored =
-                    decode_stored(&disk_key, encoded).filter(|(_, record)| !record.siblings.is_empty());
+                let (disk_key, value) = entry.map_err(|error| self.read_failed(&error))?;
+                let stored = value
+                    .and_then(|value| decode_stored(&disk_key, value.into_whole()))
+                    .filter(|(_, record)| !record.siblings.is_empty());
                 keys.extend(stored.map(|(key, record)| (key, record.siblings.digest())));
                 if keys.len() > KEYS_PER_STEP_MAX {
                     return Err(StorageError::Failed);

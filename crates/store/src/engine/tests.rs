@@ -70,7 +70,7 @@ pub(super) fn commit(engine: &Engine, key: &Key, now: Option<&Record>) {
     commit_together(engine, [(key.clone(), now.cloned())]);
 }
 
-fn commit_together(engine: &Engine, records: impl IntoIterator<Item = (Key, Option<Record>)>) {
+pub(super) fn commit_together(engine: &Engine, records: impl IntoIterator<Item = (Key, Option<Record>)>) {
     let change = |(key, now)| (encode_key(&key), change(&key, engine.read(&key).expect("readable"), now));
     engine.commit(&records.into_iter().map(change).collect()).expect("committed");
     engine.sync().expect("synced");
@@ -201,6 +201,18 @@ fn a_compaction_frees_the_space_of_deleted_values_and_of_their_removals() {
     assert!(before.deleted_bytes > 512 * KEYS && now.deleted_bytes == 0, "{before:?} {now:?}");
     assert!(now.store_bytes < 64 << 10, "{before:?} {now:?}");
     assert_eq!(count_intact(engine), 1);
+}
+
+#[test]
+fn the_keys_of_leaves_do_not_cost_the_removed_records_between_them() {
+    let (_dir, opened) = new_store(testing::directory());
+    let engine = &opened.engine;
+    engine.create_trees(1);
+    fill(engine, record);
+    commit_together(engine, (0..KEYS).map(|n| (key(n), None)));
+    let (keys, steps) = testing::with_steps(|| engine.leaf_keys(Partition(0), &[Leaf(0), Leaf(u16::MAX)]));
+    assert_eq!(keys, Ok(Vec::new()));
+    assert!(steps < 10, "{steps} steps");
 }
 
 /// An index with a gap would hide existing records: their hints would never be delivered, and tombstones would stay

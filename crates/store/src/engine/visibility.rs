@@ -4,6 +4,8 @@ use bytes::Bytes;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::Expiry;
 
+use crate::database::{Filter, Layer};
+
 /// The value of an entry that never expires, and only counts in buckets that show all versions.
 const HIDDEN: &[u8] = &[1];
 
@@ -16,6 +18,17 @@ pub struct Visibility {
 }
 
 impl Visibility {
+    /// Returns the filter for the entries that any version has at `now`.
+    pub fn any_version(now: WallTime) -> Filter {
+        Filter { layer: Layer::Base, expiry: |value| Self::decode(value).of_any, now }
+    }
+
+    /// Returns the filter for the entries that the latest version of their key has at `now`.
+    pub fn latest_version(now: WallTime) -> Filter {
+        let expiry = |value: &[u8]| Self::decode(value).of_latest.unwrap_or(Expiry(WallTime(0)));
+        Filter { layer: Layer::Strict, expiry, now }
+    }
+
     /// An entry without expiry has the same bytes as in releases that do not know expiry.
     pub fn encode(self) -> Bytes {
         match (self.of_any, self.of_latest) {

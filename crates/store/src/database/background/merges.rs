@@ -4,7 +4,7 @@ use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use super::{Limits, State};
+use super::{Limits, RETRY_PAUSE, State};
 use crate::database::compaction::Schedule;
 use crate::database::lsm::{Merge, Tree};
 use crate::database::{DatabaseState, EngineError};
@@ -60,7 +60,7 @@ impl DatabaseState {
                 drop(lock(&self.journal).remove_spare());
             }
             if merged.is_err() {
-                self.tasks.pause();
+                self.tasks.pause(RETRY_PAUSE);
             }
         }
     }

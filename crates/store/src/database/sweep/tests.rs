@@ -1,8 +1,9 @@
-use std::collections::BTreeSet;
+use std::ops::Range;
 
+use super::vacancies::{BYTES_MAX, memory_of};
 use super::*;
 use crate::database::Batch;
-use crate::testing::{memory_directory, new_database};
+use crate::testing::{memory_directory, new_database, with_steps};
 
 const ALL: KeyRange = (Bound::Unbounded, Bound::Unbounded);
 
@@ -31,10 +32,11 @@ fn keys(entries: impl Iterator<Item = Result<(Slice, Slice), EngineError>>) -> V
     entries.map(|entry| number(entry.expect("readable").0)).collect()
 }
 
-/// Returns the first keys, and the number of removed entries that the sweep has read.
-fn page(database: &Database, range: KeyRange, limit: usize) -> (Vec<u32>, usize) {
-    let (_, mut sweep) = database.sweep(Keyspace::Hints, range);
-    (keys(sweep.by_ref().take(limit)), sweep.steps)
+/// Returns the first keys, and the number of other entries that the sweep has read.
+fn page(database: &Database, range: KeyRange, limit: usize) -> (Vec<u32>, u64) {
+    let (found, steps) = with_steps(|| keys(database.sweep(Keyspace::Hints, range).1.take(limit)));
+    let others = steps - found.len() as u64;
+    (found, others)
 }
 
 #[test]
@@ -53,7 +55,7 @@ fn an_entry_costs_the_same_steps_however_many_were_removed_before_it() {
                 database.flush();
             }
         }
-        assert!(steps < 2 * count as usize, "{steps} steps for {count} entries");
+        assert!(steps < 2 * u64::from(count), "{steps} steps for {count} entries");
     }
 }
 
@@ -88,37 +90,65 @@ fn an_entry_that_is_added_during_a_sweep_is_found_by_the_next_one() {
 }
 
 #[test]
-fn no_entry_is_missed_when_more_are_added_than_the_memory_holds() {
+fn a_sweep_makes_progress_and_hides_nothing_when_more_is_added_than_it_can_note() {
     let (_dir, database) = new_database(memory_directory());
-    remove(&database, 0..100);
+    let many = u32::try_from(BYTES_MAX / memory_of(&[0; 4])).expect("the number fits") + 100;
+    let last = 1_000 + many;
+    remove(&database, (0..1_000).chain(last..last + 100));
+    let (_, sweep) = database.sweep(Keyspace::Hints, ALL);
+    set(&database, (1_000..last).chain([last + 50]));
+    assert_eq!(keys(sweep), [0; 0]);
+    assert_eq!(page(&database, ALL, 1), (vec![1_000], RUN_MIN));
+    let behind = (Bound::Included(last.to_be_bytes().to_vec()), Bound::Unbounded);
+    assert_eq!(page(&database, behind, 2).0, [last + 50]);
+}
+
+#[test]
+fn writes_elsewhere_do_not_cost_a_vacancy() {
+    let (_dir, database) = new_database(memory_directory());
+    remove(&database, 0..1_000);
     page(&database, ALL, 1);
-    let many = u32::try_from(BYTES_MAX / memory_of(&[0; 4])).expect("the number fits");
-    set(&database, (100..100 + many).chain([50]));
-    assert!(lock(&database.shared.sweeps.additions)[Keyspace::Hints as usize].is_none());
-    assert_eq!(page(&database, ALL, 2).0, [50, 100]);
+    set(&database, 1_000..200_000);
+    assert_eq!(page(&database, ALL, 1), (vec![1_000], RUN_MIN));
 }
 
 /// The two ends of a range, in any order.
 type Ends = (u8, u8);
 
+fn range((one, other): Ends) -> Range<u32> {
+    u32::from(one.min(other))..u32::from(one.max(other))
+}
+
+/// Takes the only byte of a value for its expiry. In the strict layer, values expire in half the time.
+fn filter(is_strict: bool, now: u8) -> Filter {
+    let now = WallTime(now.into());
+    match is_strict {
+        true => Filter { layer: Layer::Strict, expiry: |value| Expiry(WallTime((value[0] / 2).into())), now },
+        false => Filter { layer: Layer::Base, expiry: |value| Expiry(WallTime(value[0].into())), now },
+    }
+}
+
 cartwheel_laws::laws! {
-    /// Each step removes a range of keys, sets one key, and sweeps a range.
-    fn a_sweep_finds_the_entries_of_its_range(steps: Vec<(Ends, u8, Ends)>) -> bool {
+    /// Each step removes or sets a range of keys, and sweeps a range at some time. It also sets one key while the sweep runs.
+    fn a_sweep_finds_the_entries_of_its_range(steps: Vec<(Ends, Option<u8>, Ends, (bool, u8), u8)>) -> bool {
         let (_dir, database) = new_database(memory_directory());
-        let mut model = BTreeSet::new();
-        let range = |(one, other): Ends| u32::from(one.min(other))..u32::from(one.max(other));
+        let mut model = BTreeMap::new();
         let bytes = |key: u32| key.to_be_bytes().to_vec();
-        steps.into_iter().all(|(removed, added, swept)| {
-            remove(&database, range(removed));
-            model.retain(|key| !range(removed).contains(key));
-            set(&database, [added.into()]);
-            model.insert(u32::from(added));
+        steps.into_iter().all(|(changed, expiry, swept, (is_strict, now), added)| {
+            write(&database, range(changed), expiry.map(|expiry| Slice::from([expiry])).as_ref());
+            model.extend(range(changed).map(|key| (key, expiry.unwrap_or(0))));
             if added % 32 == 7 {
                 database.flush();
             }
+            let filter = filter(is_strict, now);
             let swept = range(swept);
             let bounds = (Bound::Included(bytes(swept.start)), Bound::Excluded(bytes(swept.end)));
-            page(&database, bounds, usize::MAX).0.iter().eq(model.range(swept))
+            let sweep = database.sweep_with(Keyspace::Hints, bounds, filter);
+            let visible = model.range(swept).filter(|(_, expiry)| !(filter.expiry)(&[**expiry]).is_due(filter.now));
+            let expected: Vec<u32> = visible.map(|(key, _)| *key).collect();
+            write(&database, [added.into()], Some(&Slice::from([u8::MAX])));
+            model.insert(added.into(), u8::MAX);
+            keys(sweep) == expected
         })
     }
 }

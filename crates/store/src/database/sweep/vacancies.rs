@@ -1,62 +1,114 @@
 //! Keeps a set of ranges of keys, within a limit of memory.
 
 use std::collections::BTreeMap;
-use std::ops::{Bound, Range};
+use std::mem;
+use std::ops::Bound;
 
-/// The limit for the vacancies of a keyspace, and for the keys that were added to it. Beyond it, sweeps find all vacancies anew.
+use cartwheel_core::time::WallTime;
+
+/// The memory limit for one set of vacancies, and for the keys that are set during one sweep.
 pub const BYTES_MAX: usize = 4 << 20;
+
+/// A range of keys in which all entries are removed or have expired.
+pub struct Vacancy {
+    /// The first key behind the range.
+    pub end: Vec<u8>,
+    /// The time at which the last entry has expired. The vacancy is not valid earlier.
+    pub since: WallTime,
+    /// An estimate of the steps that a jump saves.
+    pub weight: u64,
+}
 
 #[derive(Default)]
 pub struct Vacancies {
-    /// The ranges do not overlap. Each has its first key, and the first key behind it.
-    ends: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// The ranges do not overlap.
+    by_start: BTreeMap<Vec<u8>, Vacancy>,
     bytes: usize,
 }
 
 impl Vacancies {
-    /// Returns the first key behind the range that contains `key`.
-    pub fn end_of(&self, key: &[u8]) -> Option<&[u8]> {
-        self.last_until(Bound::Included(key)).map(|(_, end)| &end[..]).filter(|end| key < *end)
+    /// Returns the vacancy that contains `key`.
+    pub fn around(&self, key: &[u8]) -> Option<&Vacancy> {
+        self.last_until(key).map(|(_, last)| last).filter(|last| *key < *last.end)
     }
 
-    /// Joins `range` with those that it overlaps.
-    pub fn add(&mut self, mut range: Range<Vec<u8>>) {
-        while let Some(other) = self.take(&range) {
-            range = range.start.min(other.start)..range.end.max(other.end);
+    /// Returns the last vacancy that does not begin behind `key`, with its first key.
+    pub fn last_until(&self, key: &[u8]) -> Option<(&Vec<u8>, &Vacancy)> {
+        self.by_start.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back()
+    }
+
+    /// Joins `vacancy` with those that it overlaps. It replaces those that are not valid at `now`, because the clock has gone back.
+    pub fn add(&mut self, mut start: Vec<u8>, mut vacancy: Vacancy, now: WallTime) {
+        while let Some((other_start, other)) = self.take_overlap(&start, &vacancy.end) {
+            if other.since <= now {
+                start = start.min(other_start);
+                vacancy = Vacancy {
+                    end: vacancy.end.max(other.end),
+                    since: vacancy.since.max(other.since),
+                    weight: vacancy.weight + other.weight,
+                };
+            }
         }
-        self.insert(range);
+        self.insert(start, vacancy);
     }
 
-    /// Takes `key` out of its range.
+    /// Takes `key` out of its vacancy.
     pub fn divide(&mut self, key: &[u8]) {
-        let hole = key.to_vec()..successor(key);
-        if let Some(around) = self.take(&hole) {
-            self.insert(around.start..hole.start);
-            self.insert(hole.end..around.end);
+        let mut earlier = self.by_start.range_mut::<[u8], _>((Bound::Unbounded, Bound::Included(key)));
+        let Some((start, before)) = earlier.next_back().filter(|(_, last)| *key < *last.end) else { return };
+        let end = mem::replace(&mut before.end, key.to_vec());
+        self.bytes = self.bytes + key.len() - end.len();
+        let mut behind = Vacancy { end, ..*before };
+        if **start == *key {
+            self.remove(key);
+        } else {
+            before.weight /= 2;
+            behind.weight -= before.weight;
+        }
+        self.insert(successor(key), behind);
+    }
+
+    /// Removes the last vacancy that overlaps the range from `start` to `end`.
+    fn take_overlap(&mut self, start: &[u8], end: &[u8]) -> Option<(Vec<u8>, Vacancy)> {
+        let mut earlier = self.by_start.range::<[u8], _>((Bound::Unbounded, Bound::Excluded(end)));
+        let (found, _) = earlier.next_back().filter(|(_, last)| *start < *last.end)?;
+        self.remove(&found.clone())
+    }
+
+    fn remove(&mut self, start: &[u8]) -> Option<(Vec<u8>, Vacancy)> {
+        let (start, vacancy) = self.by_start.remove_entry(start)?;
+        self.bytes -= vacancy.bytes(&start);
+        Some((start, vacancy))
+    }
+
+    fn insert(&mut self, start: Vec<u8>, vacancy: Vacancy) {
+        if start < vacancy.end {
+            self.bytes += vacancy.bytes(&start);
+            self.by_start.insert(start, vacancy);
+        }
+        while self.bytes > BYTES_MAX {
+            self.forget_lighter_half();
         }
     }
 
-    fn last_until(&self, start: Bound<&[u8]>) -> Option<(&Vec<u8>, &Vec<u8>)> {
-        self.ends.range::<[u8], _>((Bound::Unbounded, start)).next_back()
+    fn forget_lighter_half(&mut self) {
+        let mut ranks: Vec<(u64, usize)> = self.by_start.values().map(|it| it.weight).zip(0..).collect();
+        let (_, &mut median, _) = ranks.select_nth_unstable((self.by_start.len() - 1) / 2);
+        let mut place = 0;
+        self.by_start.retain(|start, vacancy| {
+            let is_kept = (vacancy.weight, place) > median;
+            place += 1;
+            if !is_kept {
+                self.bytes -= vacancy.bytes(start);
+            }
+            is_kept
+        });
     }
+}
 
-    /// Removes the last range that overlaps `range`.
-    fn take(&mut self, range: &Range<Vec<u8>>) -> Option<Range<Vec<u8>>> {
-        let (start, _) =
-            self.last_until(Bound::Excluded(&range.end)).filter(|(_, end)| **end > range.start)?;
-        let (start, end) = self.ends.remove_entry(&start.clone())?;
-        self.bytes -= memory_of(&start) + memory_of(&end);
-        Some(start..end)
-    }
-
-    fn insert(&mut self, Range { start, end }: Range<Vec<u8>>) {
-        if self.bytes > BYTES_MAX {
-            *self = Self::default();
-        }
-        if start < end {
-            self.bytes += memory_of(&start) + memory_of(&end);
-            self.ends.insert(start, end);
-        }
+impl Vacancy {
+    fn bytes(&self, start: &[u8]) -> usize {
+        memory_of(start) + size_of::<Self>() + self.end.len()
     }
 }
 
@@ -68,4 +120,29 @@ pub fn successor(key: &[u8]) -> Vec<u8> {
 /// Estimates the bytes that a collection needs for `key`.
 pub fn memory_of(key: &[u8]) -> usize {
     size_of::<Vec<u8>>() + key.len()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn divisions_of_one_vacancy_stay_within_the_limit_and_do_not_displace_another() {
+        let mut vacancies = Vacancies::default();
+        for (start, weight) in [(1, 1_000), (3, 1_000_000)] {
+            vacancies.add(
+                vec![start],
+                Vacancy { end: vec![start + 1], since: WallTime(0), weight },
+                WallTime(0),
+            );
+        }
+        for n in 0..100_000_u64 {
+            let key = [&[3][..], &n.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes()].concat();
+            vacancies.divide(&key);
+            assert!(vacancies.around(&key).is_none());
+            assert!(vacancies.bytes <= BYTES_MAX);
+        }
+        assert_eq!(vacancies.bytes, vacancies.by_start.iter().map(|(start, it)| it.bytes(start)).sum());
+        assert!(vacancies.around(&[1, 5]).is_some());
+    }
 }

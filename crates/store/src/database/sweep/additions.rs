@@ -1,0 +1,54 @@
+//! Collects the keys that are set while a sweep runs. Its snapshot lacks them, so it could take their places for vacant.
+
+use std::collections::BTreeSet;
+use std::ops::Bound;
+
+use super::vacancies::{BYTES_MAX, memory_of, successor};
+use crate::database::KeyRange;
+
+/// All keys that were set in a range. If they take too much memory, the range ends earlier.
+pub struct Additions {
+    start: Vec<u8>,
+    /// The first key behind the range. `None`: it has no end.
+    end: Option<Vec<u8>>,
+    keys: BTreeSet<Vec<u8>>,
+    bytes: usize,
+}
+
+impl Additions {
+    pub fn new((from, to): &KeyRange) -> Self {
+        let start = match from {
+            Bound::Included(key) | Bound::Excluded(key) => key.clone(),
+            Bound::Unbounded => Vec::new(),
+        };
+        let end = match to {
+            Bound::Included(key) => Some(successor(key)),
+            Bound::Excluded(key) => Some(key.clone()),
+            Bound::Unbounded => None,
+        };
+        Self { start, end, keys: BTreeSet::new(), bytes: 0 }
+    }
+
+    pub fn note(&mut self, key: &[u8]) {
+        let is_within = *self.start <= *key && self.end.as_deref().is_none_or(|end| key < end);
+        if is_within && self.keys.insert(key.to_vec()) {
+            self.bytes += memory_of(key);
+        }
+        while self.bytes > BYTES_MAX
+            && let Some(last) = self.keys.pop_last()
+        {
+            self.bytes -= memory_of(&last);
+            self.end = Some(last);
+        }
+    }
+
+    /// Returns `end`, or the end of the range if that is earlier.
+    pub fn limit(&self, end: Vec<u8>) -> Vec<u8> {
+        self.end.as_ref().filter(|own| **own < end).cloned().unwrap_or(end)
+    }
+
+    /// Returns the keys from `start` on that lie before `end`.
+    pub fn within(&self, start: &[u8], end: &[u8]) -> impl Iterator<Item = &Vec<u8>> {
+        self.keys.range::<[u8], _>((Bound::Included(start), Bound::Excluded(end)))
+    }
+}

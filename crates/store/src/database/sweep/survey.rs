@@ -1,0 +1,126 @@
+//! Finds the vacancies of the index in the background, so that not even the first listing has to read many removed entries.
+//!
+//! After a start, the survey reads the whole index. From then on, it looks only near a sample of the removed keys, so its work is
+//! proportional to the removals, and not to the size of the index.
+
+use std::collections::BTreeSet;
+use std::mem;
+use std::ops::Bound;
+use std::sync::Mutex;
+
+use cartwheel_wire::{decode_index_key, index_prefix};
+
+use super::vacancies::{BYTES_MAX, memory_of};
+use super::{Change, DatabaseState, EngineError, Filter, Keyspace, Layer};
+use crate::sync::lock;
+use crate::yielding::yielding;
+
+/// One of this many removals is a sample. The number is prime, so that the samples do not all hit the same index of their records.
+const PERIOD: u64 = 127;
+/// The survey takes a new snapshot after this many entries, and can end then.
+const STEPS_MAX: u64 = 1_024;
+/// The survey waits while more entries are set between two looks. It would have to sort them, which makes writes more expensive.
+const BUSY_ADDITIONS: u64 = 1_000;
+
+#[derive(Default)]
+pub struct Survey {
+    backlog: Mutex<Backlog>,
+    /// Held during a round.
+    round: Mutex<()>,
+}
+
+#[derive(Default)]
+struct Backlog {
+    /// `None`: the whole index is due, after a start or because the samples took too much memory.
+    samples: Option<Samples>,
+    removals: u64,
+    /// The number of entries that were set since the last look.
+    additions: u64,
+}
+
+#[derive(Default)]
+struct Samples {
+    keys: BTreeSet<Vec<u8>>,
+    bytes: usize,
+}
+
+impl Survey {
+    pub fn note(&self, changes: &[Change]) {
+        let Backlog { samples, removals, additions } = &mut *lock(&self.backlog);
+        for Change { key, value, .. } in changes.iter().filter(|change| change.keyspace == Keyspace::Index) {
+            if value.is_some() {
+                *additions += 1;
+                continue;
+            }
+            *removals += 1;
+            if let Some(sampled) = samples.as_mut().filter(|_| removals.is_multiple_of(PERIOD)) {
+                sampled.keys.insert(key.to_vec());
+                sampled.bytes += memory_of(key);
+                samples.take_if(|sampled| sampled.bytes > BYTES_MAX);
+            }
+        }
+    }
+
+    /// Returns `true` if many entries were set since the last call.
+    pub fn take_is_busy(&self) -> bool {
+        mem::take(&mut lock(&self.backlog).additions) > BUSY_ADDITIONS
+    }
+}
+
+impl DatabaseState {
+    /// Surveys the parts of the index that are due.
+    pub fn survey(&self) -> Result<(), EngineError> {
+        let Survey { backlog, round } = &self.sweeps.survey;
+        let _round = lock(round);
+        let samples = lock(backlog).samples.replace(Samples::default());
+        let Some(samples) = samples else { return self.survey_from(Vec::new(), u64::MAX).map(drop) };
+        let starts: BTreeSet<Vec<u8>> =
+            yielding(samples.keys).flat_map(|key| self.starts_near(key)).collect();
+        let mut reached = Vec::new();
+        for key in starts {
+            if key > reached {
+                // Keys may be removed in any order. So the survey goes on behind the run of the sample, where earlier removals
+                // may have become runs by now.
+                let Some(last) = self.survey_from(key, PERIOD)? else { break };
+                reached = last;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the keys from which to survey for a sample. Its run may begin earlier, and scans only go forward. So these include
+    /// the previous vacancy, and the beginnings of its index and its term, where listings start.
+    fn starts_near(&self, sample: Vec<u8>) -> Vec<Vec<u8>> {
+        let mut starts = Vec::new();
+        if let Ok(parts) = decode_index_key(&sample) {
+            let [bucket_type, bucket, field, term, _] = &parts;
+            starts.push(index_prefix(&[bucket_type, bucket, field]).to_vec());
+            starts.push(index_prefix(&[bucket_type, bucket, field, term]).to_vec());
+        }
+        let all = lock(&self.sweeps.keyspaces);
+        let vacancies = &all[Keyspace::Index as usize].layers[Layer::Base as usize];
+        starts.extend(vacancies.last_until(&sample).map(|(start, _)| start.clone()));
+        starts.push(sample);
+        starts
+    }
+
+    /// Sweeps the index from the key `from` on, until it has passed `entries` that are not removed. Returns the last of them, or
+    /// `None` if the index has ended or the database is closing.
+    fn survey_from(&self, mut from: Vec<u8>, mut entries: u64) -> Result<Option<Vec<u8>>, EngineError> {
+        while !self.is_closing() {
+            let mut sweep =
+                self.sweep(Keyspace::Index, (Bound::Included(from.clone()), Bound::Unbounded), Filter::NONE);
+            for step in yielding(1..=STEPS_MAX) {
+                let Some((key, value)) = sweep.step()? else { return Ok(None) };
+                entries -= u64::from(value.is_some());
+                if entries == 0 {
+                    return Ok(Some(key.to_vec()));
+                } else if step == STEPS_MAX {
+                    // The next sweep reads this key again, so that the two parts of a run overlap and are joined.
+                    from = key.to_vec();
+                }
+            }
+        }
+        Ok(None)
+    }
+}
