@@ -5,7 +5,10 @@ mod plans;
 pub(super) mod settings;
 mod stops;
 
+use std::collections::BTreeSet;
+
 use cartwheel_core::bucket::Props;
+use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::Input;
 use cartwheel_core::membership::{Change, Departure};
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
@@ -31,12 +34,15 @@ pub(crate) struct Operator {
     tasks: Vec<MembershipTask>,
     plans: Vec<PlanTask>,
     settings: Vec<SettingTask>,
+    /// The newcomers of the changes that were cancelled. They do not stay members.
+    dismissed: BTreeSet<NodeId>,
     is_careful: bool,
     reuses_names: bool,
 }
 
 /// An operator can look at the nodes, but changes them only by a [`Command`].
 pub(crate) struct Console<'a> {
+    scenario: &'a Scenario,
     nodes: &'a Nodes,
     agenda: &'a mut Agenda,
     calls: &'a mut Calls,
@@ -168,8 +174,8 @@ impl Simulator<'_> {
     }
 
     fn console(&mut self) -> (&mut Operator, Console<'_>) {
-        let Self { operator, nodes, agenda, calls, faults, meter, .. } = self;
-        (operator, Console { nodes, agenda, calls, fault_log: &mut faults.log, meter })
+        let Self { operator, scenario, nodes, agenda, calls, faults, meter, .. } = self;
+        (operator, Console { scenario, nodes, agenda, calls, fault_log: &mut faults.log, meter })
     }
 }
 

@@ -4,7 +4,7 @@ use cartwheel_check::Violation;
 
 use super::custody::Subject;
 use super::deletes::HINT;
-use super::trail::{Event, Trail, lane, strikes};
+use super::trail::{Event, Trail, lane};
 use super::{Cause, members, missing_copies, obstacles, versions};
 use crate::explanation::report::{CONVERGE, describe_copies};
 use crate::explanation::trace::Lane;
@@ -115,10 +115,8 @@ pub fn out_of_time(trail: &Trail, cause: &mut Cause) -> Option<()> {
     if let Some(reply) =
         trail.after(peace).rfind(|it| it.what == StepKind::Operator).filter(|it| it.is_refusal())
     {
-        let mut acts = trail
-            .events
-            .iter()
-            .filter(|it| it.fault().is_some_and(|fault| is_of_operator(fault) && strikes(fault, reply.lane)));
+        // The node that refuses a request need not be the one that it is about.
+        let mut acts = trail.events.iter().filter(|it| it.fault().is_some_and(is_of_operator));
         let only = acts.next().filter(|_| acts.next().is_none());
         let (node, at, of) = (reply.lane, reply.at(), cause.blame_with(" for", only));
         cause.note("operator");

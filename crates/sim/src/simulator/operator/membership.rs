@@ -86,33 +86,42 @@ impl Operator {
         node: NodeIndex,
         change: &Change,
     ) -> Strike {
-        let (founders, tasks) = (scenario.cluster.nodes, &self.tasks);
-        let is_new = |node: NodeIndex| node.index() >= founders && nodes[node].starts == 0;
-        let joins_later = |node: NodeIndex| {
-            scenario.all_faults().any(|fault| match *fault {
-                Fault::Join { node: new, .. } | Fault::Replace { with: new, .. } => new == node.number(),
-                _ => false,
-            })
-        };
-        let departs = |node: NodeIndex| {
-            let is_departure =
-                |task: &&MembershipTask| !matches!(task.change, Change::Join(_) | Change::Reshare(_));
-            tasks.iter().filter(is_departure).any(|task| task.node == node && !task.has_failed())
-        };
-        let stays = |other: &NodeIndex| {
-            *other != node && (!is_new(*other) || joins_later(*other)) && !departs(*other)
-        };
-        let staying = nodes.indexes().filter(stays).count();
+        let is_new = |node| is_unused_spare(scenario, nodes, node);
         match change {
             Change::Join(_) if !is_new(node) => Err("the node is no unused spare node"),
             Change::Join(_) => Ok(()),
-            _ if is_new(node) && (change.is_forced() || !joins_later(node)) => Err("the node was no member"),
+            _ if is_new(node) && (change.is_forced() || !is_to_join(scenario, node)) => {
+                Err("the node was no member")
+            }
             Change::Replace { with, .. } if !is_new(NodeIndex::from_id(*with)) => {
                 Err("`with` is no unused spare node")
             }
-            Change::Remove if staying < nodes.rings.n.into() => Err(TOO_FEW_MEMBERS),
+            Change::Remove if !self.can_do_without(scenario, nodes, &[node.id()]) => Err(TOO_FEW_MEMBERS),
             _ => Ok(()),
         }
+    }
+
+    /// Checks whether the cluster has N members in the end, if `leaving` go too.
+    fn can_do_without(&self, scenario: &Scenario, nodes: &Nodes, leaving: &[NodeId]) -> bool {
+        let departs = |node: NodeIndex| {
+            let is_departure =
+                |task: &&MembershipTask| !matches!(task.change, Change::Join(_) | Change::Reshare(_));
+            leaving.contains(&node.id())
+                || self.dismissed.contains(&node.id())
+                || self.tasks.iter().filter(is_departure).any(|task| task.node == node && !task.has_failed())
+        };
+        let stays = |node: &NodeIndex| {
+            (!is_unused_spare(scenario, nodes, *node) || is_to_join(scenario, *node)) && !departs(*node)
+        };
+        nodes.indexes().filter(stays).count() >= nodes.rings.n.into()
+    }
+
+    /// Checks whether a dead member can only be removed if `newcomers` stay.
+    pub(super) fn removal_needs(&self, console: &Console<'_>, newcomers: &[NodeId]) -> bool {
+        let is_pending = |task: &MembershipTask| {
+            task.change.is_forced() && !task.is_done() && !newcomers.contains(&task.node.id())
+        };
+        self.tasks.iter().any(is_pending) && !self.can_do_without(console.scenario, console.nodes, newcomers)
     }
 
     fn schedule_attempt(&mut self, agenda: &mut Agenda, task: usize, after_ns: u64) {
@@ -134,7 +143,12 @@ impl Operator {
         if matches!(self.tasks[task].step, Step::Verify | Step::CheckConflict) {
             self.check_change(console, task);
         }
-        if self.tasks[task].step == Step::Done {
+        let entry = &mut self.tasks[task];
+        if !entry.is_done() && entry.named_nodes().any(|node| is_lost_unheard(console, node)) {
+            entry.step = Step::Done;
+            console.fault_log.note(entry.origin, Err("the node was gone before the cluster had heard of it"));
+        }
+        if entry.is_done() {
             return None;
         }
         self.schedule_attempt(console.agenda, task, RETRY_NS);
@@ -190,7 +204,35 @@ impl Operator {
     }
 }
 
+fn is_unused_spare(scenario: &Scenario, nodes: &Nodes, node: NodeIndex) -> bool {
+    node.index() >= scenario.cluster.nodes && nodes[node].starts == 0
+}
+
+fn is_to_join(scenario: &Scenario, node: NodeIndex) -> bool {
+    scenario.all_faults().any(|fault| match *fault {
+        Fault::Join { node: new, .. } | Fault::Replace { with: new, .. } => new == node.number(),
+        _ => false,
+    })
+}
+
+/// Checks whether `node` will never run again, and no other node knows of it. While faults last, its announcement may be on its way.
+fn is_lost_unheard(console: &Console<'_>, node: NodeIndex) -> bool {
+    let is_unaware =
+        |other: &Process| other.status().is_some_and(|it| it.cluster().status(node.id()).is_none());
+    !console.agenda.is_fault_phase()
+        && !console.nodes[node].exists
+        && console.nodes.iter().filter(|other| !other.is_gone()).all(is_unaware)
+}
+
 impl MembershipTask {
+    fn named_nodes(&self) -> impl Iterator<Item = NodeIndex> + use<> {
+        let successor = match self.change {
+            Change::Replace { with, .. } => Some(NodeIndex::from_id(with)),
+            _ => None,
+        };
+        [self.node].into_iter().chain(successor)
+    }
+
     pub fn is_done(&self) -> bool {
         self.step == Step::Done
     }

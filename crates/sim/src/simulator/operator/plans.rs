@@ -1,7 +1,7 @@
 //! Simulates operators who raise N, or cancel a change.
 
 use cartwheel_core::id::{CallId, NodeId};
-use cartwheel_core::membership::PlanError;
+use cartwheel_core::membership::{Cluster, PlanError};
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
 
 use super::{Command, Console, Operator, RETRY_NS};
@@ -68,7 +68,15 @@ impl Operator {
         let op = if task.is_staged { AdminOp::Commit { shown: None } } else { task.op.clone() };
         let node = task.attempts.checked_rem(serving.len()).map(|turn| serving[turn]);
         console.agenda.schedule(pause, Event::PlanTask { task: index });
-        let (call, node) = (console.calls.next_id(), node?);
+        let call = console.calls.next_id();
+        let node = node?;
+        if let AdminOp::Cancel { dead } = &op {
+            let newcomers = dismissed_by_cancel(&console.nodes[node], dead);
+            if !newcomers.is_empty() && self.removal_needs(console, &newcomers) {
+                return None;
+            }
+            self.dismissed.extend(newcomers);
+        }
         self.plans[index].call = Some(call);
         Some((node, AdminRequest { call, op }))
     }
@@ -93,4 +101,11 @@ impl Operator {
         }
         Vec::new()
     }
+}
+
+/// Returns the members that go if `process` gets a cancel now.
+fn dismissed_by_cancel(process: &Process, dead: &[NodeId]) -> Vec<NodeId> {
+    let cluster = process.status().map(|status| status.cluster());
+    let is_accepted = |cluster: &&Cluster| Cluster::clone(cluster).cancel(dead).is_ok();
+    cluster.filter(is_accepted).map(Cluster::newcomers).unwrap_or_default()
 }
