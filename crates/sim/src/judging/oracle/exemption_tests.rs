@@ -138,6 +138,32 @@ fn a_lost_copy_must_have_mattered_and_excuses_nothing_after_its_repair() {
 }
 
 #[test]
+fn the_last_copy_may_be_dropped_only_if_its_receiver_has_acknowledged_it_and_lost_it_since() {
+    let violations = |sent_second: u64, is_acknowledged| {
+        let mut story = Story::new();
+        let home = story.nodes[0];
+        let node = story.nodes[3];
+        let write = story.write;
+        let state = siblings(&[version(dot(1, 1), &[], 1)]);
+        let op = cartwheel_core::id::OpId(1);
+        let message = ReplicaMessage::Write { op, key: key(), siblings: state.clone(), owed: None, fence: 0 };
+        let requests = &mut story.oracle.known.replica_requests;
+        requests.on_message(sent_second * SECOND, node, &message);
+        if is_acknowledged {
+            requests.on_acknowledgement(node, op, home);
+        }
+        story.lose_key(0);
+        story.at(22, |oracle, now| {
+            oracle.handoff.on_write_acknowledged(now, &key(), write);
+            let removal = handoff::Removal { node, key: &key(), state: &state, requested_ns: now.at_ns };
+            oracle.check_last_copy(now, removal, &[vec![home]]);
+        });
+        story.oracle.findings.violations(Promise::HandoffSafe).count
+    };
+    assert_eq!([violations(19, true), violations(19, false), violations(21, true)], [0, 1, 1]);
+}
+
+#[test]
 fn a_restored_disk_with_the_latest_ring_is_no_rival() {
     let excuse = |saved: fn(&Ring) -> Option<&Ring>| {
         Story::new().excuse_of_stale_get(|story| {

@@ -9,7 +9,8 @@
 //!
 //! The last durable copy of an acknowledged write must never be dropped, except by reaping a tombstone.
 //!
-//! A home may have lost a copy through a fault after it acknowledged it. The node that drops its own is not to blame.
+//! A home may have lost a copy through a fault after it acknowledged it. The node that drops its own is not to blame,
+//! even if that was the last one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -64,7 +65,6 @@ impl HandoffOracle {
 
     /// A node drops a record because it is not one of the record's homes.
     pub fn on_handoff(
-        &self,
         snapshot: &ClusterSnapshot<'_>,
         losses: &Losses,
         removal: Removal<'_>,
@@ -80,15 +80,12 @@ impl HandoffOracle {
                 findings,
             );
         }
-        self.check_last_copy(snapshot, losses, removal, findings);
     }
 
-    /// If `is_gone` is set, the node drops the record too.
     pub fn on_hint_deleted(
-        &self,
         snapshot: &ClusterSnapshot<'_>,
         losses: &Losses,
-        (removal, is_gone): (Removal<'_>, bool),
+        removal: Removal<'_>,
         home: NodeId,
         findings: &mut Findings,
     ) {
@@ -96,9 +93,6 @@ impl HandoffOracle {
         if !holds_record(snapshot, losses, removal, home) {
             let problem = format!("{home}, for which it had a hint, does not hold it durably");
             removal.report(snapshot, Missing::State(removal.state), &problem, findings);
-        }
-        if is_gone {
-            self.check_last_copy(snapshot, losses, removal, findings);
         }
     }
 
@@ -133,7 +127,7 @@ impl HandoffOracle {
         }
     }
 
-    fn check_last_copy(
+    pub fn check_last_copy(
         &self,
         snapshot: &ClusterSnapshot<'_>,
         losses: &Losses,

@@ -25,7 +25,7 @@ pub struct ReplicaRequest {
     /// The time at which the request was first sent.
     pub at_ns: u64,
     pub key: Key,
-    /// The state to store. `None`: the request is a read.
+    /// The state to store. `None`: the request is a read or a confirmation.
     pub state: Option<Siblings>,
     pub acknowledged_by: Vec<NodeId>,
 }
@@ -35,9 +35,9 @@ impl ReplicaRequests {
         let (op, key, state) = match message {
             ReplicaMessage::Read { op, key } | ReplicaMessage::ReadDigest { op, key, .. } => (*op, key, None),
             ReplicaMessage::Write { op, key, siblings, .. } => (*op, key, Some(siblings)),
-            // A confirmation needs no check here. The sender holds the state itself and checks the reply.
-            ReplicaMessage::Confirm { .. }
-            | ReplicaMessage::ReadReply { .. }
+            // A confirmation has no state to check. The sender holds the state itself and checks the reply.
+            ReplicaMessage::Confirm { op, key, .. } => (*op, key, None),
+            ReplicaMessage::ReadReply { .. }
             | ReplicaMessage::DigestReply { .. }
             | ReplicaMessage::WriteReply { .. }
             | ReplicaMessage::Held { .. } => return,
@@ -80,6 +80,19 @@ impl ReplicaRequests {
                 && request.key == *key
                 && request.state.as_ref().is_some_and(|sent| is_shown_as(&sent.visible(policy), state))
         })
+    }
+
+    /// Returns when `node` sent the last request for `state` of `key` that `from` has acknowledged.
+    pub fn last_acknowledged_ns(
+        &self,
+        node: NodeId,
+        from: NodeId,
+        key: &Key,
+        state: &Siblings,
+    ) -> Option<u64> {
+        let mut requests = self.0.get(node.0 as usize)?.requests.iter().rev().flatten();
+        let last = requests.find(|request| request.acknowledged_by.contains(&from) && request.key == *key)?;
+        last.state.as_ref().is_none_or(|sent| sent.is_same_set(state)).then_some(last.at_ns)
     }
 
     /// After its next start, `node` numbers its operations from another number.

@@ -2,6 +2,7 @@
 
 use cartwheel_check::{ViolationKind, WriteId};
 use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::{Change, Update};
 use cartwheel_core::replica::{LastHintAction, Write, WriteContent};
 use cartwheel_core::time::WallTime;
@@ -64,9 +65,12 @@ impl Oracle {
                 let is_gone =
                     *settled == LastHintAction::DropRecord && snapshot.disk(node.id()).read(key).is_empty();
                 if before.digest() == *delivered {
-                    let removal = (self.removal(snapshot, node, key, before), is_gone);
-                    let (losses, findings) = (&self.known.losses, &mut self.findings);
-                    self.handoff.on_hint_deleted(snapshot, losses, removal, *home, findings);
+                    let removal = self.removal(snapshot, node, key, before);
+                    let losses = &self.known.losses;
+                    HandoffOracle::on_hint_deleted(snapshot, losses, removal, *home, &mut self.findings);
+                    if is_gone {
+                        self.check_last_copy(snapshot, removal, &[vec![*home]]);
+                    }
                 }
                 if is_gone {
                     self.known.losses.on_copy_dropped(snapshot.at_ns, node.id(), key);
@@ -179,10 +183,33 @@ impl Oracle {
             HandoffOracle::on_reaped(snapshot, removal, may_return, &self.outdated_disks, &mut self.findings);
             self.known.reaped_tombstones.on_reaped(snapshot, key, state);
         } else {
-            self.handoff.on_handoff(snapshot, &self.known.losses, removal, &mut self.findings);
+            HandoffOracle::on_handoff(snapshot, &self.known.losses, removal, &mut self.findings);
+            self.check_last_copy(snapshot, removal, &snapshot.homes_by_ring(key));
             self.regular_reads.on_copy_lost(node, Some(key));
         }
         self.known.losses.on_copy_dropped(snapshot.at_ns, node, key);
+    }
+
+    /// The node has relied on one of the lists in `receivers`. If all its nodes have acknowledged the record, and a fault has taken
+    /// it from each since, the drop only completes the work of these faults.
+    pub(super) fn check_last_copy(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        removal: Removal<'_>,
+        receivers: &[Vec<NodeId>],
+    ) {
+        let Removal { node, key, state, .. } = removal;
+        let losses = &self.known.losses;
+        let has_lost_it = |home: &NodeId| {
+            let sent_ns = || self.known.replica_requests.last_acknowledged_ns(node, *home, key, state);
+            losses.is_hit_since(0, *home, key)
+                && sent_ns().is_some_and(|ns| losses.is_hit_since(ns, *home, key))
+        };
+        if receivers.iter().any(|homes| homes.iter().all(has_lost_it)) {
+            self.new_losses.push(Some(key.clone()));
+        } else {
+            self.handoff.check_last_copy(snapshot, losses, removal, &mut self.findings);
+        }
     }
 
     fn on_coordinated(
