@@ -82,6 +82,14 @@ impl Simulator<'_> {
         }
     }
 
+    /// A real node asks a peer as soon as it is connected to it. So a message from a peer that could not be asked ends the wait for the
+    /// next round.
+    pub(super) fn ask_for_missing_time(&mut self, node: NodeIndex, peer: NodeIndex) {
+        if self.compares_clocks() && !self.nodes[node].peer_clocks.due_ns.contains_key(&peer) {
+            self.ask_for_time_if_due(node, peer);
+        }
+    }
+
     /// Asks all peers again if the core has noticed a jump of its clock.
     pub(super) fn follow_clock_jumps(&mut self, node: NodeIndex) {
         let process = &mut self.nodes[node];

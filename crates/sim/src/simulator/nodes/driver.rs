@@ -103,6 +103,7 @@ impl Simulator<'_> {
         let bytes_before = self.meter.bytes_received();
         self.handle(to, Input::Peer { from: from.id(), message });
         self.meter.on_delivery(traffic, bytes_before);
+        self.ask_for_missing_time(to, from);
         if traffic == Traffic::Gossip {
             self.meter.measure_spread(self.agenda.now(), &self.nodes);
         }
