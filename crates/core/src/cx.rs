@@ -191,6 +191,13 @@ impl Env {
         is_majority(self.confirmed_by.len()) && is_majority(active.count())
     }
 
+    /// Returns whether this node is the only member, although its configuration lists a node that it has never heard of. Its disk may
+    /// be from before the cluster grew.
+    pub fn may_have_unknown_peers(&self) -> bool {
+        self.cluster.active().eq([self.config.node])
+            && self.config.founders.iter().any(|node| !self.cluster.members.contains_key(node))
+    }
+
     /// Returns whether this node cannot rely on `node`, because it is suspected or has left the cluster for ever.
     pub fn is_unavailable(&self, node: NodeId) -> bool {
         self.liveness.is_suspected(node) || self.cluster.is_gone(node)

@@ -2,6 +2,7 @@
 //! Dynamo paper).
 
 mod backup_restore;
+mod boot_log;
 mod cancel;
 mod cluster;
 mod failure_detector;

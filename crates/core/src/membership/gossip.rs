@@ -212,7 +212,10 @@ impl Gossip {
         result
     }
 
-    fn adopt(&mut self, cx: &mut Cx, changed: Cluster) {
+    fn adopt(&mut self, cx: &mut Cx, mut changed: Cluster) {
+        if self.is_ready() && cx.env.config.announces_features {
+            changed.log_boot(cx.me(), &cx.env.boot);
+        }
         if changed == *cx.env.cluster {
             return;
         }

@@ -16,6 +16,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use super::boot_log::{BootLog, Fork, PeersOfCopy};
 use super::cluster::Cluster;
 use super::feature::Feature;
 use super::store_copies::{NotReadyReason, StoreMark};
@@ -68,6 +69,10 @@ pub(super) struct StartupCheck {
     pub is_displaced: bool,
     /// The states of the peers, merged with that of this node while it yields.
     merged: Option<Arc<Cluster>>,
+    /// The boots of this store, according to the peers that know other members than this node does.
+    original_boots: Option<BootLog>,
+    /// The highest fence that all members have saved, according to the peers alone.
+    peers_saved_fence: u64,
     /// The peers whose state does not show that this disk is an old copy.
     pub compared_with: BTreeSet<NodeId>,
 }
@@ -139,6 +144,15 @@ impl StartupCheck {
         }
         let fence = self.peers_fences.entry(from).or_default();
         *fence = theirs.fence.max(*fence);
+        self.peers_saved_fence = self.peers_saved_fence.max(theirs.fence_saved_by_all());
+        if knows_other_members(env, theirs) {
+            self.original_boots.get_or_insert_default().merge(&theirs.boot_log(env.boot.store));
+        }
+    }
+
+    /// Returns the point at which this copy was made, if the members have changed since.
+    pub fn fork(&self, env: &Env) -> Option<Fork> {
+        find_fork(env, self.latest_cluster(env), self.original_boots.as_ref()?)
     }
 
     /// Returns the state that says who the members are. An old copy may know members that have gone, and lack new ones.
@@ -214,9 +228,10 @@ impl StartupCheck {
     /// Checks whether the cluster still has the tombstone of each deleted value on this disk, as far as the peers have told.
     fn is_merely_stale(&self, env: &Env) -> bool {
         let (Some(saved), latest) = (&env.boot.cluster, self.latest_cluster(env)) else { return false };
+        // A copy that has served without the present members may have raised its fence by itself.
+        let fence = self.fork(env).and_then(|fork| fork.fence).map_or(saved.fence, |it| it.min(saved.fence));
         // Earlier releases reap without a record of it, but not without raising the fence.
-        let are_reapings_known =
-            saved.has_feature(Feature::RetainedTombstones) || latest.fence <= saved.fence;
+        let are_reapings_known = saved.has_feature(Feature::RetainedTombstones) || latest.fence <= fence;
         let has_planted_bug = matches!(
             env.config.flaw,
             Some(
@@ -229,7 +244,7 @@ impl StartupCheck {
             self.remaining_data == RemainingData::Unknown && !self.is_displaced && !has_planted_bug;
         is_trusted
             && are_reapings_known
-            && !latest.has_reaped_since(saved.fence)
+            && !latest.has_reaped_since(fence)
             && !latest.is_gone(env.config.node)
     }
 
@@ -271,9 +286,15 @@ impl StartupCheck {
     /// copy that does not know it yet.
     fn members_awaited(&self, env: &Env, now: Instant) -> u32 {
         let latest = self.latest_cluster(env);
+        // The members never take over the fence of a former one.
+        let fence_min = if latest.is_gone(env.config.node) {
+            self.peers_saved_fence
+        } else {
+            latest.fence_saved_by_all()
+        };
         let is_whole = |node: &NodeId| {
             self.valid_answer(env, now, *node).is_some_and(|answer| answer.data == PeerData::Whole)
-                && self.peers_fences.get(node) >= Some(&latest.fence_saved_by_all())
+                && self.peers_fences.get(node) >= Some(&fence_min)
         };
         latest.active().filter(|node| *node != env.config.node && !is_whole(node)).count() as u32
     }
@@ -290,6 +311,22 @@ impl StartupCheck {
             }),
         }
     }
+}
+
+/// Checks whether `theirs` has news of a node that has joined or gone.
+fn knows_other_members(env: &Env, theirs: &Cluster) -> bool {
+    let own = &env.cluster;
+    own.active().any(|node| theirs.is_gone(node))
+        || theirs.active().any(|node| !own.is_active(node) && !own.is_gone(node))
+}
+
+/// Compares the boots of this disk with those that the members of `latest` know.
+pub(super) fn find_fork(env: &Env, latest: &Cluster, original: &BootLog) -> Option<Fork> {
+    let peers = match env.cluster.active().any(|node| node != env.config.node && !latest.is_gone(node)) {
+        true => PeersOfCopy::SomeRemain,
+        false => PeersOfCopy::NoneRemain,
+    };
+    env.cluster.boot_log(env.boot.store).fork_from(original, peers)
 }
 
 /// Checks whether a home has gone whose partitions have not been copied to other members yet.

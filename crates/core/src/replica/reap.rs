@@ -214,6 +214,7 @@ impl Reaper {
             && cx.env.cluster.all_have_seen(cx.env.cluster.ring.version())
             && Self::voters(cx).iter().all(|member| !cx.env.is_unavailable(*member))
             && cx.storage_has_room()
+            && !cx.env.may_have_unknown_peers()
     }
 
     fn start_round(&mut self, cx: &mut Cx) {

@@ -1,8 +1,8 @@
 //! Rescues the writes that a node has coordinated on an old copy of its disk, before it puts that copy aside. That
 //! happens if the copy is too old to be merged, or if the node is no member any more.
 //!
-//! A node can serve for a while before it learns that its disk is old. With `w = 1`, it then has the only copy of writes
-//! that it has acknowledged. It finds them by their dots, and sends them to the homes of their keys. The other versions
+//! A node can serve for a while before it learns that its disk is old. With `w = 1`, or beside former members, it then has
+//! the only copy of writes that it has acknowledged. It finds them by their dots, and sends them to their homes. The other versions
 //! may have been deleted and reaped since the copy was made, so it sends them only if their bucket has an `n_val` of 1.
 //!
 //! A damaged store has another ID than the one in its dots, and may have forgotten which of its writes had `w = 1`. It sends
@@ -34,10 +34,9 @@ use crate::version::{Dot, Siblings, Version};
 #[derive(Debug)]
 pub(crate) struct RescueOrder {
     /// The writes of this boot of the store and of all later ones are newer than the copy.
-    pub first_boot: u64,
-    /// This is true if other nodes may have got some of these writes, and deleted and reaped them. Only the records with
-    /// hints are sent then.
-    pub needs_hints: bool,
+    pub first_boot: Option<u64>,
+    /// The same for records with hints. It can be an earlier boot, whose other writes may have been deleted and reaped.
+    pub first_hinted_boot: Option<u64>,
     /// This is true if a bucket has one home, whose records must all be rescued.
     pub has_single_homes: bool,
     /// A damaged store sends the records that its node has written at this time or later.
@@ -50,8 +49,9 @@ pub(crate) struct RescueOrder {
 
 #[derive(Debug, Default)]
 pub(crate) struct Rescue {
-    /// The number of updates that the store had been given when the pass began. Another update requires a new pass.
-    updates: Option<u64>,
+    /// The number of updates that the store had been given when the pass began, and the first boot to rescue. A change of either
+    /// requires a new pass.
+    pass: Option<(u64, Option<u64>)>,
     /// The parts of the store that remain, beginning with the last one.
     parts: Vec<Part>,
     /// The next page of that part starts after this key.
@@ -94,8 +94,8 @@ impl Rescue {
             Step::Sending { expires_at, .. } if cx.time() < *expires_at => return false,
             Step::Sending { .. } | Step::Idle => cx.env.peer_requests.end_all(Requester::Rescue),
         }
-        let updates = cx.env.pending_storage.updates_issued();
-        if self.updates.replace(updates) != Some(updates) {
+        let pass = (cx.env.pending_storage.updates_issued(), order.first_boot);
+        if self.pass.replace(pass) != Some(pass) {
             let partitions = (0..order.cluster.ring.partitions()).map(Partition).map(Part::Partition);
             let hints = cx.env.hint_totals.totals().into_iter().map(|(home, _)| Part::Hints(home));
             (self.parts, self.after) = (partitions.chain(hints).collect(), None);
@@ -125,7 +125,10 @@ impl Rescue {
         let (Some(order), Ok(Page { records, next })) = (order, result) else { return false };
         let (mut unacknowledged, mut bytes) = (BTreeSet::new(), 0);
         let owed = Some(cx.me()).filter(|me| order.cluster.is_gone(*me));
-        let may_be_new = !order.needs_hints || matches!(self.parts.last(), Some(Part::Hints(_)));
+        let first_boot = match self.parts.last() {
+            Some(Part::Hints(_)) => order.first_hinted_boot,
+            _ => order.first_boot,
+        };
         let defaults = cx.env.config.effective_props();
         for (key, siblings) in records {
             // If the bucket has got more homes since the copy, they may not have fetched its keys.
@@ -136,12 +139,10 @@ impl Rescue {
             };
             let is_needed_whole = siblings.versions().iter().any(is_young)
                 || (order.has_single_homes && [&order.cluster, &cx.env.cluster].into_iter().any(is_single));
-            let siblings = match is_needed_whole {
-                true => siblings,
-                false if may_be_new => {
-                    new_versions(&siblings, cx.env.boot.store, &(order.first_boot..=cx.env.boot.number))
-                }
-                false => continue,
+            let siblings = match first_boot {
+                _ if is_needed_whole => siblings,
+                Some(first) => new_versions(&siblings, cx.env.boot.store, &(first..=cx.env.boot.number)),
+                None => continue,
             };
             if siblings.is_empty() {
                 continue;
@@ -202,7 +203,7 @@ impl Rescue {
 
 impl RescueOrder {
     fn needs_partitions(&self) -> bool {
-        !self.needs_hints || self.has_single_homes || self.written_since.is_some()
+        self.first_boot.is_some() || self.has_single_homes || self.written_since.is_some()
     }
 
     /// Returns the homes of `key` that answer, or else any one receiver. That one hands the record over to the homes.

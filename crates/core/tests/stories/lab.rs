@@ -33,6 +33,8 @@ pub struct TestCluster {
     clusters: BTreeMap<u64, Arc<Cluster>>,
     /// The first ring of the cluster, as nodes that start from now on would create it.
     founding_ring: Ring,
+    /// The N with which the cluster was founded, if it is lower than the default.
+    founding_n: Option<u8>,
     disks_lost: BTreeMap<u64, u64>,
     messages: VecDeque<(u64, u64, Message)>,
     replies: BTreeMap<CallId, Result<Answer, ClientError>>,
@@ -99,6 +101,10 @@ fn ring(nodes: u64) -> Ring {
     Ring::from_homes(RingEpoch::FIRST, PARTITIONS, homes.collect(), None).unwrap()
 }
 
+fn ring_with_n(nodes: u64, n: u8) -> Ring {
+    Ring::new(&Vec::from_iter((1..=nodes).map(NodeId)), PARTITIONS, n).unwrap()
+}
+
 fn ring_of_earlier_release(nodes: u64) -> Ring {
     let owners = (0..u64::from(PARTITIONS)).map(|at| NodeId(at % nodes + 1)).collect();
     Ring::from_parts(RingEpoch::FIRST, owners, None).unwrap()
@@ -119,28 +125,38 @@ impl DiskCopy {
 
 impl TestCluster {
     pub fn new(nodes: u64) -> Self {
-        Self::founded(nodes, ring(nodes))
+        Self::founded(nodes, ring(nodes), None)
     }
 
     /// Returns a cluster with one founder and N = 1.
     pub fn of_one() -> Self {
-        Self::founded(1, Ring::new(&[NodeId(1)], PARTITIONS, 1).unwrap())
+        Self::with_n(1, 1)
+    }
+
+    pub fn with_n(nodes: u64, n: u8) -> Self {
+        Self::founded(nodes, ring_with_n(nodes, n), Some(n))
+    }
+
+    /// Lets the configurations of nodes that start from now on list the first `nodes` as members.
+    pub fn list_members(&mut self, nodes: u64) {
+        self.founding_ring = ring_with_n(nodes, self.founding_n.unwrap_or(3));
     }
 
     /// Returns a cluster that an earlier release has founded. From now on, nodes start with this release.
     pub fn of_earlier_release(nodes: u64) -> Self {
-        let mut cluster = Self::founded(nodes, ring_of_earlier_release(nodes));
+        let mut cluster = Self::founded(nodes, ring_of_earlier_release(nodes), None);
         cluster.founding_ring = ring(nodes);
         cluster
     }
 
-    fn founded(nodes: u64, founding_ring: Ring) -> Self {
+    fn founded(nodes: u64, founding_ring: Ring, founding_n: Option<u8>) -> Self {
         let mut cluster = Self {
             now: Instant(1_000_000_000),
             events: Vec::new(),
             nodes: BTreeMap::new(),
             clusters: BTreeMap::new(),
             founding_ring,
+            founding_n,
             disks_lost: BTreeMap::new(),
             disks: (1..=nodes).map(|node| (node, BTreeMap::new())).collect(),
             messages: VecDeque::new(),
@@ -242,8 +258,9 @@ impl TestCluster {
         };
         let mut outbox = Outbox::new();
         let mut config = cartwheel_core::NodeConfig::from(config);
+        config.n = self.founding_n.unwrap_or(config.n);
         if config.founders.len() == 1 {
-            (config.n, config.founding_wait) = (1, Duration::from_secs(4));
+            config.founding_wait = Duration::from_secs(4);
         }
         config.fallbacks_fill_reads = self.fallbacks_fill_reads;
         config.tombstone_retention = self.tombstone_retention;

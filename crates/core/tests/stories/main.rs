@@ -12,6 +12,7 @@ mod listings;
 mod lone_founder;
 mod long_timeouts;
 mod old_copies;
+mod outgrown_copies;
 mod props;
 mod props_changes;
 mod puts;

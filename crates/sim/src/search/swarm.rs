@@ -66,6 +66,7 @@ fn draw(seed: u64, data_type: Option<TypeSpec>) -> Scenario {
     service::draw(&mut streams.of_swarm_subject(2), &mut scenario);
     upheaval::draw(&mut streams.of_swarm_subject(12), &mut scenario);
     plans::draw_lone_founder(&mut streams.of_swarm_subject(8), &mut scenario);
+    old_copies::draw_outgrown_copy(&mut streams.of_swarm_subject(40), &mut scenario);
     workload::draw_conditions(&mut streams.of_swarm_subject(7), &mut scenario);
     workload::draw_ledger(&mut streams.of_swarm_subject(9), &mut scenario);
     old_copies::draw_further_faults(&mut streams.of_swarm_subject(10), &mut scenario);

@@ -8,7 +8,10 @@ use crate::cx::{Cx, Env};
 use crate::flaw::Flaw;
 use crate::id::NodeId;
 use crate::internal::{Event, Output};
-use crate::membership::startup::{RemainingData, StartupState, has_remaining_data, has_single_homes};
+use crate::membership::lone_writes::LoneBoots;
+use crate::membership::startup::{
+    RemainingData, StartupState, find_fork, has_remaining_data, has_single_homes,
+};
 use crate::membership::{BootConflict, Cluster, Feature, LastBoot};
 use crate::replica::RescueOrder;
 use crate::ring::RingVersion;
@@ -36,9 +39,13 @@ impl Gossip {
             }
         }
         // A former member has to pass on what it has acknowledged since it was last heard of.
+        let has_served_unseen = || {
+            let fork = find_fork(cx.env, theirs, &theirs.boot_log(cx.env.boot.store));
+            fork.is_some_and(|fork| fork.fence.is_some())
+        };
         let has_stranded_writes = theirs.is_gone(cx.me())
             && cx.env.cluster.is_active(cx.me())
-            && cx.env.lone_writes.to_save().is_some();
+            && (cx.env.lone_writes.to_save().is_some() || has_served_unseen());
         if has_stranded_writes || self.has_forgotten_its_consent(cx, theirs) {
             self.start_yielding(cx, cx.env.boot.number);
         }
@@ -200,9 +207,15 @@ impl Gossip {
         let has_single_homes = is_member && (has_single_homes(&cluster) || has_single_homes(&env.cluster));
         let is_damaged = is_member && matches!(self.startup.remaining_data, RemainingData::Untrusted { .. });
         let written_since = unreaped_since(cx, &cluster).filter(|_| is_damaged);
-        (boots.is_some() || has_single_homes || written_since.is_some()).then(|| RescueOrder {
-            first_boot: boots.map_or(u64::MAX, |boots| boots.first),
-            needs_hints: boots.is_some_and(|boots| boots.were_heard) && cluster.fence > env.cluster.fence,
+        // Other nodes may have got the writes of a boot that they knew, and deleted and reaped them.
+        let needs_hint = |boots: &LoneBoots| boots.were_heard && cluster.fence > env.cluster.fence;
+        let first_lone_boot = boots.filter(|boots| !needs_hint(boots)).map(|boots| boots.first);
+        let first_unseen_boot = self.startup.fork(env).map(|fork| fork.first_boot);
+        let first_boot = first_lone_boot.into_iter().chain(first_unseen_boot).min();
+        let first_hinted_boot = boots.map(|boots| boots.first).into_iter().chain(first_boot).min();
+        (first_hinted_boot.is_some() || has_single_homes || written_since.is_some()).then(|| RescueOrder {
+            first_boot,
+            first_hinted_boot,
             has_single_homes,
             written_since,
             receivers: self.startup.ready_members(env, now),

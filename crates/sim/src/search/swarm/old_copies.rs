@@ -2,6 +2,7 @@
 
 use cartwheel_core::Quorum;
 
+use super::service::draw_plain_cluster;
 use super::shapes::{hurry, keep_harmless_faults, resize};
 use super::{pick, tenths};
 use crate::internal::{Fault, Scenario};
@@ -60,6 +61,48 @@ pub(super) fn draw_former_member(stream: &mut Stream, scenario: &mut Scenario) {
         let at = Span::from_ns(at.ns() + Span::from_ms(150).ns());
         scenario.fault.insert(1, Fault::Leave { at, node: nodes[0] });
     }
+}
+
+/// A cluster of one or two nodes grows, and raises N. Then the first node comes back on a copy from before that, and takes writes
+/// while it is cut off. One of two may have left meanwhile. If that is the second one, it comes back too.
+pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut Scenario) {
+    if stream.below(100) != 0 || scenario.workload.keys > 40 {
+        return;
+    }
+    draw_plain_cluster(stream, scenario, Span::from_ms(1_000));
+    let founders = pick(stream, &[1, 1, 2]);
+    let cluster = &mut scenario.cluster;
+    hurry(cluster);
+    (cluster.nodes, cluster.spares) = (founders, 4 - founders);
+    cluster.n = stream.between(1, founders.into()) as u8;
+    // A node that is alone cannot know that others lack its tombstones, so it must be found before it reaps them.
+    cluster.reap_after = Span::from_ms(2_500);
+    scenario.further.cluster.founding_wait = Some(Span::from_ms(1_000));
+    let lasts = Span::from_ms(100);
+    let copied: Vec<u32> = (1..=founders).collect();
+    let mut faults = vec![Fault::CopyStopped { at: Span::from_ms(2_000), lasts, nodes: copied.clone() }];
+    let at = Span::from_ms(2_500);
+    faults.extend((founders + 1..=4).map(|node| Fault::Join { at, node }));
+    faults.push(Fault::RaiseN { at, n: 3 });
+    // A lone founder that has left would never meet the others again: it lists only itself, and they do not call it.
+    let leaving = if founders == 1 { 0 } else { stream.below(3) as u32 };
+    if copied.contains(&leaving) {
+        faults.push(Fault::Leave { at: Span::from_ms(5_000), node: leaving });
+    }
+    let side = if leaving == 2 { copied } else { vec![1] };
+    let at_ms = stream.between(11_000, 12_000);
+    let alone_ms = stream.between(300, 1_500);
+    faults.push(Fault::RollBack { at: Span::from_ms(at_ms), lasts, nodes: side.clone() });
+    faults.push(Fault::Partition { at: Span::from_ms(at_ms), lasts: Span::from_ms(alone_ms), side });
+    for _ in 0..pick(stream, &[0, 1, 2]) {
+        let at = Span::from_ms(at_ms + stream.between(100, alone_ms + 200));
+        let stops = [Fault::Crash { at, lasts, node: 1 }, Fault::Restart { at, lasts, node: 1 }];
+        faults.push(stops[stream.index(2)].clone());
+    }
+    faults.sort_by_key(Fault::at);
+    scenario.fault = faults;
+    scenario.nemesis = None;
+    scenario.duration = Span::from_ms(at_ms + 3_000);
 }
 
 /// Each key has one home, and one of them comes back on an old copy. Only the writes since that copy may be lost.

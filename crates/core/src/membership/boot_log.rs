@@ -1,0 +1,180 @@
+//! Finds the boot after which a copy of a disk and its original went separate ways. This module has no side effects.
+//!
+//! A node on an old copy trusts the members that the copy names. If the cluster has other members by now, their word proves
+//! nothing, and a node that was alone has nobody to ask at all. It then acknowledges writes without any doubt, and cannot tell
+//! them later from those that the original had too, and that may have been deleted since.
+//!
+//! So each store lists its boots in the cluster's state. The boots that the present members do not list have run on the copy.
+
+use alloc::vec::Vec;
+
+use super::cluster::Cluster;
+use super::history::BOOT_LOG_PREFIX;
+use super::metadata::MetadataValue;
+use super::register::Register;
+use crate::config::Boot;
+use crate::id::{NodeId, StoreId};
+
+/// A log forgets its oldest boots beyond this number.
+const BOOTS_MAX: usize = 64;
+/// A store begins no log in a larger cluster, where so many members would have to return from the past together.
+const MEMBERS_MAX: usize = 8;
+/// The count of a log is at least the ring's epoch times this. So the log that a copy continues under an old ring never replaces
+/// that of the original, however often the copy is started.
+const COUNTS_PER_EPOCH: u64 = 1 << 24;
+
+/// A boot in which a store has served as a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct LoggedBoot {
+    number: u64,
+    life: u64,
+    /// The fence at which the boot began to serve.
+    fence: u64,
+}
+
+/// The latest boots of one store, oldest first, as an entry of the cluster's [`Metadata`](super::Metadata).
+#[derive(Clone, Debug, Default)]
+pub(super) struct BootLog(Register<Option<MetadataValue>>);
+
+/// The point at which a copy of a disk was made, as far as the logs tell.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Fork {
+    /// The first boot that the original did not have.
+    pub first_boot: u64,
+    /// The fence of the copy before it served on its own, or `None` if it is not known to have served.
+    pub fence: Option<u64>,
+}
+
+/// The other members that a copy names, as they are today.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PeersOfCopy {
+    /// While one of them was silent, the copy has recorded its [lone writes](super::LoneWrites).
+    SomeRemain,
+    /// The copy had no reason to doubt its disk, so every boot in doubt counts as new.
+    NoneRemain,
+}
+
+impl BootLog {
+    pub fn merge(&mut self, other: &Self) {
+        self.0.merge(&other.0);
+    }
+
+    fn boots(&self) -> Vec<LoggedBoot> {
+        let bytes = self.0.value.as_ref().map_or(&[][..], |value| &value.0);
+        let (boots, _) = bytes.as_chunks::<8>().0.as_chunks::<3>();
+        let decode = |words: &[[u8; 8]; 3]| {
+            let [number, life, fence] = words.map(u64::from_be_bytes);
+            LoggedBoot { number, life, fence }
+        };
+        boots.iter().map(decode).collect()
+    }
+
+    /// Compares the log of a copy with that of its `original`. Returns `None` if no boot counts as new.
+    pub fn fork_from(&self, original: &Self, peers: PeersOfCopy) -> Option<Fork> {
+        let boots = self.boots();
+        let known = original.boots();
+        let shared = boots.iter().rposition(|boot| known.contains(boot));
+        let next = boots.get(shared.map_or(0, |at| at + 1));
+        // The logs can leave a doubt: a boot may have crashed before it saved its entry, or the last shared one is in only one of them.
+        let first_in_doubt = match (peers, shared) {
+            (PeersOfCopy::SomeRemain, None) => return None,
+            (PeersOfCopy::SomeRemain, Some(_)) => None,
+            (PeersOfCopy::NoneRemain, Some(at)) => Some(boots[at].number.saturating_add(1)),
+            (PeersOfCopy::NoneRemain, None) => (boots.len() >= BOOTS_MAX).then_some(0),
+        };
+        let first_boot = first_in_doubt.into_iter().chain(next.map(|boot| boot.number)).min()?;
+        Some(Fork { first_boot, fence: next.map(|boot| boot.fence) })
+    }
+}
+
+impl Cluster {
+    pub(super) fn boot_log(&self, store: StoreId) -> BootLog {
+        BootLog(self.metadata.get(&entry_name(store)[..]).cloned().unwrap_or_default())
+    }
+
+    /// Records that the member `node` serves in `boot` under the present ring.
+    pub(super) fn log_boot(&mut self, node: NodeId, boot: &Boot) {
+        let log = self.boot_log(boot.store);
+        let mut boots = log.boots();
+        if !self.is_active(node) || (boots.is_empty() && self.active().count() > MEMBERS_MAX) {
+            return;
+        }
+        let count_min = self.ring.epoch().0.saturating_mul(COUNTS_PER_EPOCH);
+        if !boots.iter().any(|logged| (logged.number, logged.life) == (boot.number, boot.life())) {
+            boots.push(LoggedBoot { number: boot.number, life: boot.life(), fence: self.fence });
+        } else if log.0.count >= count_min {
+            return;
+        }
+        let latest = &boots[boots.len().saturating_sub(BOOTS_MAX)..];
+        let words = latest.iter().flat_map(|boot| [boot.number, boot.life, boot.fence]);
+        let value = Some(MetadataValue(words.flat_map(u64::to_be_bytes).collect()));
+        let count = log.0.count.saturating_add(1).max(count_min);
+        self.metadata.insert(entry_name(boot.store).into(), Register { count, by: node, value });
+    }
+}
+
+fn entry_name(store: StoreId) -> [u8; 16] {
+    let mut name = [0; 16];
+    name[..8].copy_from_slice(&BOOT_LOG_PREFIX);
+    name[8..].copy_from_slice(&store.0.to_be_bytes());
+    name
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::collections::BTreeMap;
+    use core::ops::RangeInclusive;
+
+    use super::*;
+    use crate::ring::Ring;
+
+    const N1: NodeId = NodeId(1);
+    const STORE: StoreId = StoreId(7);
+
+    fn alone() -> Cluster {
+        Cluster::founded(&[N1], Ring::new(&[N1], 8, 1).unwrap(), 1, &BTreeMap::new())
+    }
+
+    fn after_boots(cluster: &Cluster, numbers: RangeInclusive<u64>, machine: u8) -> Cluster {
+        let mut cluster = cluster.clone();
+        for number in numbers {
+            let seed = [machine; 32];
+            let boot = Boot {
+                store: STORE,
+                number,
+                continuous_since: number,
+                owed: Vec::new(),
+                cluster: None,
+                seed,
+            };
+            cluster.log_boot(N1, &boot);
+        }
+        cluster
+    }
+
+    cartwheel_laws::laws! {
+        fn the_fork_is_found_however_often_each_side_has_started(shared: u8, of_original: u8, of_copy: u8) -> bool {
+            let [shared, of_original, of_copy] = [shared, of_original, of_copy].map(|it| u64::from(it % 60));
+            let at_copy = after_boots(&alone(), 0..=shared, 1);
+            let copy = after_boots(&at_copy, shared + 1..=shared + of_copy, 2);
+            let mut original = after_boots(&at_copy, shared + 1..=shared + of_original, 1);
+            original.ring = original.ring.moving_to([NodeId(2); 8].into());
+            let last = shared + of_original;
+            let mut merged = after_boots(&original, last..=last, 1);
+            merged.merge(&copy);
+            let fork = copy.boot_log(STORE).fork_from(&merged.boot_log(STORE), PeersOfCopy::NoneRemain);
+            fork == Some(Fork { first_boot: shared + 1, fence: (of_copy > 0).then_some(0) })
+        }
+    }
+
+    #[test]
+    fn without_a_shared_boot_all_count_as_new_unless_a_peer_remains() {
+        let first_boot = |last, peers| {
+            let log = after_boots(&alone(), 5..=last, 1).boot_log(STORE);
+            assert!(log.boots().len() <= BOOTS_MAX);
+            log.fork_from(&BootLog::default(), peers).map(|fork| fork.first_boot)
+        };
+        assert_eq!(first_boot(10, PeersOfCopy::SomeRemain), None);
+        assert_eq!([10, 100].map(|last| first_boot(last, PeersOfCopy::NoneRemain)), [Some(5), Some(0)]);
+    }
+}
