@@ -71,6 +71,8 @@ pub(super) struct StartupCheck {
     merged: Option<Arc<Cluster>>,
     /// The boots of this store, according to the peers that know other members than this node does.
     original_boots: Option<BootLog>,
+    /// The fork of a copy that this boot has kept. Its state no longer shows it, but the copy may still turn out to be too old.
+    kept_fork: Option<Fork>,
     /// The highest fence that all members have saved, according to the peers alone.
     peers_saved_fence: u64,
     /// The peers whose state does not show that this disk is an old copy.
@@ -152,7 +154,7 @@ impl StartupCheck {
 
     /// Returns the point at which this copy was made, if the members have changed since.
     pub fn fork(&self, env: &Env) -> Option<Fork> {
-        find_fork(env, self.latest_cluster(env), self.original_boots.as_ref()?)
+        self.kept_fork.or_else(|| find_fork(env, self.latest_cluster(env), self.original_boots.as_ref()?))
     }
 
     /// Returns the state that says who the members are. An old copy may know members that have gone, and lack new ones.
@@ -221,7 +223,8 @@ impl StartupCheck {
             false if is_due => RemainingData::Used,
             _ => return false,
         };
-        *self = Self { rejected_by: self.rejected_by, remaining_data, ..Self::new(now) };
+        let kept_fork = self.fork(env);
+        *self = Self { rejected_by: self.rejected_by, remaining_data, kept_fork, ..Self::new(now) };
         true
     }
 

@@ -113,12 +113,20 @@ impl Gossip {
     /// Lets this node go on with its data if that is merely stale, or if the other members cannot do without it. It has no
     /// vote on what it lacks until it has fetched that.
     pub(super) fn keep_data_if_needed(&mut self, cx: &mut Cx) {
+        let latest = Arc::clone(self.startup.latest_cluster(cx.env));
         if self.startup.decide_to_keep_data(cx.env, cx.time()) {
             if self.startup.remaining_data == RemainingData::Used {
                 cx.event(Event::OldDataKept);
             }
             cx.env.lone_writes.on_copy_kept();
-            self.change(cx, Cluster::void_stamps);
+            if self.newer_boot(cx, &latest).is_some() {
+                self.keep_boot_valid(cx, &latest);
+            }
+            // By the ring of the copy, the node would fetch the wrong partitions, and wait for the wrong members.
+            self.change(cx, |cluster| {
+                cluster.merge(&latest);
+                cluster.void_stamps();
+            });
             cx.env.needs_recovery = true;
             self.set_lost(cx, true);
         }
