@@ -72,9 +72,18 @@ impl Operator {
             AdminOp::SetProps { .. } | AdminOp::ResetProps { .. } => Counter::PropsSet,
             _ => Counter::TypesSet,
         };
+        // A node that could not save an active type forgets it when it stops.
+        let is_saved = match &task.op {
+            AdminOp::CreateType { name, .. } | AdminOp::ActivateType { name } => {
+                console.nodes[task.node].disk.cluster.as_ref().is_some_and(|saved| saved.has_type(name))
+            }
+            _ => true,
+        };
         let strike = match &reply.result {
             Ok(_) => Ok(()),
-            Err(PlanError::Type(TypeError::AlreadyActive)) => Err("another operator had activated the type"),
+            Err(PlanError::Type(TypeError::AlreadyActive)) if is_saved => {
+                Err("another operator had activated the type")
+            }
             // No attempt would succeed.
             Err(PlanError::Props(_)) => {
                 Err("the properties were invalid, perhaps only together with earlier ones")
