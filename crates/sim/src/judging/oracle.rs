@@ -212,6 +212,7 @@ impl Oracle {
 
     pub fn on_disk_lost(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         self.known.losses.on_disk_lost(snapshot.at_ns, node.id());
+        self.growth.on_disk_lost(node);
         self.regular_reads.on_copy_lost(node.id(), None);
         self.overlap.on_data_lost(|key| snapshot.homes(key).contains(&node.id()));
         if !self.starting_over.remove(&node.id()) {

@@ -40,6 +40,11 @@ impl GrowthOracle {
         }
     }
 
+    /// A boot on an old copy of the disk can have the number of an earlier one.
+    pub fn on_disk_lost(&mut self, node: NodeIndex) {
+        self.actors.retain(|(of, _), _| *of != node);
+    }
+
     pub fn on_update(
         &mut self,
         (at_ns, node): (u64, NodeIndex),
