@@ -14,6 +14,7 @@ pub use crate::datatype::counter::KEPT_REQUESTS_MAX;
 pub use crate::limits::Limits;
 pub use crate::message::envelope::Message;
 pub use crate::node::Node;
+pub use crate::replica::reap::ReapLimits;
 pub use crate::replica::record::{Change, Record, Stamp, Update};
 pub use crate::storage::completion::StorageCompletion;
 pub use crate::storage::request::{StorageOp, StorageRequest};

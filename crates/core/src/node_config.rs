@@ -4,6 +4,7 @@ use core::ops::{Deref, DerefMut};
 use core::time::Duration;
 
 use crate::config::Config;
+use crate::internal::ReapLimits;
 
 /// The settings for [`Node::start`](crate::Node::start). The fields of [`Config`] can be used like its own.
 #[derive(Clone, Debug)]
@@ -29,6 +30,9 @@ pub struct NodeConfig {
     /// [`Config::expiry_interval`], and a store that scans by [`Record::is_reapable`](crate::replica::Record::is_reapable) and
     /// [`Record::next_expiry`](crate::replica::Record::next_expiry). `None`, the default: they go at once.
     pub tombstone_retention: Option<Duration>,
+    /// Only the simulator lowers these.
+    #[doc(hidden)]
+    pub reap_limits: ReapLimits,
 }
 
 impl NodeConfig {
@@ -42,6 +46,7 @@ impl NodeConfig {
             announces_features: false,
             compares_clocks: false,
             tombstone_retention: None,
+            reap_limits: ReapLimits::default(),
         }
     }
 }
@@ -59,6 +64,7 @@ impl From<Config> for NodeConfig {
             announces_features: true,
             compares_clocks,
             tombstone_retention: None,
+            reap_limits: ReapLimits::default(),
         }
     }
 }

@@ -8,7 +8,7 @@ mod hint_totals;
 #[cfg(test)]
 mod laws;
 mod ownership_handoff;
-mod reap;
+pub(crate) mod reap;
 mod rebuild;
 pub(crate) mod record;
 mod rescue;

@@ -451,7 +451,7 @@ impl Machines {
             }
             ReapMessage::Drop { mut keys } => {
                 keys.retain(|(key, _)| cx.is_home(key));
-                self.reaper.queue_drop(cx.me(), keys);
+                self.reaper.queue_drop(cx, cx.me(), keys);
             }
         }
     }

@@ -12,9 +12,6 @@ use crate::pending_storage::Waiter;
 use crate::storage::{Page, StorageError};
 use crate::time::WallTime;
 
-/// The maximum number of records in one step.
-const BATCH_MAX: u32 = 64;
-
 /// At any time, the sweeper waits for its timer, for a page, or for the updates of that page.
 #[derive(Debug, Default)]
 pub(crate) struct Sweeper {
@@ -33,7 +30,8 @@ impl Sweeper {
     pub fn on_timer(cx: &mut Cx) {
         if cx.storage_has_room() {
             let now = cx.cluster_time().for_deletes();
-            cx.storage(StorageOp::ScanExpired { now, limit: BATCH_MAX }, Waiter::ExpiryScan);
+            let limit = cx.env.config.reap_limits.batch_max;
+            cx.storage(StorageOp::ScanExpired { now, limit }, Waiter::ExpiryScan);
         } else {
             Self::schedule(cx);
         }

@@ -49,14 +49,27 @@ use crate::version::Digest;
 
 /// The maximum number of keys in one round.
 pub const REAP_BATCH_MAX: usize = 64;
-/// The maximum number of tombstones that the reaper remembers. Each one waits twice for
-/// [`Config::reap_after`](crate::Config), so this number limits how many it deletes in a second.
-const CANDIDATES_MAX: usize = 16_384;
 /// The maximum number of attempts at the second round. The first attempt can fail, because a member that learns of
 /// the new fence only then must save it to disk before it may agree.
 const SECOND_ROUNDS_MAX: u8 = 4;
-/// The maximum number of batches that wait until the cluster's state is saved. Further ones are reaped again later.
-const WAITING_DROPS_MAX: usize = 1_024;
+
+/// The sizes of the reaper's batches and queues.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReapLimits {
+    /// The number of keys in a round or a page, at most [`REAP_BATCH_MAX`].
+    pub batch_max: u32,
+    /// The number of tombstones that the reaper remembers. Each one waits twice for
+    /// [`Config::reap_after`](crate::Config), so this number limits how many it deletes in a second.
+    pub candidates_max: u32,
+    /// The number of batches that wait until the cluster's state is saved. Further ones are reaped again later.
+    pub waiting_drops_max: u32,
+}
+
+impl Default for ReapLimits {
+    fn default() -> Self {
+        Self { batch_max: REAP_BATCH_MAX as u32, candidates_max: 16_384, waiting_drops_max: 1_024 }
+    }
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct Reaper {
@@ -148,11 +161,12 @@ impl Reaper {
         if has_due && self.round.is_none() && Self::can_start_round(cx) && self.take_budget(cx) {
             self.start_round(cx);
         }
-        let has_room = self.candidates.len() < CANDIDATES_MAX && cx.storage_has_room();
+        let has_room = self.candidates.len() < cx.env.config.reap_limits.candidates_max as usize
+            && cx.storage_has_room();
         if self.scan.is_some() && !self.is_reading && has_room && self.take_budget(cx) {
             self.is_reading = true;
             let after = self.scan.take().flatten();
-            let op = StorageOp::ScanTombstones { after, limit: REAP_BATCH_MAX as u32 };
+            let op = StorageOp::ScanTombstones { after, limit: cx.env.config.reap_limits.batch_max };
             cx.storage(op, Waiter::ReapScan);
         }
     }
@@ -190,7 +204,7 @@ impl Reaper {
                 of_others.push((key, siblings));
                 continue;
             }
-            if self.candidates.len() >= CANDIDATES_MAX {
+            if self.candidates.len() >= cx.env.config.reap_limits.candidates_max as usize {
                 continue;
             }
             let digest = siblings.digest();
@@ -219,7 +233,7 @@ impl Reaper {
 
     fn start_round(&mut self, cx: &mut Cx) {
         let due = self.candidates.iter().filter(|(_, candidate)| candidate.due <= cx.time());
-        let batch: Vec<(&Key, &Candidate)> = due.take(REAP_BATCH_MAX).collect();
+        let batch: Vec<(&Key, &Candidate)> = due.take(cx.env.config.reap_limits.batch_max as usize).collect();
         let Some(fence) = batch.iter().map(|(_, candidate)| candidate.fence.unwrap_or(0)).max() else {
             return;
         };
@@ -301,17 +315,18 @@ impl Reaper {
         if !drops.is_empty() && !planted_bugs::skips_members(cx) {
             self.fence_to_announce = Some(round.fence);
         }
-        drops.into_iter().for_each(|(home, keys)| self.queue_drop(home, keys));
+        drops.into_iter().for_each(|(home, keys)| self.queue_drop(cx, home, keys));
         self.proceed(cx);
         self.take_fence_to_exceed()
     }
 
-    pub fn queue_drop(&mut self, home: NodeId, keys: Vec<(Key, Digest)>) {
+    pub fn queue_drop(&mut self, cx: &Cx, home: NodeId, keys: Vec<(Key, Digest)>) {
+        let batch_max = cx.env.config.reap_limits.batch_max as usize;
         let has_room =
-            |(to, batch): &&mut (NodeId, Vec<_>)| *to == home && batch.len() + keys.len() <= REAP_BATCH_MAX;
+            |(to, batch): &&mut (NodeId, Vec<_>)| *to == home && batch.len() + keys.len() <= batch_max;
         if let Some((_, batch)) = self.drops.iter_mut().rev().find(has_room) {
             batch.extend(keys);
-        } else if self.drops.len() < WAITING_DROPS_MAX {
+        } else if self.drops.len() < cx.env.config.reap_limits.waiting_drops_max as usize {
             self.drops.push((home, keys));
         }
     }
@@ -393,8 +408,14 @@ impl Reaper {
     }
 
     pub fn check_invariants(&self, node: &Inspection) {
-        assert!(self.candidates.len() <= CANDIDATES_MAX, "the reaper remembers too many tombstones");
-        assert!(self.drops.len() <= WAITING_DROPS_MAX, "too many tombstones wait for their deletion");
+        assert!(
+            self.candidates.len() <= node.env.config.reap_limits.candidates_max as usize,
+            "the reaper remembers too many tombstones"
+        );
+        assert!(
+            self.drops.len() <= node.env.config.reap_limits.waiting_drops_max as usize,
+            "too many tombstones wait for their deletion"
+        );
         assert!(self.fence_to_announce.is_none(), "the cluster's state lacks the fence of a reaping");
         if node.env.config.reap_after.is_some() {
             assert!(node.may_have_timer(Timer::Reap), "the reaper has no timer");

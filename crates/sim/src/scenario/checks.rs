@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use cartwheel_core::datatype::{DEFERRED_MAX, REQUESTS_MAX};
-use cartwheel_core::internal::{PUTS_MIN, RETRIES_MIN};
+use cartwheel_core::internal::{PUTS_MIN, RETRIES_MIN, ReapLimits};
 use cartwheel_core::ring::Ring;
 use cartwheel_core::{InvalidRequest, Quorum, id::NodeId};
 
@@ -30,6 +30,7 @@ impl Scenario {
         self.disk.write.check("disk.write")?;
         self.disk.sync.check("disk.sync")?;
         self.check_store_limits()?;
+        self.check_reap_limits()?;
         self.workload.check()?;
         self.check_memory_limits()?;
         self.check_zones()?;
@@ -119,6 +120,18 @@ impl Scenario {
         limits
             .into_iter()
             .try_for_each(|(key, value, max)| check_range(key, value, 1..=max, Some("the real store")))
+    }
+
+    fn check_reap_limits(&self) -> Result<(), (String, String)> {
+        let limits = self.further.cluster.reap_limits();
+        let real = ReapLimits::default();
+        [
+            ("cluster.reap_batch_max", limits.batch_max, real.batch_max),
+            ("cluster.reap_candidates_max", limits.candidates_max, real.candidates_max),
+            ("cluster.reap_waiting_drops_max", limits.waiting_drops_max, real.waiting_drops_max),
+        ]
+        .into_iter()
+        .try_for_each(|(key, value, max)| check_range(key, value, 1..=max, Some("a real node")))
     }
 
     fn check_museum(&self) -> Result<(), (String, String)> {

@@ -1,6 +1,6 @@
 //! The keys that were added to sections after their types were released.
 
-use cartwheel_core::internal::Limits;
+use cartwheel_core::internal::{Limits, ReapLimits};
 use serde::{Deserialize, Serialize};
 
 use super::{LeaderReads, PlantedBug, RateChange, Replication, RequestFile, Routing, SlowDisk, Span};
@@ -70,6 +70,12 @@ pub struct FurtherClusterKeys {
     pub storage_wait_max: Option<Span>,
     /// Tombstones stay this long after all nodes have agreed on them. The default is 0.
     pub tombstone_retention: Option<Span>,
+    /// The number of keys in a round of reaping, and in a page of tombstones or expired values. Real nodes have the highest value.
+    pub reap_batch_max: Option<u32>,
+    /// The number of tombstones that a node is reaping at a time. Real nodes have the highest value.
+    pub reap_candidates_max: Option<u32>,
+    /// The length of a node's queue of confirmed tombstones that it has yet to delete. Real nodes have the highest value.
+    pub reap_waiting_drops_max: Option<u32>,
     /// The only founder keeps its configuration, and listens this long before it founds a cluster on an empty disk. By default it does
     /// not wait, and an operator lists the other members in its configuration.
     pub founding_wait: Option<Span>,
@@ -102,6 +108,15 @@ impl FurtherClusterKeys {
         limits.deferred_max = self.deferred_removes_max.map_or(limits.deferred_max, |max| max as usize);
         limits
     }
+
+    pub(crate) fn reap_limits(&self) -> ReapLimits {
+        let real = ReapLimits::default();
+        ReapLimits {
+            batch_max: self.reap_batch_max.unwrap_or(real.batch_max),
+            candidates_max: self.reap_candidates_max.unwrap_or(real.candidates_max),
+            waiting_drops_max: self.reap_waiting_drops_max.unwrap_or(real.waiting_drops_max),
+        }
+    }
 }
 
 impl FurtherKeys {
@@ -110,6 +125,9 @@ impl FurtherKeys {
         ("cluster", "fallbacks_fill_reads"),
         ("cluster", "storage_wait_max"),
         ("cluster", "tombstone_retention"),
+        ("cluster", "reap_batch_max"),
+        ("cluster", "reap_candidates_max"),
+        ("cluster", "reap_waiting_drops_max"),
         ("cluster", "founding_wait"),
         ("cluster", "careful_operators"),
         ("cluster", "reuses_names"),

@@ -17,6 +17,7 @@ mod network;
 mod old_copies;
 mod places;
 mod plans;
+mod reaping;
 mod resurrections;
 mod service;
 mod shapes;
@@ -72,6 +73,8 @@ fn draw(seed: u64, data_type: Option<TypeSpec>) -> Scenario {
     old_copies::draw_further_faults(&mut streams.of_swarm_subject(10), &mut scenario);
     cluster::draw_long_timeouts(&mut streams.of_swarm_subject(11), &mut scenario);
     load::draw(&mut streams.of_swarm_subject(13), &mut scenario);
+    reaping::draw_limits(&mut streams.of_swarm_subject(16), &mut scenario);
+    reaping::draw_many_deletes(&mut streams.of_swarm_subject(17), &mut scenario);
     small_limits::draw_limits(&mut streams.of_swarm_subject(20), &mut scenario);
     scenario
 }

@@ -37,7 +37,7 @@ impl Reaper {
         if fence >= cx.env.cluster.stamps_valid_from() && ring == cx.env.cluster.ring.version() {
             self.fence_to_announce = Some(fence).filter(|_| !planted_bugs::skips_members(cx));
             for home in cx.read_homes(key, cx.n()) {
-                self.queue_drop(*home, [(key.clone(), change.siblings.digest())].into());
+                self.queue_drop(cx, *home, [(key.clone(), change.siblings.digest())].into());
             }
         }
     }

@@ -455,10 +455,11 @@ fn a_round_has_a_maximum_number_of_keys() {
 #[test]
 fn the_number_of_candidates_is_limited() {
     let mut node = TestNode::new();
+    node.env.config.reap_limits.candidates_max = 3;
     let mut reaper = Reaper::default();
-    let tombstones = tombstones(&node, CANDIDATES_MAX + 1);
+    let tombstones = tombstones(&node, 4);
     receive_tombstones(&mut node, &mut reaper, &tombstones);
-    assert_eq!(reaper.candidates.len(), CANDIDATES_MAX);
+    assert_eq!(reaper.candidates.len(), 3);
 }
 
 #[test]

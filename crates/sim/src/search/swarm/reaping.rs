@@ -1,0 +1,74 @@
+//! Draws small limits for the reapers, and runs in which they have more tombstones than they can handle at once.
+
+use super::service::draw_plain_cluster;
+use super::{pick, tenths};
+use crate::internal::Scenario;
+use crate::scenario::{
+    ArrivalSpec, FurtherKeys, KindSpec, Latency, PopularitySpec, Probability, RequestMix, Span,
+};
+use crate::simulator::streams::Stream;
+
+/// In one seed of three, a few tombstones fill the batches and queues of the reapers.
+pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut Scenario) {
+    if stream.below(3) != 0 {
+        return;
+    }
+    let keys = &mut scenario.further.cluster;
+    keys.reap_batch_max = Some(pick(stream, &[1, 2, 8]));
+    keys.reap_waiting_drops_max = pick(stream, &[None, Some(8), Some(32)]);
+    // Each candidate waits several times for `reap_after`, and the run must end in time.
+    if scenario.cluster.reap_after <= Span::from_ms(300) {
+        keys.reap_candidates_max = pick(stream, &[None, Some(4), Some(16)]);
+    }
+}
+
+/// In one seed of thirty, clients delete keys steadily, without any fault. Links or disks are so slow that rounds of reaping
+/// follow each other without a pause. No write may fail, and all tombstones must be gone in the end.
+pub(super) fn draw_many_deletes(stream: &mut Stream, scenario: &mut Scenario) {
+    if stream.below(30) != 0 || matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) {
+        return;
+    }
+    draw_plain_cluster(stream, scenario, Span::from_ms(1_000));
+    scenario.nemesis = None;
+    scenario.duration = Span::from_ms(5_000);
+    scenario.settle = Span::from_ms(300_000);
+    scenario.cluster.reap_after = Span::from_ms(pick(stream, &[20, 100, 500]));
+    scenario.further = FurtherKeys::default();
+    scenario.further.cluster.reap_batch_max = Some(pick(stream, &[1, 2, 4]));
+    scenario.further.cluster.tombstone_retention = pick(stream, &[None, Some(Span::from_ms(2_000))]);
+    if stream.below(2) == 0 {
+        draw_slow_links(stream, scenario);
+    } else {
+        draw_slow_disks(stream, scenario);
+    }
+    let workload = &mut scenario.workload;
+    workload.kind = KindSpec::Cart { remove: Probability::default(), blind: Probability::default() };
+    workload.clients = 40;
+    workload.keys = 150;
+    workload.arrivals = ArrivalSpec::Open { rate: 60.0 };
+    workload.popularity = Some(PopularitySpec::Uniform);
+    workload.delete = tenths(6);
+    workload.requests = RequestMix::default();
+    workload.crash = Probability::default();
+}
+
+fn draw_slow_links(stream: &mut Stream, scenario: &mut Scenario) {
+    let one_way_ms = pick(stream, &[20, 50, 100]);
+    scenario.network.client = Some(scenario.network.latency.clone());
+    scenario.network.latency = Latency::Fixed { value: Span::from_ms(one_way_ms) };
+    scenario.cluster.replica_timeout = Span::from_ms(3 * one_way_ms);
+}
+
+/// A node may be alone, so that no peer helps it with its fence.
+fn draw_slow_disks(stream: &mut Stream, scenario: &mut Scenario) {
+    let cluster = &mut scenario.cluster;
+    cluster.nodes = pick(stream, &[1, 1, 3]);
+    cluster.n = cluster.nodes as u8;
+    cluster.replica_timeout = Span::from_ms(400);
+    let read_ms = pick(stream, &[20, 60, 150]);
+    // The run ends only at a moment without a scan for tombstones.
+    cluster.reap_after = cluster.reap_after.max(Span::from_ms(4 * read_ms));
+    scenario.disk.read = Latency::Fixed { value: Span::from_ms(read_ms) };
+    scenario.disk.sync = Latency::Fixed { value: Span::from_ms(pick(stream, &[1, 50])) };
+    scenario.further.cluster.reap_batch_max = Some(pick(stream, &[1, 4, 16]));
+}
