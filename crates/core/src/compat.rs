@@ -67,7 +67,7 @@ impl<T: Frozen, E> Frozen for Result<T, E> {
 ///
 /// The open enum after `for` must have all its variants. The field of a tuple variant needs a name here. A field whose type is
 /// itself [`Frozen`] is marked with `as frozen`. If a newer variant has a released form, two functions after the enum convert
-/// between them.
+/// between them. Fields that only the open variant has follow a semicolon, with the values that they get on opening.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __frozen_enum {
@@ -78,7 +78,7 @@ macro_rules! __frozen_enum {
                 $(#[$variant_attribute:meta])*
                 $variant:ident
                 $(($value:ident: $value_type:ty $(as $value_mark:ident)?))?
-                $({ $($field:ident: $field_type:ty $(as $field_mark:ident)?),* $(,)? })?
+                $({ $($field:ident: $field_type:ty $(as $field_mark:ident)?),* $(,)? $(; $($added:ident = $default:expr),+)? })?
             ),* $(,)?
         }
         $(after_opening = $after:expr; before_freezing = $before:expr;)?
@@ -96,7 +96,7 @@ macro_rules! __frozen_enum {
                 let open = match self {
                     $(Self::$variant $(($value))? $({ $($field),* })? => Open::$variant
                         $(($crate::__frozen_enum!(@open $value $($value_mark)?)))?
-                        $({ $($field: $crate::__frozen_enum!(@open $field $($field_mark)?)),* })?,)*
+                        $({ $($field: $crate::__frozen_enum!(@open $field $($field_mark)?),)* $($($added: $default),+)? })?,)*
                 };
                 $(let open = ($after as fn(Open) -> Open)(open);)?
                 open
@@ -106,7 +106,7 @@ macro_rules! __frozen_enum {
                 type Open = $open;
                 $(let open = ($before as fn(Open) -> Open)(open);)?
                 match open {
-                    $(Open::$variant $(($value))? $({ $($field),* })? => Some(Self::$variant
+                    $(Open::$variant $(($value))? $({ $($field,)* $($($added: _),+)? })? => Some(Self::$variant
                         $(($crate::__frozen_enum!(@freeze $value $($value_mark)?)))?
                         $({ $($field: $crate::__frozen_enum!(@freeze $field $($field_mark)?)),* })?),)*
                     #[allow(unreachable_patterns, reason = "the open enum need not have grown yet")]

@@ -28,7 +28,7 @@ use crate::node_config::NodeConfig;
 use crate::overload::RetryBudget;
 use crate::peer_requests::{PeerRequests, Requester};
 use crate::pending_storage::{PendingStorage, Waiter, WaitingUpdate};
-use crate::replica::HintTotals;
+use crate::replica::{HintTotals, WriteBarrier};
 use crate::ring::{PREFERENCE_LIST_MAX, Partition, Placement, PreferenceList};
 use crate::storage::Ticket;
 use crate::time::{Instant, Now, WallTime};
@@ -77,6 +77,7 @@ pub(crate) struct Env {
     /// The members that have confirmed since the start that they know of this boot.
     pub confirmed_by: BTreeSet<NodeId>,
     pub lone_writes: LoneWrites,
+    pub write_barrier: WriteBarrier,
     pub clocks: Clocks,
     /// The wall clock at the start. Only planted bugs use it.
     started_at: WallTime,
@@ -127,6 +128,7 @@ impl Env {
             marks: StoreMarks::default(),
             confirmed_by: BTreeSet::new(),
             lone_writes,
+            write_barrier: WriteBarrier::default(),
             clocks: Clocks::default(),
             started_at,
             rng,

@@ -28,8 +28,7 @@ pub enum ReplicaMessage {
     /// The sender asks the receiver to store the complete state after a write durably. It is not just the write itself,
     /// so messages that arrive in a different order cannot hide an earlier dot. If the receiver is a fallback, `owed`
     /// is the home that it replaces, and the receiver also stores a hint for this home. The receiver refuses the write
-    /// if its own [fence](crate::membership::Cluster::fence) is higher than the one that the sender had when it sent
-    /// this.
+    /// if it may have agreed to reap the key under a higher [fence](crate::membership::Cluster::fence) than the sender had.
     Write { op: OpId, key: Key, siblings: Siblings, owed: Option<NodeId>, fence: u64 },
     /// The sender asks whether the receiver durably holds exactly this state. The receiver replies with `WriteReply` or `Held`.
     Confirm { op: OpId, key: Key, digest: Digest },
@@ -177,7 +176,7 @@ pub enum MembershipMessage {
 pub enum ReapMessage {
     /// The sender asks whether the receiver holds exactly the tombstones with these digests. A node that is not a home
     /// of a key must hold nothing for it. The receiver may agree only if its own fence is at least as high as `fence`,
-    /// and saved on its disk. From then on, the receiver refuses all writes that were sent with a lower fence.
+    /// and saved on its disk. From then on, the receiver refuses writes of these keys that were sent with a lower fence.
     Ask { op: OpId, keys: Vec<(Key, Digest)>, fence: u64 },
     /// The reply to `Ask`. The sender agrees for these keys, and has no operation in progress that could send older
     /// states of them. None of its earlier messages about these keys has a higher fence than `fence`.

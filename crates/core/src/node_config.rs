@@ -28,7 +28,8 @@ pub struct NodeConfig {
     pub compares_clocks: bool,
     /// Tombstones stay this long after all members have agreed on them, so that a younger copy of a disk can be merged. This needs a
     /// [`Config::expiry_interval`], and a store that scans by [`Record::is_reapable`](crate::replica::Record::is_reapable) and
-    /// [`Record::next_expiry`](crate::replica::Record::next_expiry). `None`, the default: they go at once.
+    /// [`Record::next_expiry`](crate::replica::Record::next_expiry). `None`, the default: they go at once. In such a store, a
+    /// shorter retention applies only to later tombstones.
     pub tombstone_retention: Option<Duration>,
     /// Only the simulator lowers these.
     #[doc(hidden)]

@@ -58,9 +58,7 @@ pub(crate) enum Waiter {
     RescueScan,
     /// Reaping reads a page of tombstones.
     ReapScan,
-    /// Reaping checks this node's own copies in the round `op`.
-    ReapNames { op: OpId, keys: Vec<(Key, Digest)> },
-    /// A peer asks whether it may reap these keys.
+    /// The reaper `from`, which may be this node, asks whether it may reap these keys.
     ReapAnswer { from: NodeId, op: OpId, keys: Vec<(Key, Digest)> },
     /// Reaping deletes a tombstone.
     ReapDrop,

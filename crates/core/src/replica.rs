@@ -25,7 +25,7 @@ pub use hint_totals::HintTotal;
 pub(crate) use hint_totals::HintTotals;
 pub(crate) use ownership_handoff::OwnershipHandoff;
 pub use reap::REAP_BATCH_MAX;
-pub(crate) use reap::Reaper;
+pub(crate) use reap::{Reaper, WriteBarrier};
 pub(crate) use rebuild::RecordRebuilder;
 pub(crate) use record::identity;
 pub use record::{LastHintAction, UpdateError, Write, WriteContent};

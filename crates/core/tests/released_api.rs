@@ -13,7 +13,7 @@ use cartwheel_core::replica::{LastHintAction, Record, Update, Write};
 use cartwheel_core::ring::Ring;
 use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::time::{Now, WallTime};
-use cartwheel_core::version::{Actor, Context, Expiry, Policy, Value};
+use cartwheel_core::version::{Actor, Context, Dot, Expiry, Policy, Value};
 use cartwheel_core::{
     Answer, Boot, ClientOp, ClientRequest, Config, Input, Key, Node, Outbox, Output, Quorum, ReadOptions,
     WriteOptions,
@@ -128,7 +128,7 @@ fn tombstone() -> Record {
 
 #[test]
 fn a_store_of_a_program_keeps_stamps() {
-    let stamp = Stamp::new(tombstone().siblings.digest(), 7, WallTime(90));
+    let stamp = Stamp::new(tombstone().siblings.digest(), 7, WallTime(80), Duration::from_micros(10));
     let update = Update::from_open(internal::Update::Stamp { stamp, valid_from: 1 }).unwrap();
     assert!(update.is_stamp() && matches!(update, Update::Merge { .. }));
 
@@ -139,7 +139,20 @@ fn a_store_of_a_program_keeps_stamps() {
     assert_eq!(stamped.next_expiry(), Expiry(WallTime(90)));
 
     let expire = Update::Expire { now: WallTime(90), policy: Policy::KeepSiblings };
-    assert!(expire.apply(Some(&stamped)).unwrap().0.unwrap().is_reapable());
+    let woken = expire.apply(Some(&stamped)).unwrap().0.unwrap();
+    assert!(woken.is_reapable());
+
+    let Update::Coordinate { write, made, mint, continuous_since, past_entries_max, owed, policy, flaw } =
+        delete()
+    else {
+        panic!("a delete is coordinated");
+    };
+    let write = Arc::new(Write { request: RequestId(write.request.0 + 1), ..Write::clone(&write) });
+    let mint = Actor { sequence: mint.sequence + 1, ..mint };
+    let again =
+        Update::Coordinate { write, made, mint, continuous_since, past_entries_max, owed, policy, flaw };
+    let next_dot = tombstone().last_dot.map(|dot| Dot { counter: dot.counter + 1, ..dot });
+    assert_eq!(again.apply(Some(&woken)).unwrap().1.dot, next_dot, "the actor continues");
 }
 
 #[test]
@@ -153,7 +166,10 @@ fn updates_and_changes_have_the_hashes_of_their_released_forms() {
     let digest = record.siblings.digest();
     let home = NodeId(9);
     let policy = Policy::OneValue;
-    let stamp = internal::Update::Stamp { stamp: Stamp::new(digest, 7, WallTime(90)), valid_from: 1 };
+    let stamp = internal::Update::Stamp {
+        stamp: Stamp::new(digest, 7, WallTime(80), Duration::from_micros(10)),
+        valid_from: 1,
+    };
     for update in [
         delete(),
         Update::Merge { siblings: record.siblings.clone(), owed: Some(home), policy },

@@ -133,7 +133,7 @@ pub struct ClusterSpec {
     /// The time between two gossip messages of a node. After a restart, a node waits at most this long for its peers.
     #[serde(default = "millis::<500>")]
     pub gossip_interval: Span,
-    /// The time before each of the two rounds that confirm a tombstone before it is reaped. With 0, no tombstone is
+    /// The time before each round that confirms a tombstone before it is reaped. With 0, no tombstone is
     /// reaped.
     #[serde(default = "millis::<2_500>")]
     pub reap_after: Span,

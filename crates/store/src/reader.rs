@@ -55,8 +55,8 @@ pub fn execute(engine: &Engine, StorageRequest { ticket, op }: StorageRequest) -
         StorageOp::ScanTombstones { after, limit } => {
             StorageCompletion::Page { ticket, result: engine.scan_tombstones(after.as_ref(), limit) }
         }
-        StorageOp::ScanExpired { now, limit } => {
-            StorageCompletion::Page { ticket, result: engine.scan_expired(now, limit) }
+        StorageOp::ScanExpired { now, stamped_by, limit } => {
+            StorageCompletion::Page { ticket, result: engine.scan_expired(now, stamped_by, limit) }
         }
         StorageOp::Scan { scan } => StorageCompletion::Found { ticket, result: engine.scan(&scan) },
         StorageOp::Occupied => StorageCompletion::Occupied { ticket, result: engine.occupied() },

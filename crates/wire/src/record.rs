@@ -1,6 +1,6 @@
 use bytes::Bytes;
 use cartwheel_core::datatype::{DataType, FieldValue, Map, State};
-use cartwheel_core::internal::{Record, join_dot_and_stamp};
+use cartwheel_core::internal::Record;
 use cartwheel_core::version::Value;
 use prost::Message as _;
 
@@ -43,9 +43,7 @@ pub fn encode_record_after(header: &[u8], record: &Record) -> Result<Vec<u8>, En
 /// Returns the number of bytes that an encoded record has after its siblings. The value of the last sibling ends directly before
 /// them.
 pub fn bytes_after_siblings(record: &Record) -> usize {
-    let hints = record.hints.iter().map(|home| home.0).collect();
-    let last_dot = join_dot_and_stamp(record.last_dot, record.stamp).as_ref().map(Into::into);
-    proto::Record { siblings: None, last_dot, hints }.encoded_len()
+    proto::Record::without_siblings(record).encoded_len()
 }
 
 pub(crate) fn check_clock_and_deferred(value: &DataType) -> Result<(), EncodeError> {

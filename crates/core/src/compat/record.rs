@@ -5,7 +5,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::Frozen;
-use super::stamp::{from_merge, join_dot_and_stamp, split_dot_and_stamp, to_merge};
+use super::stamp::{
+    from_merge, join_dot_and_stamp, join_in_record, split_dot_and_stamp, split_in_record, to_merge,
+};
 use crate::flaw::Flaw;
 use crate::id::NodeId;
 use crate::internal::{self, frozen_enum};
@@ -18,7 +20,7 @@ use crate::version::{Actor, Digest, Dot, Expiry, Policy, Siblings};
 pub struct Record {
     /// The state of the key. This is the only part that the node sends to other nodes.
     pub siblings: Siblings,
-    /// The last dot that this store issued for the key, or the [stamp](Self::is_stamped) of its tombstones.
+    /// The last dot that this store issued for the key, or a [stamp](Self::is_stamped) that contains it.
     pub last_dot: Option<Dot>,
     /// The homes that still miss the state of this record, sorted and without duplicates.
     pub hints: Vec<NodeId>,
@@ -32,7 +34,8 @@ impl Record {
 
     /// Returns the time from which [`ScanExpired`](crate::storage::StorageOp::ScanExpired) returns this record.
     pub fn next_expiry(&self) -> Expiry {
-        self.clone().into_open().next_expiry()
+        let due = self.clone().into_open().current_stamp().and_then(|stamp| stamp.due);
+        due.map_or_else(|| self.siblings.next_expiry(), Expiry)
     }
 
     /// Returns whether the tombstones of this record stay only for the sake of old copies of disks.
@@ -40,12 +43,12 @@ impl Record {
         self.clone().into_open().is_stamped()
     }
 
-    fn of(internal::Record { siblings, last_dot, stamp, hints }: internal::Record) -> Self {
-        Self { siblings, last_dot: join_dot_and_stamp(last_dot, stamp), hints }
+    fn of(record: internal::Record) -> Self {
+        Self { last_dot: join_in_record(&record), siblings: record.siblings, hints: record.hints }
     }
 
     fn into_open(self) -> internal::Record {
-        let (last_dot, stamp) = split_dot_and_stamp(self.last_dot);
+        let (last_dot, stamp) = split_in_record(self.last_dot, &self.siblings);
         internal::Record { siblings: self.siblings, last_dot, stamp, hints: self.hints }
     }
 }

@@ -3,16 +3,18 @@
 use alloc::vec;
 
 use crate::id::{NodeId, RequestId, StoreId};
-use crate::internal::{Stamp, Update};
+use crate::internal::{Record, Stamp, Update};
 use crate::time::WallTime;
 use crate::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
 
 /// No member has this id.
 const NO_NODE: NodeId = NodeId(0);
-/// A real dot does not get this far.
+/// The counter of a stamp's dot is this number, less the beginning of the wait if that is known.
 const COUNTER: u64 = Dot::COUNTER_MAX;
+/// Neither a time nor the counter of a real dot gets this far.
+const SINCE_MAX: u64 = COUNTER / 2;
 
-/// Returns the one dot that released formats have for the dot and the stamp of a record or a change.
+/// Returns the one dot that released formats have for the dot or the stamp of a change.
 #[inline]
 pub fn join_dot_and_stamp(dot: Option<Dot>, stamp: Option<Stamp>) -> Option<Dot> {
     stamp.map(to_dot).or(dot)
@@ -25,22 +27,48 @@ pub fn split_dot_and_stamp(joined: Option<Dot>) -> (Option<Dot>, Option<Stamp>) 
     (joined.filter(|_| stamp.is_none()), stamp)
 }
 
+/// Returns the one dot that the released record has for both the last dot and the stamp of `record`.
+///
+/// The siblings imply the state of a current stamp, so its place holds the position of the last dot in their context. A dot
+/// that is not there could not be continued anyway.
+pub fn join_in_record(record: &Record) -> Option<Dot> {
+    let Some(mut stamp) = record.current_stamp() else { return record.last_dot };
+    if stamp.since.is_some() {
+        let context = record.siblings.context();
+        let position = context.0.entries().iter().position(|dot| Some(*dot) == record.last_dot);
+        stamp.state = position.map_or(u64::MAX, |position| position as u64);
+    }
+    Some(to_dot(stamp))
+}
+
+/// Reverses [`join_in_record`].
+pub fn split_in_record(joined: Option<Dot>, siblings: &Siblings) -> (Option<Dot>, Option<Stamp>) {
+    match split_dot_and_stamp(joined) {
+        (_, Some(stamp)) if stamp.since.is_some() => {
+            let position = usize::try_from(stamp.state).unwrap_or(usize::MAX);
+            let last_dot = siblings.context().0.entries().get(position).copied();
+            (last_dot, Some(Stamp { state: siblings.digest().0 as u64, ..stamp }))
+        }
+        other => other,
+    }
+}
+
 #[inline]
 fn from_dot(Dot { actor, counter }: Dot) -> Option<Stamp> {
+    let offset =
+        COUNTER.checked_sub(counter).filter(|offset| actor.node == NO_NODE && *offset <= SINCE_MAX)?;
+    let since = offset.checked_sub(1).map(WallTime);
     let due = (actor.sequence > 0).then_some(WallTime(actor.sequence));
-    (actor.node == NO_NODE && counter == COUNTER).then_some(Stamp {
-        state: actor.store.0,
-        fence: actor.boot,
-        due,
-    })
+    Some(Stamp { state: actor.store.0, fence: actor.boot, since, due })
 }
 
 #[inline]
 fn to_dot(stamp: Stamp) -> Dot {
     let sequence = stamp.due.map_or(0, |due| due.0);
+    let offset = stamp.since.map_or(0, |since| since.0.min(SINCE_MAX - 1) + 1);
     Dot {
         actor: Actor { node: NO_NODE, store: StoreId(stamp.state), boot: stamp.fence, sequence },
-        counter: COUNTER,
+        counter: COUNTER - offset,
     }
 }
 
@@ -73,8 +101,9 @@ mod tests {
     use super::*;
 
     cartwheel_laws::laws! {
-        fn a_stamp_survives_its_released_forms(state: u64, fence: u64, due: u64, valid_from: u64) -> bool {
-            let stamp = Stamp { state, fence, due: (due > 0).then_some(WallTime(due)) };
+        fn a_stamp_survives_its_released_forms(state: u64, fence: u64, since: Option<u32>, due: u64, valid_from: u64) -> bool {
+            let since = since.map(|since| WallTime(since.into()));
+            let stamp = Stamp { state, fence, since, due: (due > 0).then_some(WallTime(due)) };
             split_dot_and_stamp(join_dot_and_stamp(None, Some(stamp))) == (None, Some(stamp))
                 && from_merge(&to_merge(stamp, valid_from)) == Some(Update::Stamp { stamp, valid_from })
         }

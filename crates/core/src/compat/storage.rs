@@ -64,7 +64,7 @@ frozen_enum! {
         /// Reads a page of keys, buckets or index entries, without keys that have only tombstones.
         Scan { scan: Box<Scan> },
         /// Reads the records that are [due](crate::replica::Record::next_expiry) at `now`, earliest first.
-        ScanExpired { now: WallTime, limit: u32 },
+        ScanExpired { now: WallTime, limit: u32; stamped_by = WallTime(0) },
     }
 }
 

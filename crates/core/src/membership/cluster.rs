@@ -29,9 +29,8 @@ pub struct Cluster {
     pub ring: Ring,
     pub staged: Register<BTreeMap<NodeId, Change>>,
     /// A counter that keeps old writes from bringing deleted data back. It rises before nodes remove (reap) tombstones.
-    /// Each replica write carries the fence of its sender, and a node rejects a write with a lower fence than its own.
-    /// Once all nodes have the new fence, they reject every write that was sent before it rose, however late that write
-    /// arrives.
+    /// Each replica write carries the fence of its sender. Once all nodes have agreed to a reaping under the new fence, they
+    /// reject every write of its keys that was sent before the fence rose, however late that write arrives.
     pub fence: u64,
     /// The N with which the cluster was founded. It must be the same on all members. [`Self::homes_per_key`] returns the present one.
     pub n: u8,

@@ -47,17 +47,7 @@ impl Machines {
                 self.on_timer(cx, timer);
             }
         }
-        if let Some(fence) = self.reaper.stamping_fence.take() {
-            self.gossip.change(cx, |cluster| cluster.record_stamping(fence));
-        }
-        if self.reaper.has_drops() {
-            if let Some((fence, homes)) = self.reaper.take_announcement() {
-                self.gossip.announce_reaping(cx, fence, homes);
-            }
-            if self.gossip.has_saved_reaping(cx.env) {
-                self.reaper.release_drops(cx);
-            }
-        }
+        self.reaper.follow_up(cx, &mut self.gossip);
         if core::mem::take(&mut cx.env.lone_writes.needs_save) {
             self.gossip.save(cx);
         }
@@ -365,7 +355,8 @@ impl Machines {
                 let bytes_min = sends_digests.then_some(digest_reply_bytes_min);
                 ReplicaServer::on_read(cx, from, op, key, bytes_min);
             }
-            ReplicaMessage::Write { op, fence, .. } if ReplicaServer::is_fenced(cx, from, op, fence) => {}
+            ReplicaMessage::Write { op, ref key, fence, .. }
+                if ReplicaServer::is_fenced(cx, from, op, key, fence) => {}
             ReplicaMessage::Write { op, key, siblings, owed: hint_home, fence } => {
                 if fence != UNFENCED {
                     self.gossip.adopt_fence(cx, from, fence);
@@ -441,27 +432,10 @@ impl Machines {
         match message {
             ReapMessage::Ask { op, keys, fence } => {
                 self.gossip.adopt_fence(cx, from, fence);
-                if self.gossip.agree_to_fence(fence) {
-                    Reaper::on_ask(cx, from, op, keys);
-                }
+                self.reaper.on_ask(cx, from, op, keys, fence);
             }
-            ReapMessage::Agree { op, keys, fence } => {
-                let highest = self.reaper.on_agree(cx, from, op, &keys, fence);
-                self.raise_reaping_fence(cx, highest);
-            }
-            ReapMessage::Drop { mut keys } => {
-                keys.retain(|(key, _)| cx.is_home(key));
-                self.reaper.queue_drop(cx, cx.me(), keys);
-            }
-        }
-    }
-
-    /// Raises the fence after all members have agreed on some tombstones for the first time. `highest` is the highest
-    /// fence that a member had when it agreed. Every message that was in flight at that time therefore has a lower
-    /// fence than the new one. All members adopt the new fence before they are asked again.
-    pub(super) fn raise_reaping_fence(&mut self, cx: &mut Cx, highest: Option<u64>) {
-        if let Some(fence) = highest {
-            self.gossip.raise_fence(cx, fence + 1);
+            ReapMessage::Agree { op, keys, fence } => self.reaper.on_agree(cx, from, op, &keys, fence),
+            ReapMessage::Drop { keys } => self.reaper.on_drop(cx, keys),
         }
     }
 
@@ -530,10 +504,7 @@ impl Machines {
             Timer::AntiEntropy => self.exchanges.on_timer(cx),
             Timer::Swim(timer) => self.failure_detector.on_timer(cx, timer),
             Timer::Handoff => self.handoff.on_timer(cx),
-            Timer::Reap => {
-                let highest = self.reaper.on_timer(cx);
-                self.raise_reaping_fence(cx, highest);
-            }
+            Timer::Reap => self.reaper.on_timer(cx),
             Timer::ReapMore => self.reaper.on_budget(cx),
             Timer::Expiry => Sweeper::on_timer(cx),
             Timer::Clocks => {

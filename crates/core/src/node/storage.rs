@@ -6,9 +6,9 @@ use super::Machines;
 use crate::anti_entropy::ExchangeServer;
 use crate::cx::Cx;
 use crate::flaw::Flaw;
-use crate::internal::{Change, Event, Message, StorageCompletion, Update};
+use crate::internal::{Change, Event, StorageCompletion, Update};
 use crate::key::Key;
-use crate::message::{ReapMessage, ReplicaError};
+use crate::message::ReplicaError;
 use crate::pending_storage::{UnsyncedUpdate, Waiter};
 use crate::replica::{Reaper, ReplicaServer, UpdateError};
 use crate::storage::{RecordSummary, StorageError, Ticket};
@@ -90,18 +90,9 @@ impl Machines {
             (Page { result, .. }, Some(Waiter::ReapScan)) => self.reaper.on_page(cx, result),
             (Page { result, .. }, Some(Waiter::ExpiryScan)) => self.sweeper.on_page(cx, result),
             (Occupied { result, .. }, Some(Waiter::HandoffSurvey)) => self.handoff.on_occupied(cx, result),
-            (Names { result, .. }, Some(Waiter::ReapNames { op, keys })) => {
-                let agreed = self.reapable_keys(cx, &keys, result);
-                let (me, fence) = (cx.me(), cx.env.cluster.fence);
-                if self.reaper.required_fence(op).is_some_and(|asked| self.gossip.agree_to_fence(asked)) {
-                    let highest = self.reaper.on_agree(cx, me, op, &agreed, fence);
-                    self.raise_reaping_fence(cx, highest);
-                }
-            }
             (Names { result, .. }, Some(Waiter::ReapAnswer { from, op, keys })) => {
-                let keys = self.reapable_keys(cx, &keys, result);
-                let fence = cx.env.cluster.fence;
-                cx.send(from, Message::Reap(ReapMessage::Agree { op, keys, fence }));
+                let agreed = self.reapable_keys(cx, &keys, result);
+                self.reaper.answer(cx, from, op, agreed);
             }
             (Saved { result, .. }, Some(Waiter::ClusterSaved)) => {
                 let was_awaited = cx.env.lone_writes.awaits_save;
@@ -195,7 +186,10 @@ impl Machines {
                 ReplicaServer::write_reply(cx, from, op, Err(ReplicaError::Differs));
             }
             (Ok(Err(_)), Waiter::HandoffDrop) => self.handoff.on_kept(cx, &key),
-            (Ok(Ok(change)), Waiter::ReapStamp { ring }) => self.reaper.on_stamped(cx, &key, ring, &change),
+            (Ok(Ok(change)), Waiter::ReapStamp { ring }) => {
+                self.reaper.on_stamped(cx, &key, ring, &change);
+                self.reaper.on_update_ended(cx, &self.gossip);
+            }
             (Ok(result), Waiter::Expiry) => self.sweeper.on_applied(cx, result.is_ok()),
             (Ok(Ok(change)), waiter) => {
                 let put = if let Waiter::Put(op) = waiter { Some(op) } else { None };
@@ -238,7 +232,10 @@ impl Machines {
             }
             Waiter::ExchangeMerge { op } => self.exchanges.on_merged(cx, op, Ok(())),
             Waiter::HandoffDrop => self.handoff.on_dropped(cx, key),
-            Waiter::ReapDrop => self.reaper.on_dropped(cx, key),
+            Waiter::ReapDrop => {
+                self.reaper.on_dropped(cx, key);
+                self.reaper.on_update_ended(cx, &self.gossip);
+            }
             Waiter::Rebuild => {
                 self.rebuilder.on_rebuilt(cx, key);
                 self.hints.schedule_all(cx);
@@ -265,7 +262,8 @@ impl Machines {
             Waiter::ExchangeMerge { op } => self.exchanges.on_merged(cx, op, Err(error)),
             Waiter::HandoffDrop => self.handoff.finish_deletion(cx, false),
             Waiter::Expiry => self.sweeper.on_applied(cx, false),
-            Waiter::Ignored | Waiter::ReapDrop | Waiter::ReapStamp { .. } | Waiter::Rebuild => {}
+            Waiter::ReapDrop | Waiter::ReapStamp { .. } => self.reaper.on_update_ended(cx, &self.gossip),
+            Waiter::Ignored | Waiter::Rebuild => {}
             other => unexpected("failed update", Some(&other)),
         }
     }

@@ -51,6 +51,14 @@ impl StoreQueue {
         }
     }
 
+    /// Returns how many requests background work may add at once, so that clients hardly wait longer than for extra work.
+    pub fn room_for_background(&self) -> usize {
+        let Some(wait_max) = self.wait_max else { return usize::MAX };
+        let limit = wait_max / 16 * Work::Extra.sixteenths();
+        let length_max = limit.as_nanos() * u128::from(self.completions) / self.busy_time.as_nanos().max(1);
+        usize::try_from(length_max).unwrap_or(usize::MAX).saturating_sub(self.arrivals.len())
+    }
+
     /// A few requests are always admitted, however slow the store is. So is a burst, which one batch may take care of.
     #[inline]
     pub fn admits(&self, now: Instant, work: Work) -> bool {
@@ -105,6 +113,18 @@ mod tests {
     #[test]
     fn a_slow_sync_is_no_overload_if_each_batch_empties_the_queue() {
         assert_eq!(offer(10, (usize::MAX, 1_000)).0, 3_000);
+    }
+
+    #[test]
+    fn a_slow_store_has_room_for_little_background_work() {
+        let mut queue = StoreQueue::new(Some(WAIT_MAX));
+        for step in 0..1_000 {
+            queue.on_request(at(step * 10));
+            queue.on_completion(at(step * 10 + 10), &Ok::<_, ()>(()));
+        }
+        assert_eq!(queue.room_for_background(), 6);
+        (0..4).for_each(|_| queue.on_request(at(10_000)));
+        assert_eq!(queue.room_for_background(), 2);
     }
 
     #[test]

@@ -30,8 +30,11 @@ impl Sweeper {
     pub fn on_timer(cx: &mut Cx) {
         if cx.storage_has_room() {
             let now = cx.cluster_time().for_deletes();
-            let limit = cx.env.config.reap_limits.batch_max;
-            cx.storage(StorageOp::ScanExpired { now, limit }, Waiter::ExpiryScan);
+            let retention = cx.env.config.tombstone_retention.unwrap_or_default();
+            let stamped_by = WallTime(now.0.saturating_sub(retention.as_micros() as u64));
+            let room = cx.env.pending_storage.updates.room_for_background();
+            let limit = room.clamp(1, cx.env.config.reap_limits.batch_max as usize) as u32;
+            cx.storage(StorageOp::ScanExpired { now, stamped_by, limit }, Waiter::ExpiryScan);
         } else {
             Self::schedule(cx);
         }

@@ -31,7 +31,7 @@ pub struct Record {
     /// The state of the key. This is the only part that the node sends to other nodes.
     pub siblings: Siblings,
     /// The last dot that *this store* issued for the key. It allows the store to continue the count of that actor.
-    /// `None`: a merge created the record, or it was stamped since.
+    /// `None`: a merge created the record.
     pub last_dot: Option<Dot>,
     /// The last stamp since `last_dot` was issued. It [counts](Self::is_stamped) only while the state is the stamped one.
     pub stamp: Option<Stamp>,
@@ -150,7 +150,7 @@ impl Record {
     }
 
     fn expire(&mut self, now: WallTime, policy: Policy) {
-        self.end_wait(now);
+        self.end_wait();
         self.siblings = self.siblings.expired(now).without_values_behind_tombstone(policy);
     }
 

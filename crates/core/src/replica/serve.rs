@@ -68,12 +68,12 @@ impl ReplicaServer {
         }
     }
 
-    /// Rejects a write that was sent with a lower fence than this node's. Such a write may be older than a tombstone
-    /// that was reaped. The function returns whether the write was rejected.
-    pub fn is_fenced(cx: &mut Cx, from: NodeId, op: OpId, fence: u64) -> bool {
+    /// Rejects a write that may be older than a reaped tombstone of its key. Returns `true` if it was rejected.
+    pub fn is_fenced(cx: &mut Cx, from: NodeId, op: OpId, key: &Key, fence: u64) -> bool {
         let own = cx.env.cluster.fence;
         let is_unfenced = fence == UNFENCED;
-        let is_refused = fence < own || (is_unfenced && !cx.has(Flaw::RepairTreatsMissingAsStale));
+        let is_refused = cx.env.write_barrier.bars(&cx.env.cluster, key, fence)
+            || (is_unfenced && !cx.has(Flaw::RepairTreatsMissingAsStale));
         if is_refused {
             Self::write_reply(cx, from, op, Err(ReplicaError::Fenced(own)));
         }

@@ -49,6 +49,7 @@ pub enum StorageOp {
     Occupied,
     /// The store reads a page of the stored keys, buckets or index entries. Keys that have only tombstones are left out.
     Scan { scan: Box<Scan> },
-    /// The store reads the first page of the records that are [due](crate::internal::Record::next_expiry) at `now`, earliest first.
-    ScanExpired { now: WallTime, limit: u32 },
+    /// The store reads the first page of the records that are [due](crate::internal::Record::is_due): those with a value that has
+    /// expired at `now`, and then those whose tombstones have waited since `stamped_by` or longer, each earliest first.
+    ScanExpired { now: WallTime, stamped_by: WallTime, limit: u32 },
 }

@@ -10,7 +10,8 @@ use crate::LONG;
 use crate::lab::{DiskCopy, TestCluster, key};
 
 const RETENTION: Duration = Duration::from_secs(200);
-const TWO_ROUNDS: Duration = Duration::from_secs(45);
+/// The time in which the members find a tombstone, and agree on it three times.
+const AGREEMENT: Duration = Duration::from_secs(45);
 
 fn cluster_with_milk() -> TestCluster {
     let mut cluster = TestCluster::new(3);
@@ -30,7 +31,7 @@ fn delete_and_stamp(cluster: &mut TestCluster) {
     let read = cluster.get(1, Quorum::All);
     let context = cluster.reply(read).unwrap().as_ref().unwrap().context();
     cluster.delete_key(1, key(), context);
-    cluster.advance(TWO_ROUNDS);
+    cluster.advance(AGREEMENT);
 }
 
 fn records(cluster: &TestCluster) -> [usize; 3] {
@@ -49,7 +50,7 @@ fn a_tombstone_waits_without_rounds_and_across_restarts_and_then_goes() {
     cluster.advance(RETENTION / 2);
     restart(&mut cluster, Vec::new());
     assert_eq!((records(&cluster), cluster.status(1).cluster().fence), ([1; 3], fence));
-    cluster.advance(RETENTION / 2 + TWO_ROUNDS);
+    cluster.advance(RETENTION / 2 + AGREEMENT);
     assert_eq!(records(&cluster), [0; 3]);
 }
 
@@ -61,9 +62,39 @@ fn a_retained_tombstone_is_no_sibling_of_a_write_without_a_context() {
         cluster.put(node, "bread", Context::EMPTY);
         let read = cluster.get(1, Quorum::All);
         assert_eq!(cluster.reply(read).unwrap().as_ref().unwrap().siblings.versions().len(), 1);
-        cluster.advance(RETENTION + TWO_ROUNDS);
+        cluster.advance(RETENTION + AGREEMENT);
         assert_eq!(cluster.disk(node).0, ["bread"]);
     }
+}
+
+#[test]
+fn a_changed_retention_applies_to_the_tombstones_that_wait() {
+    for retention in [None, Some(RETENTION * 3 / 4), Some(RETENTION * 3)] {
+        let mut cluster = cluster_with_milk();
+        cluster.tombstone_retention = Some(RETENTION * 2);
+        restart(&mut cluster, Vec::new());
+        delete_and_stamp(&mut cluster);
+        cluster.advance(RETENTION / 2);
+        cluster.tombstone_retention = retention;
+        restart(&mut cluster, Vec::new());
+        if let Some(retention) = retention {
+            cluster.advance((retention - RETENTION / 2).saturating_sub(LONG));
+            assert_eq!(records(&cluster), [1; 3], "{retention:?}");
+        }
+        cluster.advance(AGREEMENT);
+        assert_eq!(records(&cluster), [0; 3], "{retention:?}");
+    }
+}
+
+#[test]
+fn a_key_keeps_its_actor_while_its_tombstones_wait() {
+    let mut cluster = cluster_with_milk();
+    for _ in 0..3 {
+        delete_and_stamp(&mut cluster);
+        cluster.put(1, "milk", Context::EMPTY);
+    }
+    let read = cluster.get(1, Quorum::All);
+    assert_eq!(cluster.reply(read).unwrap().as_ref().unwrap().context().0.entries().len(), 1);
 }
 
 #[test]
@@ -76,7 +107,7 @@ fn young_copies_are_merged_and_bring_nothing_back() {
     assert_eq!((cluster.count_events(|event| *event == Event::OldDataKept), starts_over(&cluster)), (0, 0));
     let read = cluster.get(1, Quorum::All);
     assert!(!cluster.reply(read).unwrap().as_ref().unwrap().siblings.is_found());
-    cluster.advance(2 * (RETENTION + TWO_ROUNDS));
+    cluster.advance(2 * (RETENTION + AGREEMENT));
     assert_eq!(records(&cluster), [0; 3]);
 }
 
@@ -87,7 +118,7 @@ fn a_merged_copy_voids_the_stamps_of_other_nodes() {
     let copy = cluster.copy_disk(last_home.0);
     delete_and_stamp(&mut cluster);
     restart(&mut cluster, vec![copy]);
-    cluster.advance(RETENTION + TWO_ROUNDS);
+    cluster.advance(RETENTION + AGREEMENT);
     assert_eq!(records(&cluster), [1; 3]);
 }
 
@@ -98,7 +129,7 @@ fn after_a_reaping_only_a_copy_from_before_the_stamp_is_put_aside() {
         let before = cluster.copy_disk(2);
         delete_and_stamp(&mut cluster);
         let copy = if is_from_before { before } else { cluster.copy_disk(2) };
-        cluster.advance(RETENTION + TWO_ROUNDS);
+        cluster.advance(RETENTION + AGREEMENT);
         assert_eq!(records(&cluster), [0; 3]);
         restart(&mut cluster, vec![copy]);
         assert_eq!(starts_over(&cluster), usize::from(is_from_before));

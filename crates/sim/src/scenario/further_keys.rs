@@ -74,7 +74,7 @@ pub struct FurtherClusterKeys {
     pub reap_batch_max: Option<u32>,
     /// The number of tombstones that a node is reaping at a time. Real nodes have the highest value.
     pub reap_candidates_max: Option<u32>,
-    /// The length of a node's queue of confirmed tombstones that it has yet to delete. Real nodes have the highest value.
+    /// A node pauses reaping while it has yet to delete or stamp this many tombstones. Real nodes have the highest value.
     pub reap_waiting_drops_max: Option<u32>,
     /// The only founder keeps its configuration, and listens this long before it founds a cluster on an empty disk. By default it does
     /// not wait, and an operator lists the other members in its configuration.

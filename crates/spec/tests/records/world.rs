@@ -1,6 +1,7 @@
 //! Plays steps on real records, and tells the specification what each client and node had seen.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use cartwheel_core::datatype::Mutation;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
@@ -164,7 +165,7 @@ impl World {
     }
 
     fn stamp(&mut self, at: usize) {
-        let stamp = Stamp::new(self.state(at).digest(), 1, WallTime(u64::MAX / 2));
+        let stamp = Stamp::new(self.state(at).digest(), 1, WallTime(1), Duration::from_secs(604_800));
         self.apply(at, &Update::Stamp { stamp, valid_from: 1 });
     }
 

@@ -1,5 +1,6 @@
 //! Finds the records with expired values. Each record with a value that expires has one entry in the index of listings, apart
-//! from all others: [`PREFIX`], the earliest expiry, and the disk key of the record. So has each tombstone that waits.
+//! from all others: [`PREFIX`], the earliest expiry, and the disk key of the record. Each tombstone that waits has one too, with the
+//! beginning of its wait, so that the retention can change.
 
 use std::ops::Bound;
 
@@ -10,14 +11,20 @@ use cartwheel_core::storage::{Page, StorageError};
 use cartwheel_core::time::WallTime;
 use cartwheel_wire::encode_key;
 
-use super::{Engine, decode_key_or_log};
-use crate::database::{Keyspace, end_of_prefix};
+use super::{Engine, decode_key_or_log, decode_stored};
+use crate::database::{BatchWriter, EngineError, Keyspace, end_of_prefix};
 
 /// No entry of a listing begins like this, because a zero in a name is escaped.
 pub const PREFIX: &[u8] = &[0, 0];
 
+/// The times of waiting tombstones have this bit, so their entries follow those of all values that a clock can reach.
+const WAITING: u64 = 1 << 63;
+
 pub fn expiry_entry(key: &Key, record: &Record) -> Option<Bytes> {
-    let WallTime(time) = record.next_expiry().time()?;
+    let time = match record.waits_since() {
+        Some(since) => WAITING | since.0,
+        None => record.siblings.next_expiry().time()?.0,
+    };
     Some([PREFIX, &time.to_be_bytes(), &encode_key(key)].concat().into())
 }
 
@@ -27,11 +34,21 @@ pub fn record_of_entry(entry: &[u8]) -> Option<&[u8]> {
 }
 
 impl Engine {
-    /// Returns the first page of the records with a value that has expired at `now`, beginning with the earliest.
-    pub fn scan_expired(&self, now: WallTime, limit: u32) -> Result<Page, StorageError> {
+    /// Returns the first page of the records that are [due](Record::is_due): expired values, and then tombstones that have waited.
+    pub fn scan_expired(
+        &self,
+        now: WallTime,
+        stamped_by: WallTime,
+        limit: u32,
+    ) -> Result<Page, StorageError> {
         self.check_not_fenced()?;
-        let due = (Bound::Included(PREFIX.to_vec()), end_of_prefix(&[PREFIX, &now.0.to_be_bytes()].concat()));
-        let (_, entries) = self.db.sweep(Keyspace::Index, due);
+        let position = |time: u64| [PREFIX, &time.to_be_bytes()].concat();
+        let ranges = [(0, now.0.min(WAITING - 1)), (WAITING, WAITING | stamped_by.0)];
+        let entries = ranges.into_iter().flat_map(|(first, last)| {
+            self.db
+                .sweep(Keyspace::Index, (Bound::Included(position(first)), end_of_prefix(&position(last))))
+                .1
+        });
         let records = entries.map(|entry| {
             let (entry, _) = entry.map_err(|error| self.read_failed(&error))?;
             let Some(key) = record_of_entry(&entry).and_then(decode_key_or_log) else { return Ok(None) };
@@ -42,6 +59,24 @@ impl Engine {
             }
         });
         // An older release does not remove entries. So the record decides.
-        Self::page(records, limit, |record| record.next_expiry().is_due(now))
+        Self::page(records, limit, |record| record.is_due(now, stamped_by))
+    }
+
+    /// Moves the entries of waiting tombstones from the end of their wait, where release 803ff86f has them, to its beginning.
+    pub(super) fn move_waiting_tombstones(&self, writer: &mut BatchWriter<'_>) -> Result<(), EngineError> {
+        for entry in self.db.snapshot().prefix(Keyspace::Index, PREFIX) {
+            let (entry, _) = entry?;
+            let Some(disk_key) = record_of_entry(&entry) else { continue };
+            let Some(encoded) = self.db.get(Keyspace::Records, disk_key)? else { continue };
+            let moved =
+                decode_stored(disk_key, encoded).and_then(|(key, record)| expiry_entry(&key, &record));
+            if let Some(moved) = moved.filter(|moved| moved[..] != entry[..]) {
+                writer.add(|batch| {
+                    batch.remove(Keyspace::Index, entry);
+                    batch.insert(Keyspace::Index, moved, []);
+                })?;
+            }
+        }
+        Ok(())
     }
 }

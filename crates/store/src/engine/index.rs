@@ -32,7 +32,9 @@ use crate::error::OpenError;
 /// The name of the marker in `meta`.
 pub const MARKER: &str = "index";
 
-const FORMAT: u8 = 2;
+const FORMAT: u8 = 3;
+/// This format differs only in the entries of waiting tombstones.
+const FORMAT_OF_803FF86F: u8 = 2;
 
 /// The maximum number of visible entries that are scanned for a page, including those of keys that the scan does not cover.
 const SCANNED_MAX: usize = 16_384;
@@ -148,12 +150,25 @@ impl Engine {
 
     fn build_index(&self) -> Result<(), EngineError> {
         let marker = self.db.get(Keyspace::Meta, MARKER.as_bytes())?;
-        if marker.is_some_and(|marker| marker[..] == self.indexing.marker(self.commits())[..]) {
+        let exact = self.indexing.marker(self.commits());
+        let format = marker.filter(|marker| marker.get(1..) == exact.get(1..)).map(|marker| marker[0]);
+        if format == Some(FORMAT) {
             return Ok(());
         }
-        let (mut keys, mut writer) = (0_u64, BatchWriter::new(&self.db, Batch::default()));
+        let mut writer = BatchWriter::new(&self.db, Batch::default());
         writer.add(|batch| batch.remove(Keyspace::Meta, MARKER))?;
-        self.clear(Keyspace::Index, &mut writer)?;
+        if format == Some(FORMAT_OF_803FF86F) {
+            self.move_waiting_tombstones(&mut writer)?;
+        } else {
+            self.index_all_records(&mut writer)?;
+        }
+        writer.add(|batch| batch.insert(Keyspace::Meta, MARKER, self.indexing.marker(self.commits())))?;
+        writer.finish()
+    }
+
+    fn index_all_records(&self, writer: &mut BatchWriter<'_>) -> Result<(), EngineError> {
+        let mut keys = 0_u64;
+        self.clear(Keyspace::Index, writer)?;
         for entry in self.db.snapshot().iter(Keyspace::Records) {
             let (disk_key, encoded) = entry?;
             let Some((key, record)) = decode_stored(&disk_key, encoded) else { continue };
@@ -163,8 +178,6 @@ impl Engine {
                 entries.into_iter().for_each(|(entry, value)| batch.insert(Keyspace::Index, entry, value));
             })?;
         }
-        writer.add(|batch| batch.insert(Keyspace::Meta, MARKER, self.indexing.marker(self.commits())))?;
-        writer.finish()?;
         if keys > 0 {
             tracing::info!(keys, "built the index of keys and of secondary indexes");
         }

@@ -4,11 +4,12 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_core::Key;
 use cartwheel_core::bucket::Bucket;
-use cartwheel_core::internal::{StorageCompletion, StorageOp, Update};
+use cartwheel_core::internal::{Stamp, StorageCompletion, StorageOp, Update};
 use cartwheel_core::listing::{Entry, EntryPage, OneValueBuckets, Query, Scan, Span};
 use cartwheel_core::ring::Partition;
 use cartwheel_core::time::WallTime;
@@ -114,7 +115,7 @@ fn check_expiries(store: &TestStore, records: &BTreeMap<Key, Siblings>) {
     due.sort_by_key(|(_, state)| state.next_expiry());
     for limit in [1, 1_000] {
         let StorageCompletion::Page { result: Ok(page), .. } =
-            store.execute(StorageOp::ScanExpired { now: NOW, limit })
+            store.execute(StorageOp::ScanExpired { now: NOW, stamped_by: NOW, limit })
         else {
             panic!("a page");
         };
@@ -219,6 +220,39 @@ fn writes_of_a_release_without_the_index_are_indexed() {
     opened.tamper("meta", |meta| drop(meta.insert(b"index".to_vec(), marker)));
     drop(opened);
     check_index(&start(dir.path()), &records);
+}
+
+#[test]
+fn waiting_tombstones_are_found_by_the_beginning_of_their_wait() {
+    let dir = TempDir::new().expect("a directory");
+    let store = start(dir.path());
+    let keys = ["of 803ff86f", "earlier", "later"].map(|name| typed("b", name));
+    for (key, since) in keys.iter().zip([None, Some(WallTime(10)), Some(WallTime(20))]) {
+        let digest = store.write(key, delete(1, &Siblings::default(), None)).siblings.digest();
+        let mut stamp = Stamp::new(digest, 1, WallTime(0), Duration::from_micros(1_000));
+        stamp.since = since;
+        store.write(key, Update::Stamp { stamp, valid_from: 1 });
+    }
+    let check = |store: &TestStore| {
+        for (stamped_by, count) in [(9, 1), (10, 2), (20, 3)] {
+            let scan =
+                StorageOp::ScanExpired { now: WallTime(30), stamped_by: WallTime(stamped_by), limit: 9 };
+            let due: Vec<Key> = store.page(scan).records.into_iter().map(|(key, _)| key).collect();
+            assert_eq!(due, keys[..count]);
+        }
+    };
+    check(&store);
+    store.close();
+
+    // Release 803ff86f has the format 2, and lists tombstones by the end of their wait.
+    let opened = open_with(dir.path(), indexing(1));
+    opened.tamper("meta", |meta| meta.get_mut(&b"index"[..]).expect("the key exists")[0] = 2);
+    opened.tamper("index", |index| {
+        let by_end = |entry: &Vec<u8>| [&entry[..2], &1_000_u64.to_be_bytes(), &entry[10..]].concat();
+        *index = index.keys().map(|entry| (by_end(entry), Vec::new())).collect();
+    });
+    drop(opened);
+    check(&start(dir.path()));
 }
 
 #[test]

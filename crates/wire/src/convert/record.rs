@@ -12,21 +12,37 @@ use super::{
 use crate::error::DecodeError;
 use crate::proto::{self, version};
 
-impl From<&Record> for proto::Record {
-    fn from(Record { siblings, last_dot, stamp, hints }: &Record) -> Self {
+impl proto::Record {
+    /// Returns all fields of `record` that follow its siblings.
+    pub(crate) fn without_siblings(record: &Record) -> Self {
+        let mut stamp = record.stamp;
+        let stamped_at = stamp.as_mut().and_then(|stamp| stamp.since.take());
         Self {
-            siblings: Some(siblings.into()),
-            last_dot: join_dot_and_stamp(*last_dot, *stamp).as_ref().map(Into::into),
-            hints: encode_nodes(hints),
+            siblings: None,
+            last_dot: join_dot_and_stamp(record.last_dot, stamp).as_ref().map(Into::into),
+            hints: encode_nodes(&record.hints),
+            dot_beside_stamp: stamp.and(record.last_dot).as_ref().map(Into::into),
+            stamped_at: stamped_at.map(|time| time.0),
         }
+    }
+}
+
+impl From<&Record> for proto::Record {
+    fn from(record: &Record) -> Self {
+        Self { siblings: Some((&record.siblings).into()), ..Self::without_siblings(record) }
     }
 }
 
 impl TryFrom<proto::Record> for Record {
     type Error = DecodeError;
-    fn try_from(proto::Record { siblings, last_dot, hints }: proto::Record) -> Result<Self> {
+    fn try_from(record: proto::Record) -> Result<Self> {
+        let proto::Record { siblings, last_dot, hints, dot_beside_stamp, stamped_at } = record;
         let siblings = required("record.siblings", siblings)?;
-        let (last_dot, stamp) = split_dot_and_stamp(optional(last_dot)?);
+        let (mut last_dot, mut stamp) = split_dot_and_stamp(optional(last_dot)?);
+        if let Some(stamp) = &mut stamp {
+            stamp.since = stamped_at.map(WallTime);
+            last_dot = optional(dot_beside_stamp)?;
+        }
         let mut hints = decode_nodes(hints)?;
         hints.sort_unstable();
         hints.dedup();

@@ -145,20 +145,29 @@ fn siblings(g: &mut Gen) -> Siblings {
     Siblings::from_versions(list(g, version))
 }
 
+fn stamp(g: &mut Gen) -> Stamp {
+    let retention = Duration::from_micros(u64::from(any::<u32>(g)) + 1);
+    let mut stamp = Stamp::new(Digest(any(g)), any(g), WallTime(any::<u64>(g) >> 3), retention);
+    stamp.since.take_if(|_| below(g, 4) == 0);
+    stamp
+}
+
+/// No member has the id 0, whose dots stand for stamps.
+fn dot_of_member(g: &mut Gen) -> Dot {
+    let mut dot = dot(g);
+    dot.actor.node = dot.actor.node.max(NodeId(1));
+    dot
+}
+
 fn dot_or_stamp(g: &mut Gen) -> (Option<Dot>, Option<Stamp>) {
-    if below(g, 4) == 0 {
-        let due = WallTime(any::<u64>(g).max(1));
-        return (None, Some(Stamp::new(Digest(any(g)), any(g), due)));
-    }
-    (option(g, dot), None)
+    if below(g, 4) == 0 { (None, Some(stamp(g))) } else { (option(g, dot_of_member), None) }
 }
 
 fn record(g: &mut Gen) -> Record {
     let mut hints = list(g, node);
     hints.sort_unstable();
     hints.dedup();
-    let (last_dot, stamp) = dot_or_stamp(g);
-    Record { siblings: siblings(g), last_dot, stamp, hints }
+    Record { siblings: siblings(g), last_dot: option(g, dot_of_member), stamp: option(g, stamp), hints }
 }
 
 fn replica_error(g: &mut Gen) -> ReplicaError {

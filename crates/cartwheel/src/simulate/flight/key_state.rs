@@ -113,7 +113,7 @@ impl RecordedKey {
             }
             StorageCompletion::Applied { ticket, result } => {
                 if let (Some(Some(update)), Ok(Ok(change))) = (self.pending.remove(ticket), result) {
-                    self.last_dot = change.dot.or(self.last_dot).filter(|_| change.stamp.is_none());
+                    self.last_dot = change.dot.or(self.last_dot);
                     let is_deleted = self.deletes_record(&update);
                     self.siblings =
                         Some(if is_deleted { Siblings::default() } else { change.siblings.clone() });

@@ -13,7 +13,7 @@ use crate::membership::startup::{
     RemainingData, StartupState, find_fork, has_remaining_data, has_single_homes,
 };
 use crate::membership::{BootConflict, Cluster, Feature, LastBoot};
-use crate::replica::RescueOrder;
+use crate::replica::{RescueOrder, WriteBarrier};
 use crate::ring::RingVersion;
 use crate::time::WallTime;
 
@@ -168,6 +168,8 @@ impl Gossip {
     pub(super) fn start_yielding(&mut self, cx: &mut Cx, seen: u64) {
         if self.startup_state() != StartupState::Yielding {
             cx.env.lone_writes.on_old_copy();
+            // Another boot has answered rounds of reaping that this one does not know.
+            cx.env.write_barrier = WriteBarrier::default();
             // Other changes of the state must not be saved, because they could hide that the disk is old.
             if self.saved.digest == cx.env.cluster_digest
                 && self.saved.lone_boots != cx.env.lone_writes.to_save()

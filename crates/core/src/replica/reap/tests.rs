@@ -5,6 +5,7 @@ use super::*;
 use crate::membership::MemberStatus;
 use crate::replica::test_node::{ME, TestNode, state};
 use crate::ring::Phase;
+use crate::storage::RecordSummary;
 use crate::version::{Siblings, Value};
 
 /// The time from finding a tombstone to the first round, and from there to the second round.
@@ -34,7 +35,8 @@ fn receive_tombstones(node: &mut TestNode, reaper: &mut Reaper, tombstones: &[(K
     node.run(|cx| reaper.on_page(cx, Ok(page)));
 }
 
-/// The question that n1 sends to all other members. Its own disk gets the same question.
+/// The question that n1 sends to all other members.
+#[derive(Debug, PartialEq)]
 struct Question {
     op: OpId,
     keys: Vec<(Key, Digest)>,
@@ -43,31 +45,31 @@ struct Question {
 
 fn take_question(node: &mut TestNode) -> Option<Question> {
     let mut sent = node.take_sent();
-    let looked_up = node.take_storage_ops();
     let Some((_, Message::Reap(ReapMessage::Ask { op, keys, fence }))) = sent.last().cloned() else {
-        assert_eq!((sent, looked_up), (vec![], vec![]));
+        assert_eq!(sent, []);
         return None;
     };
     sent.dedup_by(|(_, left), (_, right)| left == right);
     assert_eq!(sent.len(), 1, "all members get the same request");
-    assert_eq!(looked_up, [StorageOp::Names { keys: keys.iter().map(|(key, _)| key.clone()).collect() }]);
     Some(Question { op, keys, fence })
 }
 
-/// Lets `nodes` agree on these keys, with exactly the fence of the question. It returns the result of the last reply.
-fn agree(
-    node: &mut TestNode,
-    reaper: &mut Reaper,
-    nodes: &[NodeId],
-    question: &Question,
-    keys: &[Key],
-) -> Option<u64> {
-    let mut highest = None;
+/// Lets `nodes` agree on these keys, with exactly the fence of the question.
+fn agree(node: &mut TestNode, reaper: &mut Reaper, nodes: &[NodeId], question: &Question, keys: &[Key]) {
     for from in nodes {
-        assert_eq!(highest, None, "not all have answered");
-        highest = node.run(|cx| reaper.on_agree(cx, *from, question.op, keys, question.fence));
+        node.run(|cx| reaper.on_agree(cx, *from, question.op, keys, question.fence));
     }
-    highest
+}
+
+fn next_question(node: &mut TestNode, reaper: &mut Reaper) -> Question {
+    node.advance(REAP_AFTER);
+    receive_tombstones(node, reaper, &[]);
+    take_question(node).expect("tombstones are due")
+}
+
+fn release_drops(node: &mut TestNode, reaper: &mut Reaper) {
+    node.run(|cx| reaper.release_drops(cx));
+    node.run(|cx| reaper.start_updates(cx));
 }
 
 fn all_members() -> Vec<NodeId> {
@@ -76,10 +78,8 @@ fn all_members() -> Vec<NodeId> {
 
 fn finish_first_round(node: &mut TestNode, reaper: &mut Reaper, tombstones: &[(Key, Siblings)]) {
     receive_tombstones(node, reaper, tombstones);
-    node.advance(REAP_AFTER);
-    receive_tombstones(node, reaper, tombstones);
-    let first = take_question(node).expect("the tombstones are due");
-    assert_eq!(agree(node, reaper, &all_members(), &first, &keys(tombstones)), Some(0));
+    let first = next_question(node, reaper);
+    agree(node, reaper, &all_members(), &first, &keys(tombstones));
 }
 
 #[test]
@@ -154,85 +154,170 @@ fn due_tombstones_come_before_the_next_page() {
     assert!(take_question(&mut node).is_none());
     assert_eq!(node.take_timer(), Timer::ReapMore);
     node.run(|cx| reaper.on_budget(cx));
-    let keys = keys(&tombstones);
-    let page = StorageOp::ScanTombstones { after: None, limit: 64 };
-    assert_eq!(node.take_storage_ops(), [StorageOp::Names { keys }, page]);
+    assert_eq!(take_question(&mut node).expect("it is due").keys, digests(&tombstones));
 }
 
-/// Tests the whole procedure: all members agree, raise their fence, and agree again. Then every home deletes the
-/// tombstone.
 #[test]
 fn a_tombstone_is_reaped_when_all_members_have_agreed_twice() {
     let mut node = TestNode::new();
     let mut reaper = Reaper::default();
     let tombstones = tombstones(&node, 2);
-    let (digests, keys) = (digests(&tombstones), keys(&tombstones));
+    let digests = digests(&tombstones);
+    let keys = keys(&tombstones);
     receive_tombstones(&mut node, &mut reaper, &tombstones);
-    assert!(take_question(&mut node).is_none());
     node.advance(REAP_AFTER - Duration::from_nanos(1));
     receive_tombstones(&mut node, &mut reaper, &tombstones);
     assert!(take_question(&mut node).is_none(), "the tombstones are younger than reap_after");
-    node.advance(Duration::from_nanos(1));
-    receive_tombstones(&mut node, &mut reaper, &tombstones);
-    let first = take_question(&mut node).expect("the tombstones are due");
+    let first = next_question(&mut node, &mut reaper);
     assert_eq!((&first.keys, first.fence), (&digests, 0));
-    assert_eq!(reaper.required_fence(first.op), Some(0));
 
     // One member already has a higher fence.
-    let ahead = node.run(|cx| reaper.on_agree(cx, OTHERS[0], first.op, &keys, 6));
-    assert_eq!(ahead, None);
-    let rest = [&[ME][..], &OTHERS[1..]].concat();
-    assert_eq!(agree(&mut node, &mut reaper, &rest, &first, &keys), Some(6));
-    assert_eq!(reaper.required_fence(first.op), None);
-    assert_eq!(node.take_updates(), []);
-
+    node.run(|cx| reaper.on_agree(cx, OTHERS[0], first.op, &keys, 6));
+    agree(&mut node, &mut reaper, &all_members(), &first, &keys);
     node.advance(REAP_AFTER - Duration::from_nanos(1));
     receive_tombstones(&mut node, &mut reaper, &tombstones);
-    assert!(take_question(&mut node).is_none());
-    node.advance(Duration::from_nanos(1));
-    receive_tombstones(&mut node, &mut reaper, &tombstones);
-    let second = take_question(&mut node).expect("the tombstones are due again");
+    assert!(take_question(&mut node).is_none() && reaper.drops.is_empty());
+
+    let second = next_question(&mut node, &mut reaper);
     assert_eq!((&second.keys, second.fence), (&digests, 7));
-    assert_eq!(agree(&mut node, &mut reaper, &all_members(), &second, &keys), None);
+    agree(&mut node, &mut reaper, &all_members(), &second, &keys);
     assert_eq!(node.take_sent(), [], "the cluster's state must record the reaping first");
-    assert_eq!(reaper.take_announcement(), Some((7, [1, 2, 3].map(NodeId).into())));
-    node.run(|cx| reaper.release_drops(cx));
+    assert_eq!(reaper.fence_to_announce, Some(7));
+    release_drops(&mut node, &mut reaper);
     let drop = |to: u64| (NodeId(to), Message::Reap(ReapMessage::Drop { keys: digests.clone() }));
     assert_eq!(node.take_sent(), [drop(2), drop(3)]);
     let held = |(key, held): (Key, Digest)| (key, Update::Drop { held });
     assert_eq!(node.take_updates(), digests.iter().cloned().map(held).collect::<Vec<_>>());
-
-    for key in &keys {
-        node.run(|cx| reaper.on_dropped(cx, key.clone()));
-    }
-    assert_eq!(reaper.reaped, 2);
-    let reaped = keys.into_iter().map(|key| Event::Reaped { key });
-    assert_eq!(node.take_events(), reaped.collect::<Vec<_>>());
-    node.advance(REAP_AFTER);
-    receive_tombstones(&mut node, &mut reaper, &[]);
-    assert!(take_question(&mut node).is_none(), "the tombstones are reaped");
+    assert!(reaper.known.is_empty());
 }
 
-/// The key is written and deleted again while the members are asked about its first tombstone.
 #[test]
-fn a_newer_tombstone_does_not_inherit_the_round_of_an_older_one() {
+fn a_newer_tombstone_does_not_inherit_the_agreement_on_an_older_one() {
     let mut node = TestNode::new();
     let mut reaper = Reaper::default();
     let older = tombstones(&node, 1);
     let newer = [(older[0].0.clone(), state(99, Value::Tombstone))];
-    receive_tombstones(&mut node, &mut reaper, &older);
-    node.advance(REAP_AFTER);
-    receive_tombstones(&mut node, &mut reaper, &older);
-    let first = take_question(&mut node).expect("it is due");
+    finish_first_round(&mut node, &mut reaper, &older);
     receive_tombstones(&mut node, &mut reaper, &newer);
-    agree(&mut node, &mut reaper, &all_members(), &first, &keys(&older));
+    let second = next_question(&mut node, &mut reaper);
+    assert_eq!(second.keys, digests(&older));
+    agree(&mut node, &mut reaper, &all_members(), &second, &[]);
+    receive_tombstones(&mut node, &mut reaper, &newer);
+    let first = next_question(&mut node, &mut reaper);
+    assert_eq!(first.keys, digests(&newer));
+    agree(&mut node, &mut reaper, &all_members(), &first, &keys(&newer));
+    assert!(reaper.drops.is_empty());
+}
 
-    node.advance(REAP_AFTER);
-    receive_tombstones(&mut node, &mut reaper, &newer);
-    let next = take_question(&mut node).expect("the newer one is due");
-    assert_eq!((&next.keys, next.fence), (&digests(&newer), 0), "this is its first round");
-    agree(&mut node, &mut reaper, &all_members(), &next, &keys(&newer));
-    assert!(!reaper.has_drops());
+#[test]
+fn a_round_does_not_count_if_the_ring_has_changed() {
+    let mut node = TestNode::new();
+    let mut reaper = Reaper::default();
+    let tombstones = tombstones(&node, 1);
+    finish_first_round(&mut node, &mut reaper, &tombstones);
+    let second = next_question(&mut node, &mut reaper);
+    node.rotate_ring();
+    agree(&mut node, &mut reaper, &all_members(), &second, &keys(&tombstones));
+    assert!(reaper.drops.is_empty());
+}
+
+#[test]
+fn a_silent_member_is_asked_again_and_its_late_reply_counts() {
+    let mut node = TestNode::new();
+    let mut reaper = Reaper::default();
+    let tombstones = tombstones(&node, 1);
+    finish_first_round(&mut node, &mut reaper, &tombstones);
+    let second = next_question(&mut node, &mut reaper);
+    agree(&mut node, &mut reaper, &all_members()[..4], &second, &keys(&tombstones));
+    for _ in 0..10 {
+        node.advance(REPLY_TIMEOUT - Duration::from_nanos(1));
+        node.run(|cx| reaper.on_timer(cx));
+        assert_eq!(node.take_sent(), []);
+        node.advance(Duration::from_nanos(1));
+        node.run(|cx| reaper.on_timer(cx));
+        assert_eq!(node.sent.iter().map(|(to, _)| *to).collect::<Vec<_>>(), [OTHERS[3]]);
+        assert_eq!(take_question(&mut node).as_ref(), Some(&second));
+    }
+    agree(&mut node, &mut reaper, &[OTHERS[3]], &second, &keys(&tombstones));
+    assert_eq!(reaper.drops.len(), 3);
+}
+
+#[test]
+fn an_overdue_round_ends_when_a_member_is_suspected_or_has_left() {
+    let obstacles: [fn(&mut TestNode); 2] =
+        [|node| node.suspect(OTHERS[3]), |node| node.set_status(OTHERS[3], MemberStatus::Left)];
+    for add_obstacle in obstacles {
+        let mut node = TestNode::new();
+        let mut reaper = Reaper::default();
+        let tombstones = tombstones(&node, 1);
+        finish_first_round(&mut node, &mut reaper, &tombstones);
+        let second = next_question(&mut node, &mut reaper);
+        add_obstacle(&mut node);
+        node.advance(REPLY_TIMEOUT);
+        node.run(|cx| reaper.on_timer(cx));
+        agree(&mut node, &mut reaper, &all_members(), &second, &keys(&tombstones));
+        assert!(reaper.drops.is_empty());
+        assert_eq!(reaper.known.len(), 1);
+    }
+}
+
+#[test]
+fn rounds_follow_each_other_at_once_and_share_one_fence() {
+    let mut node = TestNode::new();
+    let mut reaper = Reaper::default();
+    let tombstones = tombstones(&node, REAP_BATCH_MAX + 1);
+    receive_tombstones(&mut node, &mut reaper, &tombstones);
+    for fence in [0, 1] {
+        let full = next_question(&mut node, &mut reaper);
+        assert_eq!((&full.keys, full.fence), (&digests(&tombstones[..REAP_BATCH_MAX]), fence));
+        agree(&mut node, &mut reaper, &all_members(), &full, &keys(&tombstones));
+        let rest = take_question(&mut node).expect("one is left");
+        assert_eq!((&rest.keys, rest.fence), (&digests(&tombstones[REAP_BATCH_MAX..]), fence));
+        agree(&mut node, &mut reaper, &all_members(), &rest, &keys(&tombstones));
+    }
+}
+
+#[test]
+fn the_scan_pauses_at_the_limit_of_candidates_or_of_waiting_drops() {
+    for (candidates_max, waiting_drops_max, pages) in [(3, 3, 1), (2, 3, 0), (3, 2, 0)] {
+        let mut node = TestNode::new();
+        node.env.config.reap_limits = ReapLimits { batch_max: 2, candidates_max, waiting_drops_max };
+        let mut reaper = Reaper::default();
+        let tombstones = tombstones(&node, 2);
+        receive_tombstones(&mut node, &mut reaper, &tombstones);
+        node.run(|cx| reaper.on_drop(cx, digests(&tombstones)));
+        node.run(|cx| reaper.on_timer(cx));
+        assert_eq!(node.take_storage_ops().len(), pages);
+    }
+}
+
+#[test]
+fn a_question_leads_to_one_disk_read_once_its_fence_is_saved() {
+    let mut node = TestNode::new();
+    let mut reaper = Reaper::default();
+    let too_many = digests(&tombstones(&node, REAP_BATCH_MAX + 1));
+    let mut reads = |asked: &[(Key, Digest)], saved_fence: u64| {
+        node.run(|cx| reaper.on_ask(cx, OTHERS[0], OpId(1), asked.to_vec(), 5));
+        node.run(|cx| reaper.read_for_questions(cx, |fence| fence <= saved_fence));
+        node.take_storage_ops().len()
+    };
+    assert_eq!(reads(&too_many, 5), 0);
+    assert_eq!(reads(&too_many[1..], 4), 0);
+    assert_eq!(reads(&too_many[1..], 5), 1);
+    assert_eq!(reads(&too_many[1..], 5), 0, "the first read is running");
+}
+
+#[test]
+fn tombstones_are_deleted_only_while_the_disk_accepts_requests() {
+    let mut node = TestNode::with(|config| config.storage_inflight_max = 2);
+    let mut reaper = Reaper::default();
+    let digests = digests(&tombstones(&node, 3));
+    node.run(|cx| reaper.on_drop(cx, digests));
+    release_drops(&mut node, &mut reaper);
+    assert_eq!(node.take_updates().len(), 2);
+    node.env.config.storage_inflight_max = 3;
+    node.run(|cx| reaper.start_updates(cx));
+    assert_eq!(node.take_updates().len(), 1);
 }
 
 #[test]
@@ -246,23 +331,6 @@ fn only_the_first_home_asks_about_a_tombstone() {
         receive_tombstones(&mut node, &mut reaper, &tombstones);
         assert!(take_question(&mut node).is_none());
     }
-}
-
-#[test]
-fn a_key_that_is_written_and_deleted_again_starts_from_the_beginning() {
-    let mut node = TestNode::new();
-    let mut reaper = Reaper::default();
-    let tombstones = tombstones(&node, 1);
-    receive_tombstones(&mut node, &mut reaper, &tombstones);
-    node.advance(REAP_AFTER / 2);
-    let again = [(tombstones[0].0.clone(), state(7, Value::Tombstone))];
-    receive_tombstones(&mut node, &mut reaper, &again);
-    node.advance(REAP_AFTER / 2);
-    receive_tombstones(&mut node, &mut reaper, &again);
-    assert!(take_question(&mut node).is_none());
-    node.advance(REAP_AFTER / 2);
-    receive_tombstones(&mut node, &mut reaper, &again);
-    assert_eq!(take_question(&mut node).expect("it is due").keys, digests(&again));
 }
 
 #[test]
@@ -347,7 +415,7 @@ fn a_reply_counts_once_and_only_in_its_round_and_with_the_required_fence() {
     let question = take_question(&mut node).expect("the tombstones are due again");
     assert_eq!(question.fence, 1);
     let keys = keys(&tombstones);
-    assert_eq!(agree(&mut node, &mut reaper, &all_members()[..4], &question, &keys), None);
+    agree(&mut node, &mut reaper, &all_members()[..4], &question, &keys);
     let last = OTHERS[3];
     for (from, op, fence) in
         [(OTHERS[0], question.op, 1), (last, OpId(question.op.0 + 1), 1), (last, question.op, 0)]
@@ -355,9 +423,9 @@ fn a_reply_counts_once_and_only_in_its_round_and_with_the_required_fence() {
         node.run(|cx| reaper.on_agree(cx, from, op, &keys, fence));
         assert_eq!((node.take_storage_ops().len(), node.take_sent().len()), (0, 0));
     }
-    assert!(!reaper.has_drops());
+    assert!(reaper.drops.is_empty());
     agree(&mut node, &mut reaper, &[last], &question, &keys);
-    node.run(|cx| reaper.release_drops(cx));
+    release_drops(&mut node, &mut reaper);
     assert_eq!((node.take_storage_ops().len(), node.take_sent().len()), (1, 2));
 }
 
@@ -374,7 +442,7 @@ fn a_disputed_tombstone_starts_from_the_beginning() {
     let (both, one) = (keys(&tombstones), keys(&tombstones[..1]));
     agree(&mut node, &mut reaper, &[OTHERS[0]], &second_question, &one);
     agree(&mut node, &mut reaper, &[ME, OTHERS[1], OTHERS[2], OTHERS[3]], &second_question, &both);
-    node.run(|cx| reaper.release_drops(cx));
+    release_drops(&mut node, &mut reaper);
     let drops: Vec<Key> = node.take_updates().into_iter().map(|(key, _)| key).collect();
     assert_eq!(drops, one);
     node.take_sent();
@@ -386,94 +454,6 @@ fn a_disputed_tombstone_starts_from_the_beginning() {
     receive_tombstones(&mut node, &mut reaper, &[]);
     let question = take_question(&mut node).expect("it is due");
     assert_eq!((question.keys, question.fence), (digests(&tombstones[1..]), 0));
-}
-
-/// After a ring change, other members must agree, and other homes must delete the tombstone.
-#[test]
-fn a_ring_change_during_a_round_makes_its_tombstones_start_from_the_beginning() {
-    let mut node = TestNode::new();
-    let mut reaper = Reaper::default();
-    let tombstones = tombstones(&node, 1);
-    receive_tombstones(&mut node, &mut reaper, &tombstones);
-    node.advance(REAP_AFTER);
-    receive_tombstones(&mut node, &mut reaper, &[]);
-    let old_question = take_question(&mut node).expect("it is due");
-    node.rotate_ring();
-    let keys = keys(&tombstones);
-    assert_eq!(agree(&mut node, &mut reaper, &all_members(), &old_question, &keys), None);
-    node.advance(REAP_AFTER);
-    receive_tombstones(&mut node, &mut reaper, &[]);
-    assert!(take_question(&mut node).is_none(), "the tombstone is forgotten until a scan finds it again");
-}
-
-/// If the first round gets no reply from a member, the tombstone starts from the beginning. The second round is tried
-/// four times.
-#[test]
-fn a_round_without_all_replies_times_out_and_only_a_second_round_is_repeated() {
-    for (has_agreed_once, rounds) in [(false, 1), (true, 4)] {
-        let mut node = TestNode::new();
-        let mut reaper = Reaper::default();
-        let tombstones = tombstones(&node, 1);
-        if has_agreed_once {
-            finish_first_round(&mut node, &mut reaper, &tombstones);
-        } else {
-            receive_tombstones(&mut node, &mut reaper, &tombstones);
-        }
-        node.advance(REAP_AFTER);
-        receive_tombstones(&mut node, &mut reaper, &[]);
-        for number in 1..=rounds {
-            let round = reaper.round.as_ref().unwrap_or_else(|| panic!("round {number} of {rounds}")).op;
-            node.advance(REPLY_TIMEOUT - Duration::from_nanos(1));
-            node.run(|cx| reaper.on_timer(cx));
-            assert!(reaper.required_fence(round).is_some(), "answers may still come");
-            node.advance(Duration::from_nanos(1));
-            node.run(|cx| reaper.on_timer(cx));
-            assert_eq!(reaper.required_fence(round), None);
-        }
-        assert!(reaper.round.is_none(), "{rounds} rounds were enough");
-    }
-}
-
-/// The remaining keys are in the next round, which follows at once. The members
-/// raise their fence only once for both rounds.
-#[test]
-fn a_round_has_a_maximum_number_of_keys() {
-    let mut node = TestNode::new();
-    let mut reaper = Reaper::default();
-    let tombstones = tombstones(&node, REAP_BATCH_MAX + 1);
-    receive_tombstones(&mut node, &mut reaper, &tombstones);
-    node.advance(REAP_AFTER);
-    receive_tombstones(&mut node, &mut reaper, &[]);
-    let first = take_question(&mut node).expect("the tombstones are due");
-    assert_eq!(first.keys, digests(&tombstones[..REAP_BATCH_MAX]));
-    assert_eq!(agree(&mut node, &mut reaper, &all_members(), &first, &keys(&tombstones)), None);
-    let second = take_question(&mut node).expect("one is left");
-    assert_eq!(second.keys, digests(&tombstones[REAP_BATCH_MAX..]));
-    assert_eq!(agree(&mut node, &mut reaper, &all_members(), &second, &keys(&tombstones)), Some(0));
-}
-
-#[test]
-fn the_number_of_candidates_is_limited() {
-    let mut node = TestNode::new();
-    node.env.config.reap_limits.candidates_max = 3;
-    let mut reaper = Reaper::default();
-    let tombstones = tombstones(&node, 4);
-    receive_tombstones(&mut node, &mut reaper, &tombstones);
-    assert_eq!(reaper.candidates.len(), 3);
-}
-
-#[test]
-fn a_question_leads_to_a_disk_read_unless_it_is_too_large_or_the_disk_is_busy() {
-    let mut node = TestNode::with(|config| config.storage_inflight_max = 1);
-    let asked = digests(&tombstones(&node, REAP_BATCH_MAX + 1));
-    node.run(|cx| Reaper::on_ask(cx, OTHERS[0], OpId(1), asked.clone()));
-    assert_eq!(node.take_storage_ops(), [], "a request above REAP_BATCH_MAX is ignored");
-    let asked = asked[..REAP_BATCH_MAX].to_vec();
-    let keys: Vec<Key> = asked.iter().map(|(key, _)| key.clone()).collect();
-    node.run(|cx| Reaper::on_ask(cx, OTHERS[0], OpId(1), asked.clone()));
-    assert_eq!(node.take_storage_ops(), [StorageOp::Names { keys }]);
-    node.run(|cx| Reaper::on_ask(cx, OTHERS[0], OpId(2), asked));
-    assert_eq!(node.take_storage_ops(), [], "the first scan is running");
 }
 
 /// A home agrees if it stores exactly the tombstone, without hints. Any other node agrees if it stores nothing.
@@ -494,15 +474,6 @@ fn a_node_agrees_only_if_it_has_no_older_version() {
     assert!(!agrees(&elsewhere, Some(tombstone), false));
 }
 
-/// The number of storage requests in flight is limited. A tombstone that is not deleted is found again by a later scan.
-#[test]
-fn tombstones_are_deleted_only_while_the_disk_accepts_requests() {
-    let mut node = TestNode::with(|config| config.storage_inflight_max = 2);
-    let digests = digests(&tombstones(&node, 3));
-    node.run(|cx| Reaper::drop_tombstones(cx, digests));
-    assert_eq!(node.take_updates().len(), 2);
-}
-
 /// This planted bug treats a majority of a key's homes as if all members had replied.
 #[test]
 fn a_planted_bug_reaps_on_a_quorum() {
@@ -516,5 +487,6 @@ fn a_planted_bug_reaps_on_a_quorum() {
     node.advance(REAP_AFTER);
     receive_tombstones(&mut node, &mut reaper, &[]);
     let question = take_question(&mut node).expect("it is due");
-    assert_eq!(agree(&mut node, &mut reaper, &all_members()[..3], &question, &keys(&tombstones)), Some(0));
+    agree(&mut node, &mut reaper, &all_members()[..3], &question, &keys(&tombstones));
+    assert_eq!(next_question(&mut node, &mut reaper).fence, 1, "this is the second round");
 }

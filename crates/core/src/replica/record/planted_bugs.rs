@@ -36,7 +36,7 @@ impl Record {
         {
             self.siblings = Siblings::default();
         }
-        if flaw == Some(Flaw::ReceiveKeepsIncarnation) && self.stamp.is_none() {
+        if flaw == Some(Flaw::ReceiveKeepsIncarnation) {
             self.last_dot = self.last_dot.or_else(|| self.last_received_dot(mint));
         }
         if flaw == Some(Flaw::VectorsWithoutDots) {

@@ -1,8 +1,10 @@
 //! Lets a tombstone wait on the disk for its [retention](crate::NodeConfig::tombstone_retention), without any cost in memory.
 
+use core::time::Duration;
+
 use super::{Record, UpdateError};
 use crate::time::WallTime;
-use crate::version::{Digest, Expiry};
+use crate::version::Digest;
 
 /// The timer of a record's tombstones. It never leaves its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -11,13 +13,25 @@ pub struct Stamp {
     pub(crate) state: u64,
     /// No disk with a higher fence holds an older version of the key. 0: the members have not agreed on that.
     pub fence: u64,
-    /// `None`: the wait is over.
+    /// The beginning of the wait. `None`: release 803ff86f has made the stamp, and did not note it.
+    pub since: Option<WallTime>,
+    /// The end of the wait under the retention that applied last, for stores that cannot scan by `since`. `None`: the wait is
+    /// over.
     pub due: Option<WallTime>,
 }
 
 impl Stamp {
-    pub fn new(state: Digest, fence: u64, due: WallTime) -> Self {
-        Self { state: state.0 as u64, fence, due: Some(due) }
+    pub fn new(state: Digest, fence: u64, now: WallTime, retention: Duration) -> Self {
+        let due = WallTime(now.0.saturating_add(retention.as_micros() as u64));
+        Self { state: state.0 as u64, fence, since: Some(now), due: Some(due) }
+    }
+
+    /// Returns this stamp under the retention of `new`, at the time of `new`. A wait whose beginning is not known begins then.
+    fn continued(self, new: Self) -> Self {
+        let (Some(now), Some(new_due)) = (new.since, new.due) else { return self };
+        let since = self.since.unwrap_or(now);
+        let due = WallTime(since.0.saturating_add(new_due.0.saturating_sub(now.0)));
+        Self { since: Some(since), due: Some(due).filter(|due| *due > now), ..self }
     }
 }
 
@@ -30,10 +44,15 @@ impl Record {
             && self.current_stamp().is_none_or(|stamp| stamp.due.is_none())
     }
 
-    /// Returns the time from which [`ScanExpired`](crate::internal::StorageOp::ScanExpired) returns this record: a value expires, or
-    /// its tombstones have waited long enough.
-    pub fn next_expiry(&self) -> Expiry {
-        self.current_stamp().and_then(|stamp| stamp.due).map_or_else(|| self.siblings.next_expiry(), Expiry)
+    /// Returns the time since which the tombstones of this record wait, if they do. An unknown time counts as long ago.
+    pub fn waits_since(&self) -> Option<WallTime> {
+        let stamp = self.current_stamp().filter(|stamp| stamp.due.is_some())?;
+        Some(stamp.since.unwrap_or_default())
+    }
+
+    /// Checks whether [`ScanExpired`](crate::internal::StorageOp::ScanExpired) with these times returns this record.
+    pub fn is_due(&self, now: WallTime, stamped_by: WallTime) -> bool {
+        self.siblings.next_expiry().is_due(now) || self.waits_since().is_some_and(|since| since <= stamped_by)
     }
 
     /// Checks whether the tombstones of this record stay only for the sake of old copies of disks.
@@ -49,7 +68,7 @@ impl Record {
         self.has_only_tombstones() && stamp.state == self.siblings.digest().0 as u64
     }
 
-    fn current_stamp(&self) -> Option<Stamp> {
+    pub(crate) fn current_stamp(&self) -> Option<Stamp> {
         self.stamp.filter(|stamp| self.fits(stamp))
     }
 
@@ -57,17 +76,15 @@ impl Record {
         if !self.fits(&new) {
             return Err(UpdateError::MovedOn);
         }
-        let stamp = self.current_stamp().filter(|old| old.fence >= valid_from).unwrap_or(new);
+        let valid = self.current_stamp().filter(|old| old.fence >= valid_from);
+        let stamp = valid.map_or(new, |old| old.continued(new));
         self.stamp = Some(stamp);
-        // The stored record has one place for both.
-        self.last_dot = None;
         Ok(stamp)
     }
 
-    pub(super) fn end_wait(&mut self, now: WallTime) {
-        if let Some(stamp) = self.current_stamp().filter(|stamp| stamp.due <= Some(now)) {
-            self.stamp = Some(Stamp { due: None, ..stamp });
-        }
+    /// Returns the tombstones to the reaper's scans. If that is too early, the next stamp continues the wait.
+    pub(super) fn end_wait(&mut self) {
+        self.stamp = self.current_stamp().map(|stamp| Stamp { due: None, ..stamp });
     }
 }
 
@@ -78,7 +95,7 @@ mod tests {
     use super::*;
     use crate::id::{NodeId, RequestId, StoreId};
     use crate::internal::Update;
-    use crate::version::{Actor, Dot, Policy, Siblings, Value, Version, VersionVector};
+    use crate::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
 
     fn tombstone(counter: u64) -> Siblings {
         let dot = Dot { actor: Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 1 }, counter };
@@ -97,26 +114,52 @@ mod tests {
         update.apply(Some(record)).unwrap().0.unwrap()
     }
 
-    fn stamped(fence: u8, due: u64) -> Record {
-        let record = Record { siblings: tombstone(1), ..Record::default() };
-        let stamp = Stamp::new(record.siblings.digest(), fence.into(), WallTime(due));
-        after(&record, &Update::Stamp { stamp, valid_from: 1 })
+    fn stamp(fence: u64, now: u64, retention_us: u64) -> Update {
+        let stamp =
+            Stamp::new(tombstone(1).digest(), fence, WallTime(now), Duration::from_micros(retention_us));
+        Update::Stamp { stamp, valid_from: 1 }
+    }
+
+    fn stamped(fence: u8, since: u64) -> Record {
+        let siblings = tombstone(1);
+        let record = Record { last_dot: Some(siblings.versions()[0].dot), siblings, ..Record::default() };
+        after(&record, &stamp(fence.into(), since, 100))
+    }
+
+    fn woken(record: &Record) -> Record {
+        after(record, &Update::Expire { now: WallTime(1), policy: Policy::KeepSiblings })
     }
 
     cartwheel_laws::laws! {
-        fn a_tombstone_is_in_exactly_one_scan_and_waits_until_it_is_due(due: u8, now: u8) -> bool {
-            let expire = Update::Expire { now: WallTime(now.into()), policy: Policy::KeepSiblings };
-            let record = after(&stamped(7, u64::from(due) + 1), &expire);
-            record.is_reapable() == (now > due)
-                && record.is_reapable() == (record.next_expiry() == Expiry::NEVER)
-                && (record.siblings, record.hints) == (tombstone(1), vec![])
+        fn the_present_retention_decides_when_the_wait_is_over(since: u8, waited: u8, retention: u8) -> bool {
+            let now = u64::from(since) + u64::from(waited);
+            let record = after(&woken(&stamped(7, since.into())), &stamp(8, now, retention.into()));
+            record.is_reapable() == (waited >= retention)
+                && record.waits_since() == (waited < retention).then_some(WallTime(since.into()))
+                && record.stamp.is_some_and(|stamp| stamp.fence == 7)
         }
 
         fn only_a_void_stamp_is_replaced(fence: u8, valid_from: u8) -> bool {
             let record = stamped(fence, 5);
-            let update = Update::Stamp { stamp: Stamp::new(tombstone(1).digest(), 300, WallTime(9)), valid_from: valid_from.into() };
+            let stamp = Stamp::new(tombstone(1).digest(), 300, WallTime(9), Duration::from_micros(100));
+            let update = Update::Stamp { stamp, valid_from: valid_from.into() };
             (after(&record, &update) == record) == (fence >= valid_from)
         }
+    }
+
+    #[test]
+    fn waiting_leaves_the_last_dot_alone() {
+        let record = stamped(7, 5);
+        let dot = Some(tombstone(1).versions()[0].dot);
+        assert_eq!([record.last_dot, woken(&record).last_dot], [dot; 2]);
+    }
+
+    #[test]
+    fn a_wait_without_a_beginning_begins_again() {
+        let mut record = stamped(7, 5);
+        record.stamp = record.stamp.map(|stamp| Stamp { since: None, ..stamp });
+        assert!(record.is_due(WallTime(0), WallTime(0)));
+        assert_eq!(after(&woken(&record), &stamp(8, 900, 10)).waits_since(), Some(WallTime(900)));
     }
 
     #[test]
@@ -124,7 +167,7 @@ mod tests {
         let merge = Update::Merge { siblings: tombstone(2), owed: None, policy: Policy::KeepSiblings };
         let changed = after(&stamped(7, 5), &merge);
         assert!(!changed.is_stamped() && changed.is_reapable());
-        let late = Update::Stamp { stamp: Stamp::new(tombstone(1).digest(), 7, WallTime(5)), valid_from: 1 };
+        let late = stamp(7, 5, 9);
         assert_eq!([late.apply(Some(&changed)), late.apply(None)], [const { Err(UpdateError::MovedOn) }; 2]);
     }
 }

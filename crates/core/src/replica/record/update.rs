@@ -62,9 +62,11 @@ pub enum Update {
     /// `siblings_bytes_max`, and more than before, or more than [`SIBLINGS_MAX`](crate::version::SIBLINGS_MAX) siblings, and more than before. For a
     /// change of a data type, `siblings_bytes_max` limits the size of the resulting value instead.
     CoordinateWithin { siblings_bytes_max: u64, coordinate: Box<Update> },
-    /// The store must replace the values of the existing record that have expired at `now` with their tombstones.
+    /// The store must replace the values of the existing record that have expired at `now` with their tombstones,
+    /// and end the wait of stamped tombstones.
     Expire { now: WallTime, policy: Policy },
-    /// The store must stamp the tombstones of the record, unless they have a stamp with at least the fence `valid_from`.
+    /// The store must stamp the tombstones of the record. If they have a stamp with at least the fence `valid_from`, that one
+    /// stays, and only takes over the retention.
     Stamp { stamp: Stamp, valid_from: u64 },
     /// The store must apply this change of a data type, and its counters must forget no names yet. A node that is out of touch
     /// may have counted the same requests.

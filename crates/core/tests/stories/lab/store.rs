@@ -80,8 +80,8 @@ pub fn execute(
             let fits = |_: &Key, record: &Record| record.is_reapable();
             StorageCompletion::Page { ticket, result: Ok(page(disk, after.as_ref(), limit, fits)) }
         }
-        StorageOp::ScanExpired { now, limit } => {
-            let fits = |_: &Key, record: &Record| record.next_expiry().is_due(now);
+        StorageOp::ScanExpired { now, stamped_by, limit } => {
+            let fits = |_: &Key, record: &Record| record.is_due(now, stamped_by);
             StorageCompletion::Page { ticket, result: Ok(page(disk, None, limit, fits)) }
         }
         StorageOp::Scan { scan } => {

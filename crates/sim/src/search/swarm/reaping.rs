@@ -15,7 +15,7 @@ pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut Scenario) {
     }
     let keys = &mut scenario.further.cluster;
     keys.reap_batch_max = Some(pick(stream, &[1, 2, 8]));
-    keys.reap_waiting_drops_max = pick(stream, &[None, Some(8), Some(32)]);
+    keys.reap_waiting_drops_max = pick(stream, &[None, Some(1), Some(8)]);
     // Each candidate waits several times for `reap_after`, and the run must end in time.
     if scenario.cluster.reap_after <= Span::from_ms(300) {
         keys.reap_candidates_max = pick(stream, &[None, Some(4), Some(16)]);

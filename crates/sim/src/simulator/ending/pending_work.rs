@@ -89,7 +89,12 @@ fn work_of(
         let awaits_retained = reaps && process.config.tombstone_retention.is_some_and(is_brief);
         let will_expire = || {
             let has_sweeper = process.config.expiry_interval.is_some() && !process.is_gone();
-            let due = || process.disk.scan_expired(beyond_the_run(scenario, agenda, nodes), u32::MAX).records;
+            let due = || {
+                let end = beyond_the_run(scenario, agenda, nodes);
+                let retention = process.config.tombstone_retention.unwrap_or_default();
+                let stamped_by = WallTime(end.0.saturating_sub(retention.as_micros() as u64));
+                process.disk.scan_expired(end, stamped_by, u32::MAX).records
+            };
             let is_reaper = |key: &Key| status.cluster().ring.is_home(node.id(), key.token(), 1);
             has_sweeper
                 && due().iter().any(|(key, state)| state.is_found() || (awaits_retained && is_reaper(key)))

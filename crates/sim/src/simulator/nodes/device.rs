@@ -85,7 +85,9 @@ pub(super) fn work(disk: &Disk, op: &StorageOp) -> (usize, usize, u64) {
         StorageOp::ScanTombstones { after, limit } => {
             scan_of(&disk.scan_tombstones(after.as_ref(), *limit).records)
         }
-        StorageOp::ScanExpired { now, limit } => scan_of(&disk.scan_expired(*now, *limit).records),
+        StorageOp::ScanExpired { now, stamped_by, limit } => {
+            scan_of(&disk.scan_expired(*now, *stamped_by, *limit).records)
+        }
         StorageOp::Scan { scan } => (1, disk.scan(scan, indexer).entries.len(), 0),
         StorageOp::Names { keys } => (keys.len(), 0, 0),
         StorageOp::Occupied => (disk.occupied().len(), 0, 0),

@@ -75,7 +75,7 @@ impl Simulator<'_> {
             StorageOp::ScanExpired { limit, .. } if self.host.is_some() && !self.agenda.is_fault_phase() => {
                 self.nodes[node].disk.execute(
                     ticket,
-                    StorageOp::ScanExpired { now: WallTime(0), limit },
+                    StorageOp::ScanExpired { now: WallTime(0), stamped_by: WallTime(0), limit },
                     fails,
                 )
             }

@@ -36,9 +36,16 @@ pub mod version {
 pub struct Record {
     #[prost(message, optional, tag = "1")]
     pub siblings: ::core::option::Option<crate::proto::VersionList>,
+    /// A stamp takes this place, in the form of a dot that no store issues. Release 803ff86f reads it there.
     #[prost(message, optional, tag = "2")]
     pub last_dot: ::core::option::Option<Dot>,
     /// These homes still miss the state.
     #[prost(fixed64, repeated, tag = "3")]
     pub hints: ::prost::alloc::vec::Vec<u64>,
+    /// The last dot of a record with a stamp.
+    #[prost(message, optional, tag = "4")]
+    pub dot_beside_stamp: ::core::option::Option<Dot>,
+    /// The tombstones have waited since this time.
+    #[prost(uint64, optional, tag = "5")]
+    pub stamped_at: ::core::option::Option<u64>,
 }

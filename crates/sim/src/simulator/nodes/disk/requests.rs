@@ -96,9 +96,10 @@ impl Disk {
                 let result = attempt(fails, || self.scan_tombstones(after.as_ref(), limit));
                 StorageCompletion::Page { ticket, result }
             }
-            StorageOp::ScanExpired { now, limit } => {
-                StorageCompletion::Page { ticket, result: attempt(fails, || self.scan_expired(now, limit)) }
-            }
+            StorageOp::ScanExpired { now, stamped_by, limit } => StorageCompletion::Page {
+                ticket,
+                result: attempt(fails, || self.scan_expired(now, stamped_by, limit)),
+            },
             StorageOp::Occupied => {
                 StorageCompletion::Occupied { ticket, result: attempt(fails, || self.occupied()) }
             }
@@ -251,10 +252,10 @@ impl Disk {
         self.page(keys.filter_map(|key| Some((key, self.records.get(key)?))), limit)
     }
 
-    pub fn scan_expired(&self, now: WallTime, limit: u32) -> Page {
-        let due = self.records.iter().filter(|(_, record)| record.next_expiry().is_due(now));
+    pub fn scan_expired(&self, now: WallTime, stamped_by: WallTime, limit: u32) -> Page {
+        let due = self.records.iter().filter(|(_, record)| record.is_due(now, stamped_by));
         let mut due: Vec<_> = due.collect();
-        due.sort_by_key(|(key, record)| (record.next_expiry(), *key));
+        due.sort_by_key(|(key, record)| (record.waits_since(), record.siblings.next_expiry(), *key));
         self.page(due.into_iter(), limit)
     }
 

@@ -1,0 +1,159 @@
+//! The part that every member has in a reaping: it answers questions, and deletes the tombstones on which all have agreed.
+
+use alloc::vec::Vec;
+
+use super::{REAP_BATCH_MAX, Reaper};
+use crate::cx::Cx;
+use crate::flaw::Flaw;
+use crate::id::{NodeId, OpId};
+use crate::internal::{Event, Message, StorageOp, Update};
+use crate::key::Key;
+use crate::membership::Gossip;
+use crate::message::ReapMessage;
+use crate::pending_storage::Waiter;
+use crate::storage::RecordSummary;
+use crate::version::Digest;
+
+/// A node ignores further requests to delete tombstones while this many wait. It stops answering questions much earlier, so
+/// only a faulty peer sends so many.
+const QUEUED_DROPS_MAX: usize = 65_536;
+
+#[derive(Debug)]
+pub(super) struct Question {
+    op: OpId,
+    keys: Vec<(Key, Digest)>,
+    fence: u64,
+}
+
+impl Reaper {
+    /// Queues a question, unless it is a repetition of one that the store is working on.
+    pub fn on_ask(&mut self, cx: &Cx, from: NodeId, op: OpId, keys: Vec<(Key, Digest)>, fence: u64) {
+        let is_same = |waiter: &Waiter| matches!(waiter, Waiter::ReapAnswer { from: asker, op: round, .. } if *asker == from && *round == op);
+        if keys.len() <= REAP_BATCH_MAX && !cx.env.pending_storage.waiters().any(is_same) {
+            self.questions.insert(from, Question { op, keys, fence });
+        }
+    }
+
+    /// Queues the deletion of tombstones that another node has reaped.
+    pub fn on_drop(&mut self, cx: &Cx, mut keys: Vec<(Key, Digest)>) {
+        keys.retain(|(key, _)| cx.is_home(key));
+        if self.backlog() < QUEUED_DROPS_MAX {
+            self.drops.entry(cx.me()).or_default().extend(keys);
+        }
+    }
+
+    /// Records the results of rounds in the cluster's state, and takes the steps that have waited until that state was saved.
+    /// Call this after each input.
+    pub fn follow_up(&mut self, cx: &mut Cx, gossip: &mut Gossip) {
+        if let Some(fence) = self.stamping_fence.take() {
+            gossip.change(cx, |cluster| cluster.record_stamping(fence));
+        }
+        if let Some(fence) = self.fence_to_announce.take() {
+            gossip.announce_reaping(cx, fence, self.drops.keys().copied().collect());
+        }
+        if !self.drops.is_empty() && gossip.has_saved_reaping(cx.env) {
+            self.release_drops(cx);
+            self.resume(cx, gossip);
+        }
+        if !gossip.is_ready() {
+            return;
+        }
+        self.start_updates(cx);
+        if self.questions.is_empty() {
+            return;
+        }
+        if let Some(own) = self.questions.get(&cx.me()) {
+            gossip.raise_fence(cx, own.fence);
+        }
+        if self.store_keeps_up(cx) {
+            self.read_for_questions(cx, |fence| gossip.agree_to_fence(fence));
+        }
+    }
+
+    /// Continues the work that has paused for the store.
+    fn resume(&mut self, cx: &mut Cx, gossip: &Gossip) {
+        if gossip.is_ready() {
+            self.proceed(cx);
+        }
+    }
+
+    pub(super) fn store_keeps_up(&self, cx: &Cx) -> bool {
+        self.backlog() < cx.env.config.reap_limits.waiting_drops_max as usize && cx.storage_has_room()
+    }
+
+    /// Returns the number of unfinished deletions and stamps.
+    fn backlog(&self) -> usize {
+        self.drops.values().map(Vec::len).sum::<usize>() + self.updates.len() + self.updates_running
+    }
+
+    /// Asks the store for the keys of each question whose fence `is_saved`.
+    pub(super) fn read_for_questions(&mut self, cx: &mut Cx, mut is_saved: impl FnMut(u64) -> bool) {
+        let ready = self.questions.extract_if(.., |_, question| is_saved(question.fence));
+        for (from, Question { op, keys, fence }) in ready {
+            let names: Vec<Key> = keys.iter().map(|(key, _)| key.clone()).collect();
+            cx.env.write_barrier.raise(&cx.env.cluster, &names, fence);
+            cx.storage(StorageOp::Names { keys: names }, Waiter::ReapAnswer { from, op, keys });
+        }
+    }
+
+    /// Returns the keys that this node agrees to reap. If it is a home of the key, it must store exactly the given
+    /// tombstone. Otherwise, it must store nothing.
+    pub fn agreed(cx: &Cx, asked: &[(Key, Digest)], names: &[RecordSummary]) -> Vec<Key> {
+        let agrees = |key: &Key, digest: Digest, name: &RecordSummary| {
+            let expected = if cx.is_home(key) { Some(digest) } else { None };
+            let is_ignored = cx.has(Flaw::ReapIgnoresFallbacks) && expected.is_none();
+            is_ignored || (name.digest == expected && !name.is_owed)
+        };
+        let agreed = asked.iter().zip(names).filter(|((key, digest), name)| agrees(key, *digest, name));
+        agreed.map(|((key, _), _)| key.clone()).collect()
+    }
+
+    /// Tells the reaper `to` that this node agrees to reap `keys`.
+    pub fn answer(&mut self, cx: &mut Cx, to: NodeId, op: OpId, keys: Vec<Key>) {
+        let fence = cx.env.cluster.fence;
+        if to == cx.me() {
+            self.on_agree(cx, to, op, &keys, fence);
+        } else {
+            cx.send(to, Message::Reap(ReapMessage::Agree { op, keys, fence }));
+        }
+    }
+
+    /// Lets the homes delete the queued tombstones, each only if it is still the whole state of its key.
+    pub(super) fn release_drops(&mut self, cx: &mut Cx) {
+        for (home, keys) in core::mem::take(&mut self.drops) {
+            if home == cx.me() {
+                for (key, held) in keys {
+                    self.updates.push_back((key, Update::Drop { held }, Waiter::ReapDrop));
+                }
+            } else {
+                for batch in keys.chunks(REAP_BATCH_MAX) {
+                    cx.send(home, Message::Reap(ReapMessage::Drop { keys: batch.to_vec() }));
+                }
+            }
+        }
+    }
+
+    /// Passes as many updates to the store as do not hold up clients. One always runs, so that a busy node reaps too.
+    pub(super) fn start_updates(&mut self, cx: &mut Cx) {
+        while !self.updates.is_empty()
+            && cx.storage_has_room()
+            && (self.updates_running == 0 || cx.env.pending_storage.updates.room_for_background() > 0)
+            && let Some((key, update, waiter)) = self.updates.pop_front()
+        {
+            self.updates_running += 1;
+            cx.apply(key, update, waiter);
+        }
+    }
+
+    /// Counts a tombstone that the store has durably deleted.
+    pub fn on_dropped(&mut self, cx: &mut Cx, key: Key) {
+        self.reaped += 1;
+        cx.event(Event::Reaped { key });
+    }
+
+    /// Notes that the store has finished a deletion or a stamp, with or without success.
+    pub fn on_update_ended(&mut self, cx: &mut Cx, gossip: &Gossip) {
+        self.updates_running -= 1;
+        self.resume(cx, gossip);
+    }
+}
