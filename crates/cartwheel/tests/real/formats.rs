@@ -87,16 +87,7 @@ fn the_data_the_backup_and_the_recording_of_803ff86f_open_completely() {
     };
     open_data("803ff86f", check);
     restore_backup("803ff86f", check);
-
-    let dir = tempfile::tempdir().expect("a directory");
-    unpack("803ff86f/data.tar.gz", dir.path());
-    let trace = dir.path().join("trace.jsonl");
-    let mut replay = cartwheel();
-    replay.args(["replay", "--json", "--flight"]).arg(dir.path().join("data/flight"));
-    let replayed = replay.arg("--trace").arg(&trace).output().expect("the binary");
-    let flight: serde_json::Value = serde_json::from_slice(&replayed.stdout).expect("JSON");
-    assert_eq!(flight["boots"][0]["inputs_read"], 561, "{flight}");
-    assert!(std::fs::read_to_string(trace).expect("written").contains(r#""update":"stamp""#));
+    show_recording("803ff86f", 561);
 }
 
 fn assert_has_format_3(node: &Node) {

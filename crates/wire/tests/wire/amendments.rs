@@ -4,13 +4,12 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use cartwheel_core::Key;
-use cartwheel_core::datatype::{Mutation, Op, SetOp};
+use cartwheel_core::datatype::{DataType, Kind, MergedValue, Mutation, Op, SetOp};
 use cartwheel_core::id::{NodeId, OpId, RequestId, StoreId};
-use cartwheel_core::internal::{Message, Record, Update};
+use cartwheel_core::internal::{Message, Record};
 use cartwheel_core::message::ReplicaMessage;
-use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Expiry, Policy};
+use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Value, Version};
 use cartwheel_wire::{
     AmendmentReader, AmendmentWriter, DecodeError, decode_amended_record, decode_message, decode_record,
     encode_record, encode_record_amendment,
@@ -23,20 +22,24 @@ fn with_elements(record: &Record, node: u64, numbers: std::ops::Range<u32>) -> R
     let request = RequestId(u128::from(node) << 32 | u128::from(numbers.start));
     let adds = numbers.map(|number| Bytes::from(number.to_string())).collect();
     let mutation = Mutation { op: Op::Set(SetOp { adds, removes: Vec::new() }), context: None };
-    let value = WriteContent::Changed(Arc::new(mutation));
-    let write =
-        Write { request, context: Context::EMPTY, value, written_at: WallTime(1), expiry: Expiry::NEVER };
-    let update = Update::Coordinate {
-        write: Arc::new(write),
-        made: None,
-        mint: Actor { node: NodeId(node), store: StoreId(node), boot: 1, sequence: 1 },
-        continuous_since: 1,
-        past_entries_max: 10,
-        owed: None,
-        policy: Policy::KeepSiblings,
-        flaw: None,
+    let actor = Actor { node: NodeId(node), store: StoreId(node), boot: 1, sequence: 1 };
+    let dot = Dot { actor, counter: record.siblings.counter(actor) + 1 };
+    let held = MergedValue::of_any(&record.siblings);
+    let mut value = held.map_or_else(|| DataType::new(Kind::Set), Arc::unwrap_or_clone);
+    value.apply(&mutation, dot, request).expect("accepted");
+    let version = Version {
+        dot,
+        past: record.siblings.context().0.with_latest(WallTime(0)),
+        request,
+        written_at: WallTime(1),
+        value: Value::DataType(Arc::new(value)),
+        expiry: Expiry::NEVER,
     };
-    update.apply(Some(record)).expect("accepted").0.expect("a record")
+    Record {
+        siblings: record.siblings.with(version, Policy::KeepSiblings),
+        last_dot: Some(dot),
+        ..record.clone()
+    }
 }
 
 fn large_set(node: u64) -> Record {

@@ -128,8 +128,8 @@ fn an_unknown_error_code_is_refused() {
 
 #[test]
 fn an_unknown_conversation_is_refused() {
-    // The bytes are an empty, length-delimited field with the number 9.
-    let unknown = decode_message(Bytes::from_static(&[0x4a, 0]));
+    // The bytes are an empty, length-delimited field with the number 15.
+    let unknown = decode_message(Bytes::from_static(&[0x7a, 0]));
     assert_eq!(unknown, Err(DecodeError::UnknownMessage { choice: "envelope.conversation" }));
     let none = decode_message(Bytes::new());
     assert_eq!(none, Err(DecodeError::UnknownMessage { choice: "envelope.conversation" }));

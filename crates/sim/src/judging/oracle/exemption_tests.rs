@@ -7,7 +7,7 @@ use cartwheel_core::internal::Update;
 use cartwheel_core::replica::Write;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Context, Expiry, Value};
+use cartwheel_core::version::{Context, Expiry, Value, Version};
 
 use super::one_value::Missing;
 use super::test_history::{TestHistory, dot, key, siblings, version};
@@ -203,8 +203,10 @@ fn a_bucket_with_one_value_may_not_drop_a_write_without_a_rival() {
 #[test]
 fn a_write_is_too_large_by_the_limit_of_the_scenario_and_not_by_that_of_its_node() {
     let mut story = Story::new();
-    story.store(0, None);
-    let disk = &story.processes[NodeIndex::from_id(story.nodes[0]).position()].disk;
+    let disk = &mut story.processes[NodeIndex::from_id(story.nodes[0]).position()].disk;
+    let empty = Version { value: Value::Data(Default::default()), ..version(dot(1, 1), &[], 1) };
+    let merge = Update::Merge { siblings: siblings(&[empty]), owed: None, policy: Policy::KeepSiblings };
+    disk.apply(Ticket(1 << 40), &key(), &merge).unwrap();
     let is_excused = |bytes| {
         let value = Value::Data(vec![0_u8; bytes].into()).into();
         let write = Write {

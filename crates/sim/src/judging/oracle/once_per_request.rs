@@ -30,7 +30,7 @@ pub struct OncePerRequestOracle {
     retries_max: Option<u32>,
     dots: Lookup<RequestId, Vec<DotRecord>>,
     starts: BTreeMap<NodeIndex, u64>,
-    /// The number of puts that each node has applied.
+    /// The number of puts that each node has applied since its start.
     puts: BTreeMap<NodeId, u64>,
     /// The requests with several dots, each with whether its client had repeated it.
     done_twice: BTreeMap<RequestId, bool>,
@@ -70,6 +70,7 @@ impl OncePerRequestOracle {
     /// After a start, `node` does not remember earlier requests.
     pub fn on_start(&mut self, node: NodeIndex) {
         *self.starts.entry(node).or_default() += 1;
+        self.puts.remove(&node.id());
     }
 
     pub fn on_client_request(&mut self, node: NodeId, request: RequestId) {
@@ -100,12 +101,16 @@ impl OncePerRequestOracle {
         findings.count(Promise::OncePerRequest, 1);
         let start = self.starts.get(&node).copied().unwrap_or(0);
         let count = self.puts.get(&node.id()).copied().unwrap_or(0);
-        let remembered = self.puts_max.map_or(PUTS_MIN as u64, u64::from);
+        // Puts that have begun earlier, or begin anew, also take places. In a small memory these matter.
+        let is_remembered = |made: &DotRecord| match self.puts_max {
+            Some(max) => 2 * count <= max.into(),
+            None => count - made.count <= PUTS_MIN as u64,
+        };
         let now = DotRecord { at_ns, node, start, count, dot };
         let made = self.dots.get_or_insert_with(request, || Vec::with_capacity(1));
         let earlier = made.iter().find(|made| {
             (made.node, made.start) == (now.node, now.start)
-                && now.count - made.count <= remembered
+                && is_remembered(made)
                 && !is_forgotten(made.at_ns)
         });
         let facts = |kind| found(kind, node.id(), at_ns).key(key);
