@@ -136,13 +136,20 @@ impl DataTypeOracle {
         changes: impl Iterator<Item = &'a Change>,
         findings: &mut Findings,
     ) {
-        // An attempt that was never acknowledged, and that no home has heard of, has had no effect.
+        // An attempt of which no home has heard has had no effect, unless the key has expired since and was reaped.
+        let changes: Vec<&Change> = changes.collect();
         let known = state.context().0;
+        let mut effective = known.clone();
+        for change in &changes {
+            let all = self.executions.get(&change.request).into_iter().flatten();
+            all.filter(|execution| execution.may_be_reaped(&known))
+                .for_each(|execution| execution.add_to(&mut effective));
+        }
         let counts = |change: &Change, execution: &Execution| {
-            let is_lost = || change.is_acked && !self.dots(change).any(|dot| known.contains(dot));
-            known.contains(execution.dot) || execution.may_be_reaped(&known) || is_lost()
+            let is_lost = || change.is_acked && !self.dots(change).any(|dot| effective.contains(dot));
+            effective.contains(execution.dot) || is_lost()
         };
-        let (history, executions) = self.history(changes, counts);
+        let (history, executions) = self.history(changes.into_iter(), counts);
         let reading = history::reading(MergedValue::of_any(state).as_deref());
         for mismatch in history.check(&reading, &(0..=history::end_time(state))) {
             let suspects = mismatch.writes.iter().map(|&id| executions[id].0);

@@ -318,6 +318,11 @@ impl ExpiryOracle {
         early_ns: u64,
         findings: &mut Findings,
     ) {
+        // The attempt that a retry has replaced can leave a tombstone without a time.
+        let request = snapshot.truth.own_request(version.request, &version.value);
+        if version.written_at == WallTime(0) && snapshot.truth.is_repeated(request) {
+            return;
+        }
         let Some(write) = self.mortal(snapshot.truth.of_version(version), version.request) else { return };
         let is_new = match write {
             Mortal::Put(write) => self.expired.insert(write),

@@ -37,9 +37,13 @@ struct Account {
     claims: Claims,
     /// These claims are added if the running write is acknowledged.
     pending: Claims,
+    /// The entry that the running write adds, if any.
+    written: Entries,
     imported: Entries,
     /// A write of unknown outcome may still take effect. The fence of a reaping ends that.
     is_in_doubt: bool,
+    /// The entries whose writes were sent again. An attempt can still reach a node after the entry was deleted and reaped.
+    repeated: Entries,
     is_pruned: bool,
     /// The nodes that have begun a get since the running write was sent, or one of unknown outcome.
     readers: BTreeSet<NodeId>,
@@ -95,6 +99,7 @@ impl LedgerOracle {
             ClientOp::Merge { siblings, .. } => siblings.next_expiry() != Expiry::NEVER,
             ClientOp::Get(_) => false,
         };
+        account.written = if let Intent::Write(entry) = intent { entry } else { 0 };
         match intent {
             Intent::Write(entry) => pending.present = entry,
             Intent::Remove(entry) => {
@@ -126,18 +131,23 @@ impl LedgerOracle {
         self.0.get_mut(key).into_iter().for_each(|account| _ = account.readers.insert(node));
     }
 
-    /// `node` has applied `update` to `before`. If that copy has missed a delete, its counts survive with a further one, as does a value
-    /// that only grows. But a home for which a hint waits must at least have tried to read the key.
+    /// `node` has applied `update`. If its copy had missed a delete, its counts survive with a further one, as does a value that only
+    /// grows. But a home for which a hint waits must at least have tried to read the key.
     pub fn on_update(
         &mut self,
-        snapshot: &ClusterSnapshot<'_>,
-        node: NodeId,
+        (snapshot, node): (&ClusterSnapshot<'_>, NodeId),
         key: &Key,
         update: &Update,
-        before: &Siblings,
+        (before, after): (&Siblings, &Siblings),
+        findings: &mut Findings,
     ) {
-        let Some(WriteContent::Changed(mutation)) = update.write().map(|write| &write.value) else { return };
-        let Some(account) = self.0.get_mut(key) else { return };
+        let (Some(write), Some(account)) = (update.write(), self.0.get_mut(key)) else { return };
+        let done_again = account.claims.absent & account.repeated & entries::of(after) & !entries::of(before);
+        if done_again != 0 {
+            findings.exempt(Exemption::RepeatedByClient);
+            account.claims.absent &= !done_again;
+        }
+        let WriteContent::Changed(mutation) = &write.value else { return };
         let has_hint = |disk: &Disk| disk.hint_index.get(&node).is_some_and(|keys| keys.contains(key));
         let must_read = snapshot.homes(key).contains(&node)
             && snapshot.processes.iter().any(|it| it.exists && has_hint(&it.disk));
@@ -149,7 +159,10 @@ impl LedgerOracle {
     }
 
     pub fn on_unknown_outcome(&mut self, key: &Key) {
-        self.0.get_mut(key).into_iter().for_each(|account| account.is_in_doubt = true);
+        if let Some(account) = self.0.get_mut(key) {
+            account.is_in_doubt = true;
+            account.repeated |= account.written;
+        }
     }
 
     pub fn on_reaped(&mut self, key: &Key) {

@@ -36,7 +36,13 @@ impl Oracle {
         self.growth.on_update((snapshot.at_ns, node), key, update, (before, change), &mut self.findings);
         match update {
             _ if self.ledger.judges(key) => {
-                self.ledger.on_update(snapshot, node.id(), key, update, before);
+                self.ledger.on_update(
+                    (snapshot, node.id()),
+                    key,
+                    update,
+                    (before, &change.siblings),
+                    &mut self.findings,
+                );
                 self.facts.hint_room.on_update(node, change);
                 return self.listing.on_key_changed(key, || snapshot.disk(node.id()).read(key));
             }

@@ -46,6 +46,12 @@ impl Execution {
         }
     }
 
+    /// Adds this change and its base to `dots`.
+    pub fn add_to(&self, dots: &mut VersionVector) {
+        dots.join(&self.base);
+        dots.insert(self.dot);
+    }
+
     /// Returns whether the tombstone of this change may have been reaped, so that `known` has no trace of it or its base.
     pub fn may_be_reaped(&self, known: &VersionVector) -> bool {
         self.expiry != Expiry::NEVER && !self.base.entries().iter().any(|dot| known.contains(*dot))
