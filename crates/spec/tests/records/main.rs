@@ -12,7 +12,7 @@ mod world;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use self::steps::{Setup, Step};
+use self::steps::{Setup, Source, Step, What};
 use self::world::{Failure, World};
 
 fn run(setup: &Setup, steps: &[Step]) -> Result<(), (usize, Failure)> {
@@ -79,6 +79,24 @@ fn short_histories_follow_the_specification() {
         from.parse().unwrap()..to.parse().unwrap()
     });
     check_all(seeds, steps::short_history);
+}
+
+/// Only about one short history in 30,000 has these steps.
+#[test]
+fn a_retry_at_a_node_that_has_missed_an_expiry_does_not_bring_the_replaced_value_back() {
+    let setup = Setup { subject: steps::SUBJECTS[0], names_max: 256, retries_max: 32 };
+    let put = |context, ttl| Step::Write { client: 1, at: 0, what: What::Usual(0), context, ttl };
+    let steps = [
+        put(Source::None, None),
+        Step::Sync { from: 0, to: 2 },
+        put(Source::NewRead, Some(1)),
+        Step::Sweep { at: 0 },
+        put(Source::None, None),
+        Step::Retry { client: 1, at: 2 },
+        Step::Sync { from: 2, to: 0 },
+        Step::Sync { from: 0, to: 2 },
+    ];
+    run(&setup, &steps).unwrap();
 }
 
 #[test]

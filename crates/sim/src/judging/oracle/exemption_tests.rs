@@ -164,6 +164,28 @@ fn the_last_copy_may_be_dropped_only_if_its_receiver_has_acknowledged_it_and_los
 }
 
 #[test]
+fn a_write_without_a_ttl_may_end_only_as_the_attempt_of_a_repeated_request() {
+    let violations = |is_repeated, written_at| {
+        let mut story = Story::new();
+        if is_repeated {
+            story.history.mark_repeated(story.write);
+        }
+        let scenario = Scenario { expiry: Some(Default::default()), ..story.scenario.clone() };
+        let mut expiry = expiry::ExpiryOracle::new(&scenario);
+        let ended = Version { written_at, expiry: Expiry(WallTime(1)), ..version(dot(1, 1), &[], 1) };
+        let ended = siblings(&[ended]);
+        let node = story.nodes[0];
+        story.at(20, |oracle, now| {
+            expiry.on_update((now, node), &key(), (&siblings(&[]), &ended), &mut oracle.findings);
+        });
+        story.oracle.findings.violations(Promise::Expires).count
+    };
+    assert_eq!(violations(true, WallTime(0)), 0);
+    assert_eq!(violations(false, WallTime(0)), 1);
+    assert_eq!(violations(true, WallTime(1)), 1);
+}
+
+#[test]
 fn a_restored_disk_with_the_latest_ring_is_no_rival() {
     let excuse = |saved: fn(&Ring) -> Option<&Ring>| {
         Story::new().excuse_of_stale_get(|story| {

@@ -248,9 +248,53 @@ fn merged<'a>(states: impl Iterator<Item = &'a Siblings>) -> Siblings {
 
 #[cfg(test)]
 mod tests {
+    use cartwheel_core::id::RequestId;
+    use cartwheel_core::replica::Write;
+    use cartwheel_core::time::WallTime;
+    use cartwheel_core::version::{Context, Value, Version};
+
     use super::*;
     use crate::internal::Scenario;
+    use crate::judging::oracle::test_history::{TestHistory, dot, key, siblings, version};
     use crate::simulator::{Observers, Simulator};
+
+    #[test]
+    fn a_deleted_entry_may_be_written_again_only_by_a_repeated_request() {
+        let stays_deleted = |is_repeated| {
+            let entry = entries::entry(3);
+            let claims = Claims { absent: entry, ..Claims::default() };
+            let account = Account { claims, written: entry, ..Account::default() };
+            let mut oracle = LedgerOracle([(key(), account)].into());
+            if is_repeated {
+                oracle.on_unknown_outcome(&key());
+            }
+            let value = Value::Data(vec![3_u8].into());
+            let after = siblings(&[Version { value: value.clone(), ..version(dot(1, 1), &[], 1) }]);
+            let write = Write {
+                request: RequestId(1),
+                context: Context::EMPTY,
+                value: value.into(),
+                written_at: WallTime(1),
+                expiry: Expiry::NEVER,
+            };
+            let update = Update::Coordinate {
+                write: write.into(),
+                made: None,
+                mint: dot(1, 1).actor,
+                continuous_since: 1,
+                past_entries_max: 10,
+                owed: None,
+                policy: Policy::KeepSiblings,
+                flaw: None,
+            };
+            let history = TestHistory::new(3);
+            let place = (&history.snapshot(0), NodeId(1));
+            oracle.on_update(place, &key(), &update, (&siblings(&[]), &after), &mut Findings::default());
+            oracle.0[&key()].claims.absent == entry
+        };
+        assert!(stays_deleted(false));
+        assert!(!stays_deleted(true));
+    }
 
     #[test]
     fn entries_that_vanish_without_a_fault_are_found() {

@@ -246,6 +246,21 @@ mod tests {
     }
 
     #[test]
+    fn a_small_memory_excuses_a_second_dot_only_when_it_may_be_full() {
+        let violations = |puts| {
+            let mut oracle = OncePerRequestOracle { puts_max: Some(8), ..OncePerRequestOracle::default() };
+            let mut findings = Findings::new(Policy::KeepSiblings);
+            issue(&mut oracle, &mut findings, 1, 1, None);
+            for _ in 0..puts {
+                oracle.on_put_applied(NodeId(1));
+            }
+            issue(&mut oracle, &mut findings, 1, 2, None);
+            findings.examples(Promise::OncePerRequest).len()
+        };
+        assert_eq!([violations(4), violations(5)], [1, 0]);
+    }
+
+    #[test]
     fn a_second_dot_is_reported_only_if_the_same_coordinator_issued_both() {
         let (mut oracle, mut findings) =
             (OncePerRequestOracle::default(), Findings::new(Policy::KeepSiblings));

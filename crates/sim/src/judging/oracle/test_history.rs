@@ -62,6 +62,10 @@ impl TestHistory {
         self.truth.mark_acknowledged(write);
     }
 
+    pub fn mark_repeated(&mut self, write: WriteId) {
+        self.truth.mark_repeated(RequestId(write.0.into()));
+    }
+
     pub fn snapshot(&self, at_ns: u64) -> ClusterSnapshot<'_> {
         ClusterSnapshot {
             at_ns,
