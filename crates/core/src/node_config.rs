@@ -31,9 +31,7 @@ pub struct NodeConfig {
     /// [`Record::next_expiry`](crate::replica::Record::next_expiry). `None`, the default: they go at once. In such a store, a
     /// shorter retention applies only to later tombstones.
     pub tombstone_retention: Option<Duration>,
-    /// Only the simulator lowers these.
-    #[doc(hidden)]
-    pub reap_limits: ReapLimits,
+    pub(crate) reap_limits: ReapLimits,
 }
 
 impl NodeConfig {
@@ -49,6 +47,12 @@ impl NodeConfig {
             tombstone_retention: None,
             reap_limits: ReapLimits::default(),
         }
+    }
+
+    /// Only the simulator lowers these limits.
+    #[doc(hidden)]
+    pub fn set_reap_limits(&mut self, limits: ReapLimits) {
+        self.reap_limits = limits;
     }
 }
 

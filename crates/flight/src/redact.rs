@@ -91,7 +91,7 @@ fn redact_update(update: &mut Update) {
             *write = Arc::new(redacted);
         }
         Update::CoordinateWithin { coordinate, .. } | Update::KeepingNames(coordinate) => {
-            redact_update(coordinate)
+            redact_update(coordinate);
         }
         Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => redact_siblings(siblings),
         Update::Owe { .. }

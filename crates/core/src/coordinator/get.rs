@@ -35,7 +35,7 @@ use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 use core::time::Duration;
 
-use super::conditional::ConditionalPut;
+use super::conditional::{ConditionalPut, ReadPurpose};
 use super::digests::{ExpectedReply, states_to_request};
 use super::put::PutRequest;
 use super::quorum::{GetNeeds, Needs, NotFoundRules, Role, Tally};
@@ -271,6 +271,12 @@ impl Gets {
         if let Some(counts) = &get.home_counts {
             get.read_from_first_homes(cx, op, *counts.end());
         }
+        if get.catches_up() {
+            let available = get.fallbacks.iter().filter(|node| !cx.env.is_unavailable(**node)).count();
+            for _ in 0..available.min(needs.n.into()) {
+                get.read_from_fallback(cx, op);
+            }
+        }
         cx.arm(get.timer_at, Timer::Get(op));
         self.running.insert(op, Box::new(get));
     }
@@ -489,6 +495,12 @@ fn home_counts(cx: &Cx, key: &Key, n: u8) -> Option<RangeInclusive<u8>> {
 }
 
 impl Get {
+    /// Returns whether this get must find each acknowledged delete. With a sloppy quorum, any R homes may have missed one, so it
+    /// reads all homes and the first fallbacks.
+    fn catches_up(&self) -> bool {
+        matches!(&self.caller, Some(GetCaller::Condition(put)) if matches!(put.purpose, ReadPurpose::CatchUp))
+    }
+
     /// Merges the replies anew if the bucket's policy has changed. A late reply can contain siblings that the old one would hide.
     fn follow_policy(&mut self, cx: &Cx) {
         let policy = cx.policy(&self.key);
@@ -649,7 +661,7 @@ impl Get {
         if self.merged.is_empty() && self.reads.iter().any(|read| read.digest.is_some() && may_reply(read)) {
             return true;
         }
-        if (reads_all_homes || is_from_old_copies) && self.reads.iter().any(may_reply) {
+        if (reads_all_homes || is_from_old_copies || self.catches_up()) && self.reads.iter().any(may_reply) {
             return true;
         }
         let misses = |count: u8| {

@@ -36,7 +36,7 @@ impl Machines {
     pub(super) fn on_lease(&mut self, cx: &mut Cx, from: NodeId, message: LeaseMessage) {
         match message {
             LeaseMessage::Ask { op } => {
-                Leases::on_ask(cx, from, op, self.puts.has_open_delete(cx.me(), from))
+                Leases::on_ask(cx, from, op, self.puts.has_open_delete(cx.me(), from));
             }
             LeaseMessage::Grant { op } => Leases::on_grant(cx, from, op),
         }

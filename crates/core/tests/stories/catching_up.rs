@@ -16,6 +16,10 @@ fn increment_with(cluster: &mut TestCluster, node: u64, request: u128, amount: i
 
 fn increment(cluster: &mut TestCluster, node: u64, amount: i64) {
     let call = increment_with(cluster, node, amount as u128, amount, Quorum::Default);
+    // The read before a change waits for a node that has only just fallen silent.
+    if cluster.reply(call).is_none() && !cluster.cut.is_empty() {
+        cluster.advance(SHORT);
+    }
     assert!(cluster.reply(call).is_some_and(Result::is_ok), "{:?}", cluster.reply(call));
 }
 
@@ -55,6 +59,33 @@ fn a_home_that_has_missed_a_delete_reads_before_it_counts() {
         increment(&mut cluster, 3, 100);
         cluster.end_delays();
         assert_eq!(sum(&mut cluster), 110, "{nodes} nodes");
+    }
+}
+
+#[test]
+fn homes_that_have_all_missed_a_delete_do_not_trust_each_other() {
+    for missed in [2, 3] {
+        let mut cluster = settled_cluster(5);
+        let call = increment_with(&mut cluster, 1, 1, 1, Quorum::All);
+        let homes: Vec<u64> =
+            cluster.reply(call).unwrap().as_ref().unwrap().by.iter().map(|it| it.0).collect();
+        let context = cluster.reply(call).unwrap().as_ref().unwrap().context();
+        let other = (1..=5).find(|node| !homes.contains(node)).unwrap();
+        cluster.cut.extend(&homes[..missed]);
+        cluster.advance(LONG);
+        let deleted = cluster.delete_key(other, key(), context);
+        cluster.advance(LONG);
+        assert!(cluster.reply(deleted).unwrap().is_ok());
+
+        cluster.is_delayed =
+            |_, _, message| matches!(message, Message::Replica(ReplicaMessage::Write { .. }));
+        cluster.cut.clear();
+        cluster.advance(4 * SHORT);
+        let call = increment_with(&mut cluster, homes[0], 10, 10, Quorum::Default);
+        cluster.end_delays();
+        cluster.advance(LONG);
+        assert!(cluster.reply(call).unwrap().is_ok());
+        assert_eq!(sum(&mut cluster), 10, "{missed} homes have missed the delete");
     }
 }
 

@@ -331,7 +331,8 @@ fn a_refusal_is_certain_because_silent_nodes_have_only_had_an_offer() {
     );
     cluster.cut.insert(1);
     let passed_on = cluster.ask(5, 78, remove());
-    cluster.advance(SHORT);
+    // First n5 waits for n1, and then the read of n2 does.
+    cluster.advance(2 * SHORT);
     assert_eq!(cluster.reply(passed_on), cluster.reply(refused), "n2 refuses");
     let mut cluster = TestCluster::new(5);
     cluster.data_type_bytes_max = Some(1);

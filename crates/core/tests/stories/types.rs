@@ -60,6 +60,7 @@ fn a_new_node_learns_the_bucket_types() {
 fn change(cluster: &mut TestCluster, key: &Key, op: Op) {
     let update = ClientOp::Update { op, context: None, options: WriteOptions::default() };
     let changed = cluster.ask_key(1, key.clone(), update);
+    cluster.advance(SHORT);
     assert!(cluster.reply(changed).unwrap().is_ok());
 }
 
@@ -161,6 +162,9 @@ fn an_element_can_be_removed_at_a_home_that_has_missed_it() {
     let change = |cluster: &mut TestCluster, node, op| {
         let update = ClientOp::Update { op: Op::Set(op), context: None, options: WriteOptions::default() };
         let changed = cluster.ask_key(node, key.clone(), update);
+        if cluster.reply(changed).is_none() {
+            cluster.advance(SHORT);
+        }
         cluster.reply(changed).cloned().unwrap().map(drop)
     };
     cluster.cut.insert(1);

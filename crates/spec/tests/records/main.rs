@@ -100,6 +100,24 @@ fn a_retry_at_a_node_that_has_missed_an_expiry_does_not_bring_the_replaced_value
 }
 
 #[test]
+fn expired_values_do_not_pile_up_beside_content_that_stays() {
+    const TTL: u64 = 20;
+    let write = |what, ttl| Step::Write { client: 0, at: 0, what, context: Source::None, ttl };
+    for subject in steps::SUBJECTS {
+        for long_ttl in [None, Some(100 * TTL)] {
+            let mut world = World::new(Setup { subject, names_max: 256, retries_max: 32 });
+            world.play(&write(What::Usual(0), long_ttl)).unwrap();
+            for _ in 0..2 * TTL {
+                world.play(&write(What::Put, Some(TTL))).unwrap();
+                world.play(&Step::Sweep { at: 0 }).unwrap();
+            }
+            let expired = world.state(0).versions().iter().filter(|version| version.has_expired()).count();
+            assert!(expired <= 1, "{expired} tombstones beside {subject:?}");
+        }
+    }
+}
+
+#[test]
 fn histories_of_3_000_steps_follow_the_specification_and_do_not_grow() {
     check_all(0..steps::SUBJECTS.len() as u64, |seed| steps::long_history(seed, 3_000));
 }

@@ -133,7 +133,7 @@ impl World {
         }
     }
 
-    fn state(&self, node: usize) -> Siblings {
+    pub fn state(&self, node: usize) -> Siblings {
         self.nodes[node].record.as_ref().map(|record| record.siblings.clone()).unwrap_or_default()
     }
 

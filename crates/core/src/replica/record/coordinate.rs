@@ -8,7 +8,7 @@ use crate::datatype::{Edit, MergedValue, Mutation};
 use crate::limits::Limits;
 use crate::time::WallTime;
 use crate::version::{
-    Actor, CHANGE_LANE, Context, Dot, Policy, Siblings, Value, Version, VersionVector, pruned,
+    Actor, CHANGE_LANE, Context, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector, pruned,
     with_newest_retries,
 };
 
@@ -62,10 +62,14 @@ impl Record {
         how: Coordination<'_>,
     ) -> Result<Version, UpdateError> {
         let past = self.past_of(write, how);
-        // No write can replace an expired value behind a live one of the same actor, so further ones must not pile up there.
-        let is_left = |version: &Version| version.has_expired() && !past.contains(version.dot);
+        // No write can replace an expired value behind a live one of the same actor, so such values must not pile up there.
+        let time_left = |expiry: Expiry| expiry.0.0.saturating_sub(write.written_at.0);
+        let blocks = |version: &Version| {
+            let lives_far_longer = time_left(version.expiry) / 2 > time_left(write.expiry);
+            (version.has_expired() || lives_far_longer) && !past.contains(version.dot)
+        };
         let is_free =
-            |lane: Actor| !self.siblings.versions().iter().any(|it| it.dot.actor == lane && is_left(it));
+            |lane: Actor| !self.siblings.versions().iter().any(|it| it.dot.actor == lane && blocks(it));
         Ok(Version {
             dot: self.next_dot(0..CHANGE_LANE, is_free, &write.context.0, how)?,
             past,
@@ -147,16 +151,26 @@ impl Record {
     fn spent_tombstones(&self, context: &VersionVector) -> impl Iterator<Item = &Version> {
         let versions = self.siblings.versions();
         let is_stamped = self.is_stamped();
-        let is_needed = move |other: &Version, Dot { actor, counter }| {
-            let is_earlier = other.dot.actor == actor && other.dot.counter < counter;
-            (is_earlier || matches!(other.value, Value::DataType(_)))
-                && !other.has_expired()
-                && !context.contains(other.dot)
+        let is_unseen = move |version: &&Version| !context.contains(version.dot);
+        let clocks: Vec<&VersionVector> = versions
+            .iter()
+            .filter(is_unseen)
+            .filter_map(|it| if let Value::DataType(value) = &it.value { Some(value.clock()) } else { None })
+            .collect();
+        let must_stay = |version: &&Version| {
+            let knows_content = |clock: &&VersionVector| {
+                let mut dots = version.past.entries().iter().chain([&version.dot]);
+                dots.any(|dot| dot.actor.is_change_lane() || clock.counter(dot.actor) > 0)
+            };
+            !version.has_expired() || clocks.iter().any(knows_content)
         };
+        let staying: Vec<Dot> =
+            versions.iter().filter(is_unseen).filter(must_stay).map(|it| it.dot).collect();
         let is_spent = move |version: &Version| {
+            let Dot { actor, counter } = version.dot;
             version.has_expired()
-                && !version.dot.actor.is_change_lane()
-                && !versions.iter().any(|other| is_needed(other, version.dot))
+                && !actor.is_change_lane()
+                && !staying.iter().any(|dot| dot.actor == actor && dot.counter <= counter)
         };
         versions.iter().filter(move |version| is_stamped || is_spent(version))
     }

@@ -199,21 +199,16 @@ impl Update {
                 policy,
                 flaw,
             } => {
-                let write =
-                    &*record.apply_planted_bugs(write, *mint, (*past_entries_max as usize, *policy), *flaw);
-                dot = match write.dot_in(&record.siblings, *made) {
-                    None => {
-                        let how = Coordination {
-                            mint: *mint,
-                            continuous_since: *continuous_since,
-                            past_entries_max: *past_entries_max as usize,
-                            policy: *policy,
-                            limits,
-                        };
-                        Some(record.coordinate(write, how)?)
-                    }
-                    existing => existing,
+                let how = Coordination {
+                    mint: *mint,
+                    continuous_since: *continuous_since,
+                    past_entries_max: *past_entries_max as usize,
+                    policy: *policy,
+                    limits,
                 };
+                let write = &*record.apply_planted_bugs(write, *mint, (how.past_entries_max, *policy), *flaw);
+                let known = write.dot_in(&record.siblings, *made);
+                dot = Some(known.map_or_else(|| record.coordinate(write, how), Ok)?);
                 homes_added = record.add_hints(*hint_home);
             }
             Self::Stamp { stamp: new, valid_from } => stamp = Some(record.set_stamp(*new, *valid_from)?),
@@ -253,15 +248,26 @@ impl Update {
                 return change.apply_within(stored, &Limits { keeps_names: true, ..*limits });
             }
             Self::CoordinateWithin { siblings_bytes_max, coordinate } => {
-                let (updated, change) = coordinate.apply_within(stored, limits)?;
-                if let Some(write) = coordinate.write() {
-                    check_growth(write, &record.siblings, &change.siblings, *siblings_bytes_max)?;
-                }
-                return Ok((updated, change));
+                return coordinate.apply_up_to(*siblings_bytes_max, stored, limits);
             }
         }
         let change = Change { siblings: record.siblings.clone(), dot, stamp, newly_owed: homes_added };
         Ok((is_kept.then_some(record), change))
+    }
+
+    fn apply_up_to(
+        &self,
+        siblings_bytes_max: u64,
+        stored: Option<&Record>,
+        limits: &Limits,
+    ) -> Result<(Option<Record>, Change), UpdateError> {
+        let (updated, change) = self.apply_within(stored, limits)?;
+        if let Some(write) = self.write() {
+            let empty = Siblings::default();
+            let before = stored.map_or(&empty, |record| &record.siblings);
+            check_growth(write, before, &change.siblings, siblings_bytes_max)?;
+        }
+        Ok((updated, change))
     }
 
     pub fn write(&self) -> Option<&Arc<Write>> {

@@ -186,7 +186,7 @@ fn a_change_of_an_expired_counter_begins_at_zero() {
 fn expired_values_do_not_pile_up_beside_one_that_stays() {
     let mut steps = vec![(4, 0, 0)];
     steps.extend([[(4, 0, 1), (0, 0, 0)]; 14].concat());
-    assert_eq!(History::of_plain_values(steps, Policy::KeepSiblings).records[0].siblings.versions().len(), 3);
+    assert_eq!(History::of_plain_values(steps, Policy::KeepSiblings).records[0].siblings.versions().len(), 2);
 }
 
 #[test]

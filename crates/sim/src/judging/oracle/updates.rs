@@ -93,6 +93,19 @@ impl Oracle {
                 &change.siblings,
             ),
         }
+        self.check_stored(snapshot, node, key, update, before, change);
+    }
+
+    /// Runs the checks that apply to each new state of a record, whatever has changed it.
+    fn check_stored(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeIndex,
+        key: &Key,
+        update: &Update,
+        before: &Siblings,
+        change: &Change,
+    ) {
         self.note_stored(snapshot.at_ns, node, key, before, change);
         if self.findings.one_value.period(key).is_some() {
             let incoming_writes =

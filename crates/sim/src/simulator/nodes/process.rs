@@ -190,7 +190,7 @@ pub(crate) fn config(scenario: &Scenario, ring: Ring) -> NodeConfig {
     }
     config.storage_wait_max.take_if(|_| scenario.further.bug == Some(PlantedBug::OverloadFeedsItself));
     config.tombstone_retention = tombstone_retention.filter(|it| !it.is_zero()).map(Span::duration);
-    config.reap_limits = scenario.further.cluster.reap_limits();
+    config.set_reap_limits(scenario.further.cluster.reap_limits());
     if config.tombstone_retention.is_some() {
         config.expiry_interval = Some(EXPIRY_INTERVAL);
     }

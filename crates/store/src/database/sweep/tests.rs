@@ -128,9 +128,11 @@ fn filter(is_strict: bool, now: u8) -> Filter {
     }
 }
 
+/// A step removes or sets a range of keys, and sweeps a range at some time. It also sets one key while the sweep runs.
+type Step = (Ends, Option<u8>, Ends, (bool, u8), u8);
+
 cartwheel_laws::laws! {
-    /// Each step removes or sets a range of keys, and sweeps a range at some time. It also sets one key while the sweep runs.
-    fn a_sweep_finds_the_entries_of_its_range(steps: Vec<(Ends, Option<u8>, Ends, (bool, u8), u8)>) -> bool {
+    fn a_sweep_finds_the_entries_of_its_range(steps: Vec<Step>) -> bool {
         let (_dir, database) = new_database(memory_directory());
         let mut model = BTreeMap::new();
         let bytes = |key: u32| key.to_be_bytes().to_vec();

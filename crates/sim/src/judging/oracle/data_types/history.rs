@@ -125,7 +125,7 @@ pub fn reading(value: Option<&DataType>) -> Reading {
 }
 
 fn add_set(reading: &mut Reading, path: Vec<String>, set: &Set) {
-    reading.parts.entry(path).or_default().elements.extend(set.elements().map(|element| text(element)));
+    reading.parts.entry(path).or_default().elements.extend(set.elements().map(text));
 }
 
 fn add_fields(reading: &mut Reading, outer: &[String], map: &Map) {
@@ -134,12 +134,7 @@ fn add_fields(reading: &mut Reading, outer: &[String], map: &Map) {
         match &entry.value {
             FieldValue::Counter(counter) => reading.parts.entry(path).or_default().sum = counter.value(),
             FieldValue::Register(register) => {
-                reading
-                    .parts
-                    .entry(path)
-                    .or_default()
-                    .elements
-                    .extend(register.value().map(|value| text(value)));
+                reading.parts.entry(path).or_default().elements.extend(register.value().map(text));
             }
             FieldValue::Set(set) => add_set(reading, path, set),
             FieldValue::Map(inner) => add_fields(reading, &path, inner),
