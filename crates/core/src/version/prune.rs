@@ -16,7 +16,7 @@ use super::lanes::first_lane;
 use super::vector::VersionVector;
 use crate::limits::Limits;
 
-/// A past has room for this many [attempt entries](super::attempts), however many actors it has.
+/// A past has room for this many attempt entries, however many actors it has.
 pub const RETRIES_MIN: usize = 32;
 /// A past that keeps all its actors has room for as many attempt entries as one with the default limit.
 const PLACES_OF_WHOLE_PAST: usize = 256;
