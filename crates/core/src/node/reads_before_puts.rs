@@ -11,6 +11,8 @@ use crate::coordinator::{
     answer_caller,
 };
 use crate::cx::Cx;
+use crate::datatype::Op;
+use crate::flaw::Flaw;
 use crate::id::NodeId;
 use crate::pending_storage::Waiter;
 use crate::replica::WriteContent;
@@ -19,7 +21,10 @@ use crate::time::Instant;
 impl Machines {
     /// Coordinates a put on this node. A home that may be behind reads the key before it changes a data type.
     pub(super) fn coordinate(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
-        if matches!(put.write.value, WriteContent::Changed(_)) {
+        if let WriteContent::Changed(mutation) = &put.write.value
+            && !(cx.has(Flaw::AssignmentIgnoresContext)
+                && matches!(&mutation.op, Op::Map(op) if op.only_assigns()))
+        {
             Leases::renew(cx);
             if !cx.env.leases.is_caught_up(cx.time()) && cx.is_home(&put.key) && !self.puts.knows(&put) {
                 // The put goes on without the read if it must, so most of its time stays for that.

@@ -73,6 +73,11 @@ pub fn record_simulation(
     };
     let mut observers = Observers::default();
     observers.on_node_step = Some(&mut record);
+    // Real nodes cannot have other limits, so a recording has no place for them.
+    let mut scenario = scenario.clone();
+    scenario.further.cluster.reap_batch_max = None;
+    scenario.further.cluster.reap_candidates_max = None;
+    scenario.further.cluster.reap_waiting_drops_max = None;
     scenario.run_observed(seed, observers);
     drop(recorders);
     RecordedRun { dir, inputs }

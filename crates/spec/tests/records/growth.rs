@@ -25,7 +25,10 @@ pub fn check_empty_key(record: &Record, starts: usize, retries_max: usize) -> Re
     };
     let record_bytes = encode_record(&tombstones).unwrap().len();
     if record_bytes > TOMBSTONES_MAX * (TOMBSTONE_BYTES + context_max) {
-        return Err(format!("after {starts} starts, the record has {record_bytes} bytes"));
+        let versions = tombstones.siblings.versions().iter();
+        let dots: Vec<String> =
+            versions.map(|it| format!("{} after {} actors", it.dot, it.past.entries().len())).collect();
+        return Err(format!("after {starts} starts, the record has {record_bytes} bytes: {dots:?}"));
     }
     Ok(())
 }

@@ -7,6 +7,7 @@ use super::coordinate::actors;
 use super::{Record, Write, WriteContent};
 use crate::datatype::{FieldOp, MapOp, Mutation, Op};
 use crate::flaw::Flaw;
+use crate::time::WallTime;
 use crate::version::{Actor, Context, Dot, Policy, Siblings, pruned_by_counter};
 
 impl Record {
@@ -28,7 +29,8 @@ impl Record {
             && matches!(&mutation.op, Op::Map(op) if op.only_assigns())
         {
             let value = WriteContent::Changed(Arc::new(Mutation { op: mutation.op.clone(), context: None }));
-            return Cow::Owned(Write { value, ..write.clone() });
+            // The time of the write comes from its context too, and would put the assignments in order.
+            return Cow::Owned(Write { value, written_at: WallTime(0), ..write.clone() });
         }
         if flaw == Some(Flaw::WinnerForgetsLosers)
             && policy == Policy::LastWriteWins
@@ -72,7 +74,7 @@ impl Record {
 }
 
 impl MapOp {
-    fn only_assigns(&self) -> bool {
+    pub(crate) fn only_assigns(&self) -> bool {
         self.removes.is_empty() && self.updates.iter().all(|(_, op)| matches!(op, FieldOp::Register(_)))
     }
 }

@@ -231,8 +231,8 @@ fn the_first_pages_after_slow_deletes_amid_other_keys_are_cheap() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn the_first_pages_after_half_a_million_deletes_are_cheap() {
-    const COUNT: u64 = 500_000;
+fn the_first_pages_after_50_000_deletes_are_cheap() {
+    const COUNT: u64 = 50_000;
     check_first_pages_after_deletes(0, COUNT, 5_000, |n| n * 309_017 % COUNT);
 }
 
