@@ -99,6 +99,7 @@ ci-full $CARGO_INCREMENTAL="0":
     ci/bench.sh
     TEST_TIME_LIMIT=1h CARTWHEEL_ROUNDS=10000 CARTWHEEL_BINARY=$PWD/target/release/cartwheel ci/test.sh --test real -- --include-ignored reused_keys
     TEST_TIME_LIMIT=1h CARTWHEEL_HISTORIES=1500..200000 {{optimized}} --test records -- short_histories
+    CARTWHEEL_HISTORIES=0..8 {{optimized}} --test records -- --ignored
     ci/pairs.sh 1500..20000
     TEST_TIME_LIMIT=1h CARTWHEEL_DAMAGE_TRIALS=0..100 CARTWHEEL_BINARY=$PWD/target/release/cartwheel ci/test.sh --test real -- --include-ignored damage_trials
     TEST_TIME_LIMIT=1h CARTWHEEL_CRASH_IMAGES=2000 CARTWHEEL_FLIPS_PER_FILE=40 {{optimized}} --test store -- --include-ignored crash_images a_flipped_bit

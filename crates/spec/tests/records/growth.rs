@@ -12,8 +12,14 @@ const TOMBSTONE_BYTES: usize = 160;
 /// The tombstones of one expired value, and of the delete before it.
 const TOMBSTONES_MAX: usize = 2;
 
-/// `starts` counts how often a node has begun without an actor.
-pub fn check_empty_key(record: &Record, starts: usize, retries_max: usize) -> Result<(), String> {
+/// `starts` counts how often a node has begun without an actor. `unread_deletes` counts the deletes since the last put or delete that
+/// had read all versions. Like concurrent puts, each of them can leave a sibling.
+pub fn check_empty_key(
+    record: &Record,
+    starts: usize,
+    unread_deletes: usize,
+    retries_max: usize,
+) -> Result<(), String> {
     let context_max = ENTRY_BYTES * (ACTORS_PER_START * starts + retries_max);
     let context_bytes = encode_context(&record.siblings.context()).len();
     if context_bytes > context_max {
@@ -24,7 +30,7 @@ pub fn check_empty_key(record: &Record, starts: usize, retries_max: usize) -> Re
         ..record.clone()
     };
     let record_bytes = encode_record(&tombstones).unwrap().len();
-    if record_bytes > TOMBSTONES_MAX * (TOMBSTONE_BYTES + context_max) {
+    if record_bytes > (TOMBSTONES_MAX + unread_deletes) * (TOMBSTONE_BYTES + context_max) {
         let versions = tombstones.siblings.versions().iter();
         let dots: Vec<String> =
             versions.map(|it| format!("{} after {} actors", it.dot, it.past.entries().len())).collect();

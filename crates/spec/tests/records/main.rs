@@ -1,6 +1,6 @@
 //! Compares the real records of one key with the specification, in seeded histories that use all features together.
 //!
-//! `CARTWHEEL_HISTORIES=FROM..TO` selects other seeds for the short histories. A failure is shrunk, and printed as steps.
+//! `CARTWHEEL_HISTORIES=FROM..TO` selects other seeds for the short and the longest histories. A failure is shrunk, and printed as steps.
 
 mod growth;
 mod reading;
@@ -72,13 +72,16 @@ fn check_all(seeds: Range<u64>, draw: fn(u64) -> (Setup, Vec<Step>)) {
     assert!(failed.is_empty(), "\n{report}");
 }
 
-#[test]
-fn short_histories_follow_the_specification() {
-    let seeds = std::env::var("CARTWHEEL_HISTORIES").map_or(0..1_500, |text| {
+fn seeds_or(default: Range<u64>) -> Range<u64> {
+    std::env::var("CARTWHEEL_HISTORIES").map_or(default, |text| {
         let (from, to) = text.split_once("..").expect("CARTWHEEL_HISTORIES must be FROM..TO");
         from.parse().unwrap()..to.parse().unwrap()
-    });
-    check_all(seeds, steps::short_history);
+    })
+}
+
+#[test]
+fn short_histories_follow_the_specification() {
+    check_all(seeds_or(0..1_500), steps::short_history);
 }
 
 /// Only about one short history in 30,000 has these steps.
@@ -125,5 +128,6 @@ fn histories_of_3_000_steps_follow_the_specification_and_do_not_grow() {
 #[test]
 #[ignore = "slow: the second tier of the tests runs it"]
 fn histories_of_100_000_steps_follow_the_specification_and_do_not_grow() {
-    check_all(0..steps::SUBJECTS.len() as u64, |seed| steps::long_history(seed, 100_000));
+    // These seeds give a set and a map. `just ci-full` runs all subjects.
+    check_all(seeds_or(4..6), |seed| steps::long_history(seed, 100_000));
 }

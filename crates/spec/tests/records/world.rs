@@ -60,6 +60,7 @@ pub struct World {
     is_away: bool,
     /// The number of times that a node has begun to write, after a start or a handover.
     starts: usize,
+    unread_deletes: usize,
 }
 
 impl World {
@@ -77,6 +78,7 @@ impl World {
             now: START,
             is_away: false,
             starts: HOMES + 1,
+            unread_deletes: 0,
         }
     }
 
@@ -262,6 +264,11 @@ impl World {
         let at = (self.now / TICK % 2) as usize;
         let has_plain_value = self.history.writes().iter().any(|write| write.action == Action::Put);
         let read = Some(self.read(at));
+        // A change of a data type leaves the deletes beside it.
+        let is_change =
+            matches!((by, self.setup.subject), (Ending::Expiry, Subject::DataType(_))) && !has_plain_value;
+        let deletes = self.history.writes().iter().filter(|write| write.action == Action::Delete).count();
+        self.unread_deletes = if is_change { self.unread_deletes + deletes } else { 0 };
         match by {
             // A change does not replace a plain value beside it.
             Ending::Expiry if has_plain_value => self.write(at, What::Put, read, Some(1)),
@@ -293,6 +300,7 @@ impl World {
         }
         let record = self.nodes[0].record.clone().unwrap_or_default();
         let failure = |text| Failure { kind: format!("Growth in {subject:?}"), text };
-        growth::check_empty_key(&record, self.starts, self.setup.retries_max).map_err(failure)
+        growth::check_empty_key(&record, self.starts, self.unread_deletes, self.setup.retries_max)
+            .map_err(failure)
     }
 }
