@@ -194,7 +194,7 @@ impl DataType {
     /// Applies the deletes beside this value, and ends the removes that have waited for its siblings.
     fn meet_siblings(&mut self, arrivals: &Arrivals<'_>) {
         self.delete(arrivals.deleted);
-        self.deferred.remove_arrived(&self.clock, arrivals, usize::MAX);
+        self.deferred.remove_arrived(&self.clock, arrivals);
     }
 
     pub fn apply(&mut self, mutation: &Mutation, dot: Dot, request: RequestId) -> Result<(), Refusal> {
@@ -213,7 +213,7 @@ impl DataType {
         self.state.change(|selection| selection.add_op(op), |state| run.change(state, op))?;
 
         let max = edit.limits.deferred_max;
-        self.deferred.remove_arrived(&self.clock, arrivals, max);
+        self.deferred.remove_arrived(&self.clock, arrivals);
         if let Some(seen) = seen.filter(|_| !run.deferred.is_empty())
             && let Some(awaited) = arrivals.awaited(seen, &self.clock)
         {

@@ -272,10 +272,7 @@ impl Gets {
             get.read_from_first_homes(cx, op, *counts.end());
         }
         if get.catches_up() {
-            let available = get.fallbacks.iter().filter(|node| !cx.env.is_unavailable(**node)).count();
-            for _ in 0..available.min(needs.n.into()) {
-                get.read_from_fallback(cx, op);
-            }
+            get.read_from_fallback(cx, op);
         }
         cx.arm(get.timer_at, Timer::Get(op));
         self.running.insert(op, Box::new(get));
@@ -496,7 +493,7 @@ fn home_counts(cx: &Cx, key: &Key, n: u8) -> Option<RangeInclusive<u8>> {
 
 impl Get {
     /// Returns whether this get must find each acknowledged delete. With a sloppy quorum, any R homes may have missed one, so it
-    /// reads all homes and the first fallbacks.
+    /// reads all homes and the first fallback.
     fn catches_up(&self) -> bool {
         matches!(&self.caller, Some(GetCaller::Condition(put)) if matches!(put.purpose, ReadPurpose::CatchUp))
     }

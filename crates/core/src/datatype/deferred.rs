@@ -86,12 +86,11 @@ impl DeferredRemovals {
         self.0.entry(missing.to_vec()).or_default().insert(removal);
     }
 
-    /// Deletes the removes whose dots have all arrived. Those that wait only for a renewal of expired content stay, unless they
-    /// take half of the room for `max` removes.
-    pub(super) fn remove_arrived(&mut self, clock: &VersionVector, arrivals: &Arrivals<'_>, max: usize) {
-        let needs_room = self.len() > max / 2;
+    /// Deletes the removes whose dots have all arrived. Those that wait only for a renewal of expired content stay, because
+    /// they were acknowledged.
+    pub(super) fn remove_arrived(&mut self, clock: &VersionVector, arrivals: &Arrivals<'_>) {
         self.0.retain(|dots, _| {
-            let may_go = needs_room || dots.iter().any(|&dot| arrivals.is_settled(dot, clock));
+            let may_go = dots.iter().any(|&dot| arrivals.is_settled(dot, clock));
             !(may_go && arrivals.have_arrived(dots, clock))
         });
     }

@@ -190,7 +190,7 @@ fn expired_values_do_not_pile_up_beside_one_that_stays() {
 }
 
 #[test]
-fn a_remove_waits_for_expired_changes_only_if_its_client_has_read_them_and_there_is_room() {
+fn a_remove_waits_for_expired_changes_only_if_its_client_has_read_them() {
     let add = |step| Op::Set(SetOp { adds: vec![name(step)], removes: vec![] });
     let mut steps = vec![(4, 0, 0)];
     let before_expiry = History::of_changes(steps.clone(), add).read(WallTime(0)).context();
@@ -211,7 +211,7 @@ fn a_remove_waits_for_expired_changes_only_if_its_client_has_read_them_and_there
     let waiting = |record: &Record| MergedValue::of_any(&record.siblings).unwrap().deferred().len();
     let record = &history.records[0];
     assert_eq!(waiting(&remove(record, 500, Some(&record.siblings.context()))), 0);
-    for (count, left) in [(500, 500), (600, 0)] {
+    for (count, left) in [(500, 500), (1_000, 1_000)] {
         let next = remove(&remove(record, count, Some(&before_expiry)), 0, None);
         assert_eq!(waiting(&next), left);
     }
