@@ -28,7 +28,7 @@ pub(crate) struct Leases {
     round: Option<Round>,
     /// This node is caught up until this time.
     held_until: Instant,
-    /// This is true if the last round that has ended lacked a grant.
+    /// Whether the last round that has ended lacked a grant.
     has_failed: bool,
     /// The end of the last lease that each peer may have got from this node.
     granted_until: BTreeMap<NodeId, Instant>,

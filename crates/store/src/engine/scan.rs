@@ -45,7 +45,8 @@ impl Engine {
         let snapshot = self.db.snapshot();
         let tokens = leaves.iter().map(|leaf| leaf.tokens(partition, partitions));
         let Some((_, end)) = tokens.clone().max() else { return Ok(Vec::new()) };
-        let (mut keys, mut previous) = (Vec::new(), None::<(Token, Peekable<Writes>)>);
+        let mut keys = Vec::new();
+        let mut previous: Option<(Token, Peekable<Writes>)> = None;
         for (first, last) in yielding(tokens) {
             // A seek reads a block of each table. A node that fetches a partition asks for one leaf with records after the
             // other, so the scan of the previous leaf usually stands at the right record already. It includes removed records,

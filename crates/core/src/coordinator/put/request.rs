@@ -25,9 +25,9 @@ pub(crate) struct PutRequest {
     pub expires_at: Instant,
     /// This is true if another node may have executed the put, for example one of an earlier release that has not answered an offer.
     pub may_be_done: bool,
-    /// This is true if the node has read the key from the other homes for this change, or has begun to.
+    /// Whether the node has read the key from the other homes for this change, or has begun to.
     pub has_read: bool,
-    /// This is true if the node has let the values of the key expire to make room for this put.
+    /// Whether the node has let the values of the key expire to make room for this put.
     pub has_expired_values: bool,
     /// This is true if this node coordinates the put only when no other node does. It then waits for its store.
     pub is_last_resort: bool,

@@ -48,7 +48,7 @@ pub(super) struct Put {
     pub is_stalled: bool,
     /// This is true if the put was begun anew to give a fallback to another home.
     pub has_moved_fallback: bool,
-    /// This is true if the write is a delete, or can be undone like one.
+    /// Whether the write is a delete, or can be undone like one.
     pub is_delete: bool,
     /// The end of the leases that homes without the delete had when its quorum was met.
     pub leases_end_at: Option<Instant>,
