@@ -27,7 +27,7 @@ use crate::message::ReplicaMessage;
 use crate::node_config::NodeConfig;
 use crate::overload::RetryBudget;
 use crate::peer_requests::{PeerRequests, Requester};
-use crate::pending_storage::{PendingStorage, Waiter, WaitingUpdate};
+use crate::pending_storage::{PendingStorage, Waiter};
 use crate::replica::{HintTotals, WriteBarrier};
 use crate::ring::{PREFERENCE_LIST_MAX, Partition, Placement, PreferenceList};
 use crate::storage::Ticket;
@@ -50,6 +50,8 @@ pub(crate) struct Env {
     pub pending_storage: PendingStorage,
     /// The forwarded puts that this node has begun and not answered, each with the node that waits for it.
     pub waiting_forwarders: BTreeSet<(NodeId, OpId)>,
+    /// The running requests whose clients have set a timeout.
+    pub calls_with_timeout: BTreeSet<CallId>,
     pub liveness: Liveness,
     pub leases: Leases,
     pub hint_totals: HintTotals,
@@ -112,6 +114,7 @@ impl Env {
             peer_requests: PeerRequests::default(),
             pending_storage,
             waiting_forwarders: BTreeSet::new(),
+            calls_with_timeout: BTreeSet::new(),
             liveness,
             leases: Leases::default(),
             hint_totals,
@@ -247,7 +250,11 @@ impl Cx<'_> {
 
     /// Returns the time at which a request with this timeout ends.
     pub fn expiry(&self, timeout: Duration) -> Instant {
-        self.time() + timeout.min(REQUEST_TIMEOUT_MAX.max(self.env.config.request_timeout))
+        self.time() + timeout.min(self.longest_timeout())
+    }
+
+    pub fn longest_timeout(&self) -> Duration {
+        REQUEST_TIMEOUT_MAX.max(self.env.config.request_timeout)
     }
 
     pub fn has(&self, flaw: Flaw) -> bool {
@@ -420,6 +427,7 @@ impl Cx<'_> {
 
     pub fn reply(&mut self, call: CallId, result: Result<Answer, ClientError>) {
         let result = result.map(|answer| answer.expired(|| self.cluster_time().for_reads));
+        self.env.calls_with_timeout.remove(&call);
         self.out.push(Output::Reply(ClientReply { call, result }));
     }
 
@@ -435,7 +443,7 @@ impl Cx<'_> {
         let update = match &op {
             StorageOp::Apply { key, update } => {
                 self.env.pending_storage.updates.on_request(self.now.monotonic);
-                Some(WaitingUpdate { key: key.clone(), value_bytes: update.value_bytes() })
+                Some((key, update))
             }
             StorageOp::Read { .. } => {
                 self.env.pending_storage.reads.on_request(self.now.monotonic);
@@ -580,7 +588,8 @@ impl Cx<'_> {
     /// Records that `node` has not replied to a request. After too many of these, `node` is suspected.
     pub fn record_missed_reply(&mut self, node: NodeId, sent_at: Instant) {
         let suspect_after = self.env.config.suspect_after;
-        if self.env.liveness.missed(node, sent_at, suspect_after) {
+        let patience = self.patience_with(node);
+        if self.env.liveness.missed(node, sent_at..self.time(), suspect_after, patience) {
             self.suspect(node);
         }
     }

@@ -99,12 +99,14 @@ mod order;
 mod overload;
 mod peer_requests;
 mod pending_storage;
+mod queued_values;
 #[warn(missing_docs)]
 pub mod read_policy;
 pub mod replica;
 pub mod ring;
 pub mod storage;
 pub mod time;
+mod transit;
 pub mod version;
 
 pub use background::BackgroundStatus;

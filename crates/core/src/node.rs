@@ -8,6 +8,7 @@ mod listings;
 mod old_copy;
 mod reads_before_puts;
 mod storage;
+mod transit;
 
 use alloc::vec::Vec;
 

@@ -7,6 +7,7 @@ use crate::anti_entropy::{Leaf, TreeHash, TreeNode};
 use crate::coordinator::LocalScan;
 use crate::deque_map::DequeMap;
 use crate::id::{NodeId, OpId};
+use crate::internal::{Charge, QueuedValues, Update};
 use crate::invariants::SCAN_ENTRIES_MAX;
 use crate::key::Key;
 use crate::overload::StoreQueue;
@@ -85,9 +86,8 @@ pub(crate) struct PendingStorage {
     last_ticket: u64,
     /// The requests that the store has not completed, ordered by ticket.
     waiting: DequeMap<Ticket, (Waiter, Option<WaitingUpdate>)>,
-    /// The size of the values in all waiting updates, in bytes. They stay in memory until the store has applied the
-    /// updates.
-    value_bytes: u64,
+    /// The values in all waiting updates. They stay in memory until the store has applied the updates.
+    values: QueuedValues,
     /// Updates that are applied but not yet synced, ordered by ticket.
     unsynced: VecDeque<(Ticket, UnsyncedUpdate)>,
     /// The number of updates in `waiting`.
@@ -102,10 +102,9 @@ pub(crate) struct PendingStorage {
 
 /// An update that the store has not applied yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct WaitingUpdate {
-    pub key: Key,
-    /// The size of the values that the update contains, in bytes.
-    pub value_bytes: u64,
+struct WaitingUpdate {
+    key: Key,
+    charge: Charge,
 }
 
 /// An update that is visible to reads, but not durable yet.
@@ -125,10 +124,16 @@ impl PendingStorage {
     }
 
     /// `update` describes the request if it is an update.
-    pub fn issue(&mut self, waiter: Waiter, update: Option<WaitingUpdate>) -> Ticket {
+    pub fn issue(&mut self, waiter: Waiter, update: Option<(&Key, &Update)>) -> Ticket {
         self.last_ticket += 1;
         let ticket = Ticket(self.last_ticket);
-        self.value_bytes += update.as_ref().map_or(0, |update| update.value_bytes);
+        let update = update.map(|(key, update)| {
+            let charge = match update {
+                Update::Merge { siblings, .. } => self.values.add_state(siblings),
+                _ => self.values.add_bytes(update.value_bytes()),
+            };
+            WaitingUpdate { key: key.clone(), charge }
+        });
         self.updates_waiting += usize::from(update.is_some());
         self.updates_issued += u64::from(update.is_some());
         self.waiting.insert(ticket, (waiter, update));
@@ -148,7 +153,9 @@ impl PendingStorage {
 
     fn take(&mut self, ticket: Ticket) -> Option<(Waiter, Option<Key>)> {
         let (waiter, update) = self.waiting.remove(&ticket)?;
-        self.value_bytes -= update.as_ref().map_or(0, |update| update.value_bytes);
+        if let Some(update) = &update {
+            self.values.remove(&update.charge);
+        }
         self.updates_waiting -= usize::from(update.is_some());
         Some((waiter, update.map(|update| update.key)))
     }
@@ -216,7 +223,7 @@ impl PendingStorage {
     }
 
     pub fn value_bytes(&self) -> u64 {
-        self.value_bytes
+        self.values.bytes()
     }
 
     pub fn waiters(&self) -> impl Iterator<Item = &Waiter> {
@@ -228,15 +235,13 @@ impl PendingStorage {
         if self.in_flight() > SCAN_ENTRIES_MAX {
             return;
         }
-        let (mut previous, mut updates, mut bytes) = (Ticket(0), 0, 0);
-        for (ticket, (_, update)) in self.waiting.iter() {
-            assert!(previous < *ticket, "the storage requests are out of order");
-            previous = *ticket;
-            updates += usize::from(update.is_some());
-            bytes += update.as_ref().map_or(0, |update| update.value_bytes);
-        }
-        assert_eq!(self.updates_waiting, updates, "the count of waiting updates is wrong");
-        assert_eq!(self.value_bytes, bytes, "the total size of waiting updates is wrong");
+        assert!(
+            self.waiting.iter().is_sorted_by(|one, next| one.0 < next.0),
+            "the storage requests are out of order"
+        );
+        let charges = || self.waiting.values().filter_map(|(_, update)| Some(&update.as_ref()?.charge));
+        assert_eq!(self.updates_waiting, charges().count(), "the count of waiting updates is wrong");
+        assert!(self.values.is_sum_of(charges()), "the total size of waiting updates is wrong");
         assert!(
             self.unsynced.iter().is_sorted_by(|one, next| one.0 < next.0),
             "the unsynced updates are out of order"
@@ -247,13 +252,16 @@ impl PendingStorage {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::replica::test_node::{data, state};
+    use crate::version::Policy;
 
     #[test]
     fn values_count_until_the_store_has_applied_their_updates() {
         let mut pending = PendingStorage::default();
         let mut issue = |value_bytes| {
-            let update = WaitingUpdate { key: Key::new(b"b", b"k"), value_bytes };
-            pending.issue(Waiter::Ignored, Some(update))
+            let siblings = state(1, data(value_bytes));
+            let update = Update::Merge { siblings, owed: None, policy: Policy::KeepSiblings };
+            pending.issue(Waiter::Ignored, Some((&Key::new(b"b", b"k"), &update)))
         };
         let (first, second) = (issue(10), issue(5));
         assert_eq!(pending.value_bytes(), 15);
@@ -267,7 +275,7 @@ mod tests {
     #[test]
     fn an_update_is_under_way_until_it_is_durable() {
         let (mut pending, key) = (PendingStorage::default(), Key::new(b"b", b"k"));
-        let ticket = pending.issue(Waiter::Ignored, Some(WaitingUpdate { key: key.clone(), value_bytes: 0 }));
+        let ticket = pending.issue(Waiter::Ignored, Some((&key, &Update::Confirm)));
         assert!(pending.is_updating(&key));
         let (waiter, key) = pending.complete_update(ticket).expect("the request is pending");
         pending.await_sync(

@@ -8,7 +8,11 @@ use bytes::{Bytes, BytesMut};
 use cartwheel_core::Config;
 use cartwheel_core::bucket::{Datatype, EffectiveProps};
 use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::Message;
 use cartwheel_core::ring::Ring;
+use cartwheel_core::time::Instant;
+use cartwheel_link::frame::Kind;
+use cartwheel_link::{CHUNKS_VERSION, Limits, Priority, Receiver, Sender};
 use cartwheel_riak::http::{Call, Defaults, PropsVerb, request_id};
 use cartwheel_riak::pb::{self, Request};
 use http::request::Parts;
@@ -21,8 +25,9 @@ use crate::tls::Proof;
 /// The name of a corpus, and the function that processes each of its files.
 pub type Target = (&'static str, fn(&[u8]));
 
-pub const TARGETS: [Target; 7] = [
+pub const TARGETS: [Target; 8] = [
     ("peer_frames", peer_frames),
+    ("link", link),
     ("message", message),
     ("hello", hello),
     ("http", http),
@@ -31,12 +36,34 @@ pub const TARGETS: [Target; 7] = [
     ("pb", pb),
 ];
 
-/// Reads what a peer sends after the handshake: frames with messages.
+/// Reads what a peer sends after the handshake, on either end of a link.
 pub fn peer_frames(bytes: &[u8]) {
-    let mut buffer = BytesMut::from(bytes);
-    while let Ok(Some(payload)) = frame::take(&mut buffer, cartwheel_wire::limits::MESSAGE_BYTES_MAX) {
-        message(&payload);
+    let mut receiver = Receiver::with_buffer(BytesMut::from(bytes));
+    while let Ok(Some(received)) = receiver.next_message() {
+        received.encoding.inspect(|encoding| message(encoding));
     }
+    let mut sender = Sender::new(Limits::default());
+    sender.on_connected(Instant(0), CHUNKS_VERSION);
+    sender.push(Message::Swim(vec![0; 100_000].into()), Priority::Foreground);
+    let mut out = BytesMut::new();
+    sender.transmit(Instant(0), &mut out, drop);
+    if sender.on_bytes(Instant(1), &mut BytesMut::from(bytes)).is_ok() {
+        sender.transmit(Instant(2), &mut out, drop);
+    }
+}
+
+/// Works like [`peer_frames`], but adds the checksums, which would stop most inputs of a fuzzer. Each frame of the input has a byte
+/// for its kind, a byte for its length, and its payload.
+pub fn link(mut bytes: &[u8]) {
+    const KINDS: [Kind; 4] = [Kind::Whole, Kind::Chunk, Kind::Probe, Kind::Ack];
+    let mut frames = BytesMut::new();
+    while let [kind, length, rest @ ..] = bytes {
+        let (payload, later) = rest.split_at(rest.len().min(usize::from(*length)));
+        let kind = KINDS[usize::from(*kind) % KINDS.len()];
+        cartwheel_link::frame::put(&mut frames, kind, |out| out.extend_from_slice(payload));
+        bytes = later;
+    }
+    peer_frames(&frames);
 }
 
 /// Decodes one message without its frame, because the checksum of the frame would stop most inputs of a fuzzer. A

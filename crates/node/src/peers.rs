@@ -4,6 +4,7 @@
 mod callers;
 pub(crate) mod clocks;
 pub(crate) mod contact;
+mod dial;
 pub(crate) mod frame;
 pub(crate) mod generation;
 pub(crate) mod handshake;
@@ -20,6 +21,7 @@ use std::sync::Arc;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::Message;
 use cartwheel_core::membership::{Cluster, Contact, MemberStatus, base_name};
+use cartwheel_link::Priority;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
@@ -162,15 +164,21 @@ impl Peers {
         }
     }
 
-    pub fn send(&self, node: NodeId, message: Message) {
+    pub fn send(&self, node: NodeId, message: Message, priority: Priority) {
         if let Some(link) = self.links.get(&node) {
-            link.peer.send(message);
+            link.peer.send(message, priority);
         }
     }
 
-    pub fn reconnect(&self, node: NodeId) {
+    pub fn on_background_request(&self, node: NodeId, message: &Message) {
         if let Some(link) = self.links.get(&node) {
-            link.peer.reconnect();
+            link.peer.on_background_request(message);
+        }
+    }
+
+    pub fn on_suspected(&self, node: NodeId) {
+        if let Some(link) = self.links.get(&node) {
+            link.peer.on_suspected();
         }
     }
 
@@ -260,14 +268,6 @@ mod tests {
         assert_eq!(peers.name(new_node), "n4");
         assert_eq!(peers.name(NodeId::from_name("n2")), "n2");
         assert_eq!(peers.name(NodeId::from_name("n1")), "n1");
-    }
-
-    #[tokio::test]
-    async fn a_caller_is_called_back_without_a_pause() {
-        let mut peers = peers();
-        peers.on_caller(&caller("n2"), LOCALHOST);
-        let peer = &peers.links[&NodeId::from_name("n2")].peer;
-        assert_eq!(peer.pause(outgoing::BACKOFF_MAX).await, outgoing::BACKOFF_MIN);
     }
 
     #[tokio::test]

@@ -13,7 +13,7 @@ pub enum PlantedBug {
     LoneFrameUnflushed,
     /// The node never reconnects to a peer that has refused a connection.
     RefusedPeerForgotten,
-    /// When the node reconnects to a peer, it numbers new calls from the oldest running one. A response can then reach
+    /// When the node suspects a peer, it numbers new calls from the oldest running one. A response can then reach
     /// the client whose call has the same number.
     CallsRenumbered,
     /// The node does not look for stored hints when it starts.

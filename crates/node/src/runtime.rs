@@ -94,12 +94,6 @@ pub(crate) fn random<const N: usize>() -> [u8; N] {
     bytes
 }
 
-/// Returns a random duration between half of `span` and all of it.
-pub(crate) fn jittered(span: Duration) -> Duration {
-    let share = u32::from(u16::from_le_bytes(random()));
-    span / 2 + span / 2 * share / u32::from(u16::MAX)
-}
-
 /// The timers of HTTP connections. hyper's own timers always use the real tokio, even on a simulated machine.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Timer;

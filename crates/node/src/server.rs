@@ -28,6 +28,7 @@ use cartwheel_core::message::LivenessMessage;
 use cartwheel_core::replica::HintTotal;
 use cartwheel_core::time::{Instant, Now};
 use cartwheel_core::{ClientError, ClientRequest, Key};
+use cartwheel_link::Priority;
 use cartwheel_riak::pb::message::RpbBucketKeyPreflistItem;
 use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_riak::serve::{Reply, Step};
@@ -239,11 +240,16 @@ impl Server {
     fn on_peer_input(&mut self, input: PeerInput) {
         match input {
             PeerInput::Caller { caller, ip } => self.peers.on_caller(&caller, ip),
-            PeerInput::Message { from, message, bytes } => {
+            PeerInput::Message { from, message, bytes, priority } => {
+                if priority == Priority::Background {
+                    self.peers.on_background_request(from, &message);
+                }
                 self.input_from(Input::Peer { from, message }, bytes.as_ref());
             }
             PeerInput::Clock(reading) => self.input(Input::Clock(reading)),
-            PeerInput::Contested { node } => self.peers.send(node, Message::Liveness(LivenessMessage::Ping)),
+            PeerInput::Contested { node } => {
+                self.peers.send(node, Message::Liveness(LivenessMessage::Ping), Priority::Foreground)
+            }
         }
     }
 
@@ -342,7 +348,8 @@ impl Server {
                 Output::Contact { node, contact } => self.peers.on_contact(node, &contact),
                 Output::Send { to, message } => {
                     self.slow.traces.on_send(to, &message, self.now.monotonic);
-                    self.peers.send(to, message);
+                    let priority = Priority::of(&message, |op| self.node.status().purpose_of(op));
+                    self.peers.send(to, message, priority);
                 }
                 Output::Storage(request) => {
                     if let StorageOp::SaveCluster { cluster } = &request.op {
@@ -367,7 +374,7 @@ impl Server {
     fn on_event(&mut self, event: &Event) {
         self.counters.count_event(event, self.now.monotonic);
         match event {
-            Event::Suspected { node } => self.reconnect(*node),
+            Event::Suspected { node } => self.on_suspected(*node),
             Event::Alive { node } => self.peers.retry_now(*node),
             Event::MemberChanged { node, status } => {
                 self.peers.on_status(*node, *status);
@@ -413,8 +420,8 @@ impl Server {
         }
     }
 
-    fn reconnect(&mut self, node: NodeId) {
-        self.peers.reconnect(node);
+    fn on_suspected(&mut self, node: NodeId) {
+        self.peers.on_suspected(node);
         if self.planted_bug == Some(PlantedBug::CallsRenumbered) {
             self.next_call = self.calls.keys().next().map_or(self.next_call, |oldest| oldest.0 - 1);
         }

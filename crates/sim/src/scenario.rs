@@ -2,6 +2,7 @@
 
 mod application;
 mod checks;
+mod connections;
 pub(crate) mod counter;
 pub(crate) mod expect;
 mod expiry;
@@ -28,6 +29,7 @@ mod write;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::connections::FurtherNetworkKeys;
 pub use crate::compat::checks::{Counter, Promise};
 pub use crate::compat::faults::{DiskDamage, Fault, FaultKind, NemesisSpec, Stall, Trigger};
 #[doc(hidden)]

@@ -127,7 +127,8 @@ impl<'a> Simulator<'a> {
             bug: scenario.bug(),
             agenda: Agenda::new(scenario, streams),
             network: Network::new(scenario.network.clone(), scenario.sites(), nodes.count(), streams)
-                .with_request_timeout(scenario.cluster.request_timeout.ns()),
+                .with_request_timeout(scenario.cluster.request_timeout.ns())
+                .with_resets(scenario.further.network.reset),
             disk_speeds: DiskSpeeds::new(scenario.further.disk.slow.as_deref(), scenario.duration),
             ledger: Ledger::new(scenario, streams),
             calls: Calls::default(),
@@ -212,6 +213,7 @@ impl<'a> Simulator<'a> {
         }
         match event {
             Event::Deliver { from, to, traffic, message } => self.deliver((from, to), traffic, message),
+            Event::Link { from, to } => self.on_link_event((from, to)),
             Event::Storage { node, start, request } => self.on_storage(node, start, request),
             Event::Synced { node, start } => self.on_synced(node, start),
             Event::CancelUpdate { node, start, ticket } => self.cancel_update(node, start, ticket),

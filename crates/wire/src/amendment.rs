@@ -12,7 +12,7 @@ use cartwheel_core::version::{Dot, Siblings, Value, Version};
 use prost::Message as _;
 
 pub use self::record::{decode_amended_record, encode_record_amendment};
-pub use self::stream::{AmendmentReader, AmendmentWriter, BASES_BYTES_MAX};
+pub use self::stream::{AmendmentPlan, AmendmentReader, AmendmentWriter, BASES_BYTES_MAX};
 use crate::convert::{checked_items, choice, present, required};
 use crate::error::{DecodeError, check_limit};
 use crate::limits::{DEFERRED_REMOVALS_MAX, MESSAGE_BYTES_MAX};

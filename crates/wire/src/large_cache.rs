@@ -41,6 +41,11 @@ impl<K: Clone + Ord, V> LargeCache<K, V> {
         Some(entry.value)
     }
 
+    pub fn drain(&mut self) -> impl Iterator<Item = V> {
+        self.bytes = 0;
+        std::mem::take(&mut self.entries).into_values().map(|entry| entry.value)
+    }
+
     /// Returns the entries that had to make room. The new one is never among them.
     pub fn insert(&mut self, key: K, value: V, bytes: u64) -> Vec<(K, V)> {
         self.remove(&key);

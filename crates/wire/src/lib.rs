@@ -32,8 +32,8 @@ mod record;
 mod split_message;
 
 pub use amendment::{
-    AmendmentReader, AmendmentWriter, BASES_BYTES_MAX, decode_amended_record, encode_record_amendment,
-    has_large_value, is_amendment,
+    AmendmentPlan, AmendmentReader, AmendmentWriter, BASES_BYTES_MAX, decode_amended_record,
+    encode_record_amendment, has_large_value, is_amendment,
 };
 pub use cluster::{decode_cluster, encode_cluster};
 pub use context::{ContextFormat, decode_context, encode_context};

@@ -64,6 +64,9 @@ pub const METADATA_MAX: usize = 4 * cartwheel_core::membership::METADATA_ENTRIES
 /// The maximum size of a failure-detection message, in bytes. The core encodes these messages itself.
 pub const SWIM_BYTES_MAX: usize = 1_400;
 
+/// The maximum number of operations in one report of a link.
+pub const OPS_IN_TRANSIT_MAX: usize = 4_096;
+
 /// The maximum size of the name of a member or a zone, in bytes.
 pub const NAME_BYTES_MAX: usize = 255;
 

@@ -328,6 +328,13 @@ impl Exchanges {
         }
     }
 
+    pub fn on_in_transit(&mut self, cx: &mut Cx, op: OpId) {
+        let is_question = self.running.as_ref().is_some_and(|exchange| exchange.open_question == Some(op));
+        if is_question || self.awaits_reply(op) {
+            self.await_peer(cx);
+        }
+    }
+
     fn exchange(&mut self, op: OpId) -> Option<&mut Exchange> {
         self.running.as_mut().filter(|exchange| exchange.op == op)
     }

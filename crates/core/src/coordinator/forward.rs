@@ -52,6 +52,7 @@ struct ForwardedPut {
     undecided: Vec<NodeId>,
     /// The only node that may execute the put.
     coordinator: Option<Coordinator>,
+    started_at: Instant,
     /// The time of the last offer, or of the last question to the coordinator.
     sent_at: Instant,
     timer_at: Instant,
@@ -123,10 +124,18 @@ impl ForwardedPuts {
         put: PutRequest,
     ) -> ReturnedPut {
         let op = cx.next_request(Requester::Forwards);
-        let (timer_at, sent_at, undecided) = (put.expires_at, cx.time(), Vec::new());
+        let timer_at = put.expires_at;
         cx.arm(timer_at, Timer::Forward(op));
-        let forward =
-            ForwardedPut { caller, put, candidates, undecided, coordinator: None, sent_at, timer_at };
+        let forward = ForwardedPut {
+            caller,
+            put,
+            candidates,
+            undecided: Vec::new(),
+            coordinator: None,
+            started_at: cx.time(),
+            sent_at: cx.time(),
+            timer_at,
+        };
         self.running.insert(op, Box::new(forward));
         self.try_next(cx, op)
     }
@@ -151,6 +160,20 @@ impl ForwardedPuts {
             Some(coordinator) if coordinator.node == from => coordinator.working_at = cx.time(),
             None if forward.undecided.contains(&from) => forward.choose(cx, op, from, None),
             _ => {}
+        }
+    }
+
+    /// Waits for `from`, because the offer, the reply or a state for the homes is on its way.
+    pub fn on_in_transit(&mut self, cx: &mut Cx, from: NodeId, op: OpId) {
+        let Some(forward) = self.running.get_mut(&op) else { return };
+        if let Some(at) = cx.grant_time_for_transit(forward.caller, forward.started_at) {
+            forward.put.expires_at = forward.put.expires_at.max(at);
+        }
+        match &mut forward.coordinator {
+            // The state that a home sends for a search keeps the put alive too.
+            Some(coordinator) => coordinator.working_at = cx.time(),
+            None if forward.undecided.last() == Some(&from) => forward.wait(cx, op),
+            None => {}
         }
     }
 

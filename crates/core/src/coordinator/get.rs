@@ -28,6 +28,7 @@
 mod invariants;
 mod planted_bugs;
 mod shortfall;
+mod transit;
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;

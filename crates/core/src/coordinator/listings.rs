@@ -187,6 +187,16 @@ impl Listings {
         cx.send(*node, Message::Coverage(ask));
     }
 
+    pub fn on_in_transit(&mut self, cx: &mut Cx, op: OpId) {
+        let Some((_, listing, at)) = self.waiting_for(op) else { return };
+        let Some(pending) = &mut listing.streams[at].pending else { return };
+        if pending.attempt != Attempt::Paused {
+            cx.disarm(pending.timer_at, Timer::ListingPage(op));
+            pending.timer_at = pending.timer_at.max(cx.time() + cx.env.config.replica_timeout);
+            cx.arm(pending.timer_at, Timer::ListingPage(op));
+        }
+    }
+
     /// Handles the result of a scan of this node's records. If this node is no longer a home of all partitions, the result
     /// is refused: records that it has handed over are deleted here, so they may be missing in the result.
     pub fn on_scanned(&mut self, cx: &mut Cx, scan: &LocalScan, found: Result<EntryPage, StorageError>) {

@@ -16,6 +16,7 @@ mod planted_bugs;
 mod request;
 mod running;
 mod slots;
+mod transit;
 
 use alloc::boxed::Box;
 use alloc::vec;
@@ -121,6 +122,9 @@ impl Puts {
         if cx.time() > put.expires_at {
             // The node has stood still, and the client may have repeated the write and replaced it since.
             return answer_caller(cx, caller, Err(put.timeout()));
+        }
+        if let Some(error) = put.unreachable_quorum(cx) {
+            return answer_caller(cx, caller, Err(error));
         }
         cx.env.retry_budget.on_request();
         cx.env.lone_writes.on_put(cx.env.boot.number, put.needs.total);
@@ -401,6 +405,9 @@ impl Puts {
         let Some(put) = self.running.get_mut(&op) else { return Vec::new() };
         let sent_at = put.sent_at;
         for node in put.slots.pending_nodes(cx.me()) {
+            if put.is_only_slow(cx, node) {
+                continue;
+            }
             cx.foreground_silence(node, sent_at);
             cx.record_missed_reply(node, sent_at);
             if cx.has(Flaw::HintsForSuspectsOnly) && !cx.env.is_unavailable(node) {
@@ -451,7 +458,10 @@ impl Puts {
         if !put.slots.are_settled() {
             return;
         }
-        if !put.callers.is_empty() && put.slots.have_all_replied() && !put.awaits_vote(cx) {
+        if !put.callers.is_empty()
+            && (put.slots.have_all_replied() || put.request.unreachable_quorum(cx).is_some())
+            && !put.awaits_vote(cx)
+        {
             put.report_unmet_quorum(cx);
         }
         if put.callers.is_empty() {

@@ -35,6 +35,20 @@ impl DataType {
         Some(Difference::new([digest(base), digest(self)], changed, removed))
     }
 
+    /// Estimates the size of the [difference](Self::difference_from) from `base`, or returns the whole size if there can be none.
+    #[doc(hidden)]
+    pub fn differing_bytes(&self, base: &Self) -> u64 {
+        match (&self.state, &base.state) {
+            (Form::Large(new), Form::Large(old)) => new.differing_bytes(old),
+            _ => self.size_bytes(),
+        }
+    }
+
+    /// Returns a number that large values have in common if they share the memory of their common content.
+    pub(crate) fn origin(&self) -> usize {
+        if let Form::Large(large) = &self.state { large.origin() } else { 0 }
+    }
+
     /// Returns the value that `difference` describes, or `None` if this value is not its base, or the difference is damaged.
     pub fn with_difference(&self, difference: &Difference) -> Option<Self> {
         let Difference { base_digest, result_digest, changed, removed } = difference;

@@ -28,6 +28,8 @@ use crate::version::Dot;
 pub struct LargeState {
     pub kind: Kind,
     tree: Tree,
+    /// The states that have come from one another have the same allocation here, and share their common parts.
+    origin: Arc<()>,
     /// The state in one piece exists only after a caller has asked for a reference to it.
     whole: OnceBox<State>,
 }
@@ -42,7 +44,7 @@ impl LargeState {
     /// `state` must be a set, a set that only grows, or a map.
     pub fn new(state: &State) -> Self {
         let tree = Tree::default().edited(split(state).into_iter().map(Edit::Put));
-        Self { kind: state.kind(), tree, whole: OnceBox::new() }
+        Self { kind: state.kind(), tree, origin: Arc::new(()), whole: OnceBox::new() }
     }
 
     pub fn digest(&self) -> u128 {
@@ -102,6 +104,15 @@ impl LargeState {
         Some((self.excerpt(&selection.places), old.iter().map(|part| removal_of(&part.place)).collect()))
     }
 
+    /// Returns the size of the parts that only one of the two states has.
+    pub fn differing_bytes(&self, other: &Self) -> u64 {
+        self.tree.differences(&other.tree).iter().flatten().map(|part| part.totals().size_bytes).sum()
+    }
+
+    pub fn origin(&self) -> usize {
+        Arc::as_ptr(&self.origin).addr()
+    }
+
     /// Does the opposite of [`changes_since`](Self::changes_since). The result is `None` if the changes give no valid state.
     pub fn with_changes(&self, changed: &State, removed: &[Removal]) -> Option<Self> {
         let places: Vec<Place> = removed.iter().map(place_of).collect();
@@ -130,7 +141,7 @@ impl LargeState {
     }
 
     fn with_tree(&self, tree: Tree) -> Self {
-        Self { kind: self.kind, tree, whole: OnceBox::new() }
+        Self { kind: self.kind, tree, origin: Arc::clone(&self.origin), whole: OnceBox::new() }
     }
 }
 

@@ -4,6 +4,8 @@
 //! wrong suspicion costs a hint, but never loses a write.
 
 use alloc::vec::Vec;
+use core::ops::Range;
+use core::time::Duration;
 
 use crate::cx::Cx;
 use crate::deadlines::Timer;
@@ -24,7 +26,11 @@ pub(crate) struct Liveness {
 struct Peer {
     /// The number of requests that the peer has not answered since its last message.
     missed_requests: u32,
+    /// The time at which the first of those requests was sent.
+    first_missed_at: Instant,
     last_heard: Instant,
+    /// The longest recent round trip that the link has reported.
+    round_trip: Duration,
     is_suspected: bool,
     /// The number of times that the peer was pinged since it is suspected.
     pings: u32,
@@ -76,15 +82,35 @@ impl Liveness {
         core::mem::take(&mut peer.is_suspected)
     }
 
-    /// Records that `node` has not answered a request that was sent at `asked_at`. This does not count if a message
-    /// from the node has arrived since. The function returns whether the node has become suspected now.
-    pub fn missed(&mut self, node: NodeId, asked_at: Instant, suspect_after: u32) -> bool {
+    pub fn round_trip(&self, node: NodeId) -> Duration {
+        self.peers.get(node).map_or(Duration::ZERO, |peer| peer.round_trip)
+    }
+
+    pub fn set_round_trip(&mut self, node: NodeId, round_trip: Duration) {
+        if let Some(peer) = self.peers.get_mut(node) {
+            peer.round_trip = round_trip;
+        }
+    }
+
+    /// Records that `node` has not answered a request during `wait`, and returns whether the node has become suspected now. The
+    /// request does not count if a message from the node has arrived meanwhile. No silence shorter than `patience` is suspicious.
+    pub fn missed(
+        &mut self,
+        node: NodeId,
+        wait: Range<Instant>,
+        suspect_after: u32,
+        patience: Duration,
+    ) -> bool {
         let Some(peer) = self.peers.get_mut(node) else { return false };
-        if peer.is_suspected || (peer.last_heard >= asked_at && peer.last_heard > Instant(0)) {
+        if peer.is_suspected || (peer.last_heard >= wait.start && peer.last_heard > Instant(0)) {
             return false;
         }
-        peer.missed_requests += 1;
-        peer.is_suspected = peer.missed_requests >= suspect_after;
+        if peer.missed_requests == 0 {
+            peer.first_missed_at = wait.start;
+        }
+        peer.missed_requests = peer.missed_requests.saturating_add(1);
+        peer.is_suspected =
+            peer.missed_requests >= suspect_after && wait.end.since(peer.first_missed_at) >= patience;
         peer.is_suspected
     }
 
@@ -123,8 +149,8 @@ mod tests {
     #[test]
     fn unanswered_requests_in_a_row_make_a_peer_suspected_until_its_next_message() {
         let mut liveness = liveness();
-        assert!(!liveness.missed(PEER, Instant(1), 2));
-        assert!(liveness.missed(PEER, Instant(2), 2));
+        assert!(!liveness.missed(PEER, Instant(1)..Instant(9), 2, Duration::ZERO));
+        assert!(liveness.missed(PEER, Instant(2)..Instant(9), 2, Duration::ZERO));
         assert!(liveness.is_suspected(PEER));
         assert!(liveness.unheard().eq([PEER]));
         assert!(liveness.heard(PEER, Instant(3)));
@@ -133,10 +159,19 @@ mod tests {
     }
 
     #[test]
+    fn a_peer_that_has_been_slow_may_be_silent_for_longer() {
+        let mut liveness = liveness();
+        let patience = Duration::from_nanos(10);
+        assert!(!liveness.missed(PEER, Instant(1)..Instant(3), 1, patience));
+        assert!(!liveness.missed(PEER, Instant(8)..Instant(10), 1, patience));
+        assert!(liveness.missed(PEER, Instant(9)..Instant(11), 1, patience));
+    }
+
+    #[test]
     fn a_request_older_than_the_last_message_does_not_count() {
         let mut liveness = liveness();
         liveness.heard(PEER, Instant(5));
-        assert!(!liveness.missed(PEER, Instant(4), 1));
-        assert!(liveness.missed(PEER, Instant(6), 1));
+        assert!(!liveness.missed(PEER, Instant(4)..Instant(9), 1, Duration::ZERO));
+        assert!(liveness.missed(PEER, Instant(6)..Instant(9), 1, Duration::ZERO));
     }
 }

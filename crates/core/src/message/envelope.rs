@@ -7,6 +7,7 @@ use super::{
 };
 use crate::coordinator::LeaseMessage;
 use crate::listing::ListingMessage;
+use crate::transit::LinkMessage;
 
 /// A message between nodes. It may be lost, repeated, delayed or overtaken by later messages.
 ///
@@ -31,4 +32,6 @@ pub enum Message {
     Coverage(ListingMessage),
     /// The leases with which a node knows that it is caught up.
     Lease(LeaseMessage),
+    /// Reports that a peer is slow rather than dead.
+    Link(LinkMessage),
 }

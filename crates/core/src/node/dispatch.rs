@@ -26,6 +26,7 @@ use crate::peer_requests::Requester;
 use crate::replica::{Reaper, ReplicaServer, Rescue, Sweeper, Write, WriteContent};
 use crate::ring::RingVersion;
 use crate::time::Instant;
+use crate::transit::LinkMessage;
 use crate::version::{Context, Policy, Siblings, Value};
 
 impl Machines {
@@ -87,6 +88,9 @@ impl Machines {
         cx.foreground_request();
         let expires_at = cx.expiry(request.timeout.unwrap_or(cx.env.config.request_timeout));
         let call = request.call;
+        if request.timeout.is_some() {
+            cx.env.calls_with_timeout.insert(call);
+        }
         if let Err(error) = self.admit(cx) {
             return cx.reply(call, Err(error));
         }
@@ -284,8 +288,15 @@ impl Machines {
         if is_gone && !matches!(message, Message::Membership(_)) {
             return;
         }
-        cx.end_suspicion(from);
+        // A round trip is history, and no sign of life.
+        if !matches!(message, Message::Link(LinkMessage::RoundTrip(_))) {
+            cx.end_suspicion(from);
+        }
         match message {
+            Message::Link(LinkMessage::RoundTrip(time)) => cx.env.liveness.set_round_trip(from, time),
+            Message::Link(LinkMessage::InTransit { ops }) => {
+                ops.into_iter().for_each(|op| self.on_in_transit(cx, from, op));
+            }
             Message::Swim(payload) => self.failure_detector.on_message(cx, from, &payload),
             Message::Replica(message) => self.on_replica(cx, from, message),
             Message::Forward(message) => self.on_forward(cx, from, message),

@@ -233,6 +233,12 @@ impl OwnershipHandoff {
         self.finish_page_if_done(cx);
     }
 
+    pub fn on_in_transit(&mut self, cx: &mut Cx) {
+        if self.pass.as_ref().is_some_and(|pass| pass.throttled.is_none()) {
+            cx.rearm(&mut self.timer, cx.time() + cx.env.config.request_timeout, Timer::Handoff);
+        }
+    }
+
     /// Handles the reply of a home to a question or a write.
     pub fn on_write_reply(&mut self, cx: &mut Cx, from: NodeId, op: OpId, result: Result<(), ReplicaError>) {
         let Some(pass) = &mut self.pass else { return };

@@ -168,6 +168,12 @@ impl Rescue {
         self.finish_page_if_done()
     }
 
+    pub fn on_in_transit(&mut self, cx: &Cx) {
+        if let Step::Sending { expires_at, .. } = &mut self.step {
+            *expires_at = (*expires_at).max(cx.time() + cx.env.config.request_timeout);
+        }
+    }
+
     fn finish_page_if_done(&mut self) -> bool {
         let Step::Sending { unacknowledged, next, .. } = &mut self.step else { return false };
         if !unacknowledged.is_empty() {

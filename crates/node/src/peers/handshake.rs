@@ -2,14 +2,15 @@
 //! version of the protocol.
 //!
 //! The caller sends [`MAGIC`] and a frame with a [`Hello`]. The called node answers with [`MAGIC`] and a frame with an
-//! [`Answer`], and closes the connection if it refuses the caller. After a successful handshake only the caller sends
-//! frames, with one message each, unless it has come for an [inquiry](crate::peers::inquiry).
+//! [`Answer`], and closes the connection if it refuses the caller. After a successful handshake the connection carries
+//! the caller's [link](cartwheel_link), unless it has come for an [inquiry](crate::peers::inquiry).
 
 use std::io;
 
 use bytes::BytesMut;
 use cartwheel_core::id::{ClusterId, NodeId, StoreId};
 use cartwheel_core::membership::{BootConflict, BootId, Callee};
+use cartwheel_link::VERSIONS;
 use cartwheel_wire::limits::NAME_BYTES_MAX;
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
@@ -24,9 +25,6 @@ use crate::tls::{Proof, Transport};
 const MAGIC: [u8; 8] = *b"\x89cwheel\n";
 /// The first byte of a TLS connection: a handshake, or an alert because the other side expected a TLS handshake.
 const TLS_RECORDS: [u8; 2] = [0x16, 0x15];
-const VERSIONS: std::ops::RangeInclusive<u32> = 1..=AMENDMENTS_VERSION;
-/// From this version on, a message with large sets or maps can be an [amendment](cartwheel_wire::AmendmentWriter).
-pub(crate) const AMENDMENTS_VERSION: u32 = 2;
 /// This limit applies to each handshake frame, before the caller is known.
 pub(crate) const HELLO_BYTES_MAX: usize = 4096;
 
@@ -144,6 +142,8 @@ pub(crate) enum HandshakeError {
     /// error.
     #[error("closed: the peer was silent, changed its address, or left the cluster")]
     Abandoned,
+    #[error("closed: the peer acknowledges nothing")]
+    Stalled,
     #[error("speaks peer protocol version {0}, which was not offered")]
     Version(u32),
     #[error("it runs an older release, which cannot be asked")]
@@ -301,8 +301,7 @@ impl Credentials {
 
 async fn send<W: AsyncWrite + Unpin>(writer: &mut W, message: &impl Message) -> Result<(), FrameError> {
     let mut out = BytesMut::from(&MAGIC[..]);
-    // Do not limit the size here. The receiver refuses a message that is too long, and logs why.
-    frame::put(&mut out, usize::MAX, |out| _ = message.encode(out));
+    frame::put(&mut out, message);
     writer.write_all(&out).await?;
     Ok(writer.flush().await?)
 }

@@ -18,9 +18,10 @@ use tokio::time::timeout;
 
 use crate::clients::api::ClientApi;
 use crate::peers::clocks::Measurement;
+use crate::peers::dial::{self, Connection};
 use crate::peers::frame::{self, FrameError};
 use crate::peers::handshake::{Credentials, HandshakeError, Intent};
-use crate::peers::outgoing::{self, Connection, Peer};
+use crate::peers::outgoing::Peer;
 use crate::runtime::{self, JoinSet};
 
 /// A node that takes longer counts as one that does not answer.
@@ -88,7 +89,7 @@ pub(crate) async fn ask(
     question: &Question,
 ) -> Result<(Bytes, Measurement), String> {
     let exchange = async {
-        let ((mut reader, mut writer), _) = outgoing::connect(peer, credentials, Intent::Inquiry).await?;
+        let ((mut reader, mut writer), _) = dial::connect(peer, credentials, Intent::Inquiry).await?;
         reader.payload_max = REPLY_BYTES_MAX + QUESTION_BYTES_MAX;
         let (asked_us, asked_at) = (runtime::unix_micros(), tokio::time::Instant::now());
         send(&mut writer, question).await?;
@@ -116,7 +117,7 @@ pub(crate) async fn answer<F: Future<Output = Content>>(
 
 async fn send(writer: &mut (impl AsyncWrite + Unpin), message: &impl Message) -> Result<(), FrameError> {
     let mut out = BytesMut::new();
-    frame::put(&mut out, usize::MAX, |out| _ = message.encode(out));
+    frame::put(&mut out, message);
     writer.write_all(&out).await?;
     Ok(writer.flush().await?)
 }

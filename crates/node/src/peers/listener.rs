@@ -4,13 +4,13 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use cartwheel_core::ClockReading;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::Message;
 use cartwheel_core::membership::Callee;
-use cartwheel_wire::{AmendmentReader, DecodeError, is_amendment};
-use tokio::io::{ReadHalf, WriteHalf};
+use cartwheel_link::{Priority, Received, Receiver};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::timeout;
@@ -19,11 +19,12 @@ use crate::clients::api::ClientApi;
 use crate::connection_limiter::{ConnectionLimiter, ConnectionPermit, ConnectionState};
 use crate::metrics::rejections::Rejections;
 use crate::peers::callers::CallerConnection;
-use crate::peers::frame::FrameReader;
+use crate::peers::dial::Connection;
+use crate::peers::frame::{FrameError, FrameReader};
 use crate::peers::handshake::{Caller, Credentials, HELLO_BYTES_MAX, HandshakeError, Intent};
 use crate::peers::inquiry::{self, INQUIRY_TIMEOUT};
-use crate::peers::outgoing::Connection;
 use crate::peers::roster::{Roster, UNKNOWN_CALLERS_MAX};
+use crate::runtime::Clock;
 use crate::tls::Stream;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -42,12 +43,20 @@ pub(crate) enum PeerInput {
         message: Message,
         /// The encoded message. It is `None` if this node made the message itself, or got it as an amendment.
         bytes: Option<Bytes>,
+        priority: Priority,
     },
     /// Another process has connected under the name of `node`. The server sends a ping to the process that this node
     /// has accepted as `node`, to find out whether that process is still alive.
     Contested { node: NodeId },
     /// A peer has answered this node's question for its time.
     Clock(ClockReading),
+}
+
+impl PeerInput {
+    /// Returns the input for a message that this node has made about the peer `from`.
+    pub fn on_behalf_of(from: NodeId, message: Message) -> Self {
+        Self::Message { from, message, bytes: None, priority: Priority::Foreground }
+    }
 }
 
 #[derive(Clone)]
@@ -90,7 +99,7 @@ async fn serve_peer(
     if let Err(HandshakeError::CallerNameInUse { node, .. }) = &result {
         drop(inbox.peer_inputs.send(PeerInput::Contested { node: *node }).await);
     }
-    let (caller, mut reader, writer) = result?;
+    let (caller, reader, writer) = result?;
     if caller.intent == Intent::Inquiry {
         answer_inquiry(&caller, (reader, writer), inbox).await;
         return Ok(());
@@ -100,16 +109,15 @@ async fn serve_peer(
     let too_many = |_| HandshakeError::TooManyUnknown { max: UNKNOWN_CALLERS_MAX };
     let unknown_permit = inbox.roster.reserve_for_unknown(from).map_err(too_many)?;
     tracing::info!(peer, from = %address, "peer connected");
-    reader.payload_max = cartwheel_wire::limits::MESSAGE_BYTES_MAX;
     let connected = caller.boot.map(|boot| inbox.credentials.callers.open_connection(from, boot));
     let callee = caller.callee;
     let reason = match inbox.peer_inputs.send(PeerInput::Caller { caller, ip: address.ip() }).await {
-        Ok(()) => read_messages(&mut reader, (from, connected.as_ref()), callee, inbox, unknown_permit).await,
+        Ok(()) => read_messages((reader, writer), (from, connected.as_ref()), callee, inbox, unknown_permit)
+            .await
+            .map_or_else(|error| error.to_string(), str::to_owned),
         Err(_) => STOPPING.to_owned(),
     };
     tracing::info!(peer, from = %address, reason, "peer disconnected");
-    // The writing half must live until here, because dropping it closes the connection.
-    drop(writer);
     Ok(())
 }
 
@@ -126,6 +134,7 @@ async fn answer_inquiry(caller: &Caller, connection: Connection, inbox: &Inbox) 
 type Handshake = (Caller, FrameReader<ReadHalf<Stream>>, WriteHalf<Stream>);
 
 async fn handshake(stream: TcpStream, inbox: &Inbox) -> Result<Handshake, HandshakeError> {
+    stream.set_nodelay(true).map_err(FrameError::Io)?;
     let (stream, proof) = inbox.credentials.tls.accept(stream).await.map_err(HandshakeError::Tls)?;
     let (reader, mut writer) = tokio::io::split(stream);
     let mut reader = FrameReader::new(reader, HELLO_BYTES_MAX);
@@ -136,42 +145,48 @@ async fn handshake(stream: TcpStream, inbox: &Inbox) -> Result<Handshake, Handsh
 const STOPPING: &str = "this node is stopping";
 
 /// Returns the reason why the connection ended.
-async fn read_messages<R: tokio::io::AsyncRead + Unpin>(
-    reader: &mut FrameReader<R>,
+async fn read_messages(
+    (reader, mut writer): Connection,
     (from, connected): (NodeId, Option<&CallerConnection>),
     callee: Callee,
     inbox: &Inbox,
     mut unknown_permit: Option<OwnedSemaphorePermit>,
-) -> String {
-    let mut amendments = AmendmentReader::default();
+) -> Result<&'static str, FrameError> {
+    let (mut reader, buffer) = reader.into_parts();
+    let mut receiver = Receiver::with_buffer(buffer);
+    let clock = Clock::start();
+    let mut inputs = Vec::new();
+    let mut acknowledgement = BytesMut::new();
     loop {
-        let payload = match reader.next().await {
-            Ok(Some(payload)) => payload,
-            Ok(None) => return "closed".to_owned(),
-            Err(error) => return error.to_string(),
-        };
-        match amendments.decode_message(payload.clone()) {
-            Ok(message) if !callee.accepts(&message) => {}
-            Ok(message) => {
-                // The messages of one read have arrived at the same time.
-                if let Some(connected) = connected.filter(|_| reader.take_has_received()) {
-                    connected.record_message();
-                }
-                // If the cluster now knows the node, make room for another unknown node.
-                unknown_permit = unknown_permit.filter(|_| !inbox.roster.knows(from));
-                let bytes = Some(payload).filter(|payload| !is_amendment(payload));
-                let input = PeerInput::Message { from, message, bytes };
-                if inbox.peer_inputs.send(input).await.is_err() {
-                    return STOPPING.to_owned();
+        while let Some(Received { message, encoding, priority, .. }) = receiver.next_message()? {
+            match message {
+                Ok(message) if !callee.accepts(&message) => {}
+                Ok(message) => inputs.push(PeerInput::Message { from, message, bytes: encoding, priority }),
+                // Messages may get lost anyway.
+                Err(error) => {
+                    tracing::warn!(node = %from, %error, "skipped a message that this release cannot decode");
                 }
             }
-            // On a new connection, the peer sends each large value whole first.
-            Err(error @ DecodeError::NoBase) => return error.to_string(),
-            // A newer peer may send messages that this version does not know. Messages may get lost anyway, so skip
-            // this one.
-            Err(error) => {
-                tracing::warn!(node = %from, %error, "skipped a message that this release cannot decode");
+        }
+        let report = receiver.report(clock.monotonic(tokio::time::Instant::now()));
+        inputs.extend(report.filter(|it| callee.accepts(it)).map(|it| PeerInput::on_behalf_of(from, it)));
+        receiver.acknowledge(&mut acknowledgement);
+        if !acknowledgement.is_empty() {
+            writer.write_all_buf(&mut acknowledgement).await?;
+            writer.flush().await?;
+        }
+        if !inputs.is_empty() {
+            connected.inspect(|connected| connected.record_message());
+            // If the cluster now knows the node, make room for another unknown node.
+            unknown_permit = unknown_permit.filter(|_| !inbox.roster.knows(from));
+        }
+        for input in inputs.drain(..) {
+            if inbox.peer_inputs.send(input).await.is_err() {
+                return Ok(STOPPING);
             }
+        }
+        if reader.read_buf(receiver.buffer()).await? == 0 {
+            return Ok("closed");
         }
     }
 }

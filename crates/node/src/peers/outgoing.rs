@@ -1,52 +1,38 @@
-//! Implements the outgoing connection to one peer. The node opens it for the first message. If it breaks, the node
-//! opens it again for the next message.
+//! Drives the [`Sender`] of the link to one peer: connects when it says so, and moves its bytes.
 //!
-//! Messages may get lost, so no task ever waits for a peer. The queue of each peer is limited, and the node counts the
-//! messages that it drops (`queue`).
-
-mod queue;
+//! Messages may get lost, so no task ever waits for a peer.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::BytesMut;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::Message;
 use cartwheel_core::message::MembershipMessage;
-use cartwheel_wire::AmendmentWriter;
-use queue::Queue;
-use tokio::io::{AsyncWrite, AsyncWriteExt};
-use tokio::net::TcpStream;
+use cartwheel_core::time::Instant;
+use cartwheel_link::{DropCause, Event, Limits, Priority, Sender};
+use cartwheel_wire::limits::MESSAGE_BYTES_MAX;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{Notify, mpsc};
-use tokio::time::timeout;
+use tokio::time::sleep_until;
 
 use crate::config::endpoint::Endpoint;
 use crate::peers::clocks::ClockReport;
-use crate::peers::frame::{self, FrameReader};
-use crate::peers::handshake::{AMENDMENTS_VERSION, Credentials, HELLO_BYTES_MAX, HandshakeError, Intent};
+use crate::peers::dial::{self, Connection, with_timeout};
+use crate::peers::frame::FrameError;
+use crate::peers::handshake::{Credentials, HandshakeError, Intent};
 use crate::peers::listener::PeerInput;
 use crate::planted_bugs::PlantedBug;
-use crate::runtime::jittered;
+use crate::runtime::{self, Clock};
 use crate::sync::lock;
-use crate::tls::Stream;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
-/// The time after which the node tries a second address while the first one does not answer.
-const HEAD_START: Duration = Duration::from_millis(250);
-/// A connection is broken if the peer accepts no data for this long.
+/// A connection is broken if its socket accepts no data for this long. Peers of earlier releases send no acknowledgements.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
-pub(crate) const BACKOFF_MIN: Duration = Duration::from_millis(50);
-pub(crate) const BACKOFF_MAX: Duration = Duration::from_secs(2);
-/// The maximum number of messages written before a flush, and the number of bytes after which no more messages are
-/// added.
-const BATCH_MAX: usize = 64;
-const BATCH_BYTES: usize = 1 << 20;
 
 #[derive(Debug)]
 pub(crate) struct Peer {
@@ -56,12 +42,11 @@ pub(crate) struct Peer {
     /// addresses of a cluster have changed at once, no member can report the new ones.
     pub configured: Option<Endpoint>,
     last_call_from: Mutex<Option<IpAddr>>,
-    queue: Mutex<Queue>,
-    queue_max: usize,
-    message_queued: Notify,
+    link: Mutex<Link>,
+    own_clock: Clock,
+    /// Wakes the task when the sender may have something new to do.
+    has_work: Notify,
     reconnect_requested: Notify,
-    peer_returned: Notify,
-    is_connected: AtomicBool,
     clock_doubted: Notify,
     clock: Mutex<Option<ClockReport>>,
     pub connects: AtomicU64,
@@ -70,19 +55,31 @@ pub(crate) struct Peer {
     pub planted_bug: Option<PlantedBug>,
 }
 
+#[derive(Debug)]
+struct Link {
+    sender: Sender,
+    dropped: BTreeMap<&'static str, u64>,
+    /// The messages for this node's core.
+    reports: Vec<Message>,
+}
+
 impl Peer {
     pub fn new(name: String, address: Endpoint, queue_max: usize) -> Self {
+        let mut limits = Limits::default();
+        limits.messages_max = queue_max;
         Self {
             name,
             address: Mutex::new(address),
             configured: None,
             last_call_from: Mutex::default(),
-            queue: Mutex::default(),
-            queue_max,
-            message_queued: Notify::new(),
+            link: Mutex::new(Link {
+                sender: Sender::new(limits),
+                dropped: BTreeMap::new(),
+                reports: Vec::new(),
+            }),
+            own_clock: Clock::start(),
+            has_work: Notify::new(),
             reconnect_requested: Notify::new(),
-            peer_returned: Notify::new(),
-            is_connected: AtomicBool::default(),
             clock_doubted: Notify::new(),
             clock: Mutex::default(),
             connects: AtomicU64::default(),
@@ -92,25 +89,56 @@ impl Peer {
     }
 
     /// If the queue is full, it drops a message, which can be this one.
-    pub fn send(&self, message: Message) {
-        self.queue().push(message, self.queue_max);
-        self.message_queued.notify_one();
+    pub fn send(&self, message: Message, priority: Priority) {
+        self.with_sender(|sender| sender.push(message, priority));
+        self.has_work.notify_one();
     }
 
-    fn queue(&self) -> MutexGuard<'_, Queue> {
-        lock(&self.queue)
+    /// Records a message of the peer's background work.
+    pub fn on_background_request(&self, message: &Message) {
+        self.with_sender(|sender| sender.on_background_request(message));
+    }
+
+    fn with_sender<R>(&self, act: impl FnOnce(&mut Sender) -> R) -> R {
+        let mut link = lock(&self.link);
+        let result = act(&mut link.sender);
+        while let Some(event) = link.sender.poll_event() {
+            match event {
+                Event::Report(report) => link.reports.push(Message::Link(report)),
+                Event::Dropped { kind, cause, .. } => {
+                    if let DropCause::TooLarge { bytes } = cause {
+                        let max = MESSAGE_BYTES_MAX;
+                        tracing::error!(peer = self.name, bytes, max, "message too large; not sent");
+                    }
+                    if cause.is_loss() {
+                        *link.dropped.entry(kind).or_default() += 1;
+                    }
+                }
+            }
+        }
+        result
+    }
+
+    fn now(&self) -> Instant {
+        self.own_clock.monotonic(tokio::time::Instant::now())
     }
 
     /// Returns the number of dropped messages of each kind. Messages are dropped if the queue is full, if the peer cannot
     /// be reached, or if they are too large.
     pub fn dropped(&self) -> BTreeMap<&'static str, u64> {
-        self.queue().dropped.clone()
+        lock(&self.link).dropped.clone()
     }
 
-    /// Closes the current connection, if any, and opens another one. Call this when the peer does not answer: after a
-    /// network partition the old connection can stay open but silent until TCP sends again.
-    pub fn reconnect(&self) {
+    /// Closes the current connection, if any, and opens another one.
+    fn reconnect(&self) {
         self.reconnect_requested.notify_waiters();
+    }
+
+    /// Records that the core suspects the peer.
+    pub fn on_suspected(&self) {
+        if self.with_sender(|sender| sender.is_stalled_if_suspected(self.now())) {
+            self.reconnect();
+        }
     }
 
     /// Records that the peer has connected to this node from `ip`, and retries at once, because the peer can be reached
@@ -124,18 +152,19 @@ impl Peer {
 
     /// Returns the address from which the peer has last connected, if its reported address is a name. For a while, DNS can
     /// return the previous address of a container that was restarted.
-    fn address_of_last_call(&self, reported: &Endpoint) -> Option<Endpoint> {
+    pub(super) fn address_of_last_call(&self, reported: &Endpoint) -> Option<Endpoint> {
         let ip = *lock(&self.last_call_from);
         ip.filter(|_| reported.ip().is_none()).map(|ip| SocketAddr::new(ip, reported.port()).into())
     }
 
-    /// Ends the current pause between two connection attempts, or else the next one. Call this when the peer has connected
-    /// to this node or has answered again.
-    ///
-    /// Otherwise messages to a peer that has come back would wait for the rest of the pause, and fallbacks would
-    /// replace it for as long.
+    /// Ends the pause between two connection attempts. Call this when the peer has connected to this node or has answered again.
     pub fn retry_now(&self) {
-        self.peer_returned.notify_one();
+        self.with_sender(Sender::on_peer_returned);
+        self.has_work.notify_one();
+    }
+
+    pub(super) fn handshake_timeout(&self) -> Duration {
+        self.with_sender(|sender| sender.silence_max(self.now()))
     }
 
     pub fn address(&self) -> Endpoint {
@@ -155,17 +184,12 @@ impl Peer {
     /// Drops all queued messages and the connection, because the peer has left the cluster for ever. If the peer
     /// connects again, this node tells it so.
     pub fn disconnect(&self) {
-        self.drop_queue();
+        self.with_sender(Sender::clear);
         self.reconnect();
     }
 
-    /// By the time that the peer can be reached again, no request waits for replies to the queued messages any more.
-    fn drop_queue(&self) {
-        self.queue().clear();
-    }
-
     pub fn is_connected(&self) -> bool {
-        self.is_connected.load(Ordering::Relaxed)
+        self.with_sender(|sender| sender.is_connected())
     }
 
     /// Has the peer's clock measured again at once.
@@ -187,34 +211,24 @@ impl Peer {
     }
 
     pub fn queued(&self) -> usize {
-        self.queue().len()
+        self.with_sender(|sender| sender.queued())
     }
 
-    async fn wait_for_message(&self) {
-        while self.queued() == 0 {
-            self.message_queued.notified().await;
-        }
-    }
-
-    /// Waits for about `backoff`, or until the peer is known to have come back. It returns the backoff for the next
-    /// pause.
-    pub async fn pause(&self, backoff: Duration) -> Duration {
-        tokio::select! {
-            biased; // The peer may be known to be back already.
-            () = self.peer_returned.notified() => BACKOFF_MIN,
-            () = tokio::time::sleep(jittered(backoff)) => (backoff * 2).min(BACKOFF_MAX),
-        }
-    }
-
-    fn take_batch(&self, out: &mut BytesMut, amendments: &mut Option<AmendmentWriter>) -> usize {
-        for taken in 0..BATCH_MAX {
-            let Some(message) = self.queue().pop() else { return taken };
-            write_message(out, &message, self, amendments);
-            if out.len() >= BATCH_BYTES {
-                return taken + 1;
+    async fn wait_until_connection_is_due(&self) {
+        loop {
+            match self.with_sender(|sender| sender.connect_at()) {
+                Some(at) if at <= self.now() => return,
+                Some(at) => _ = tokio::time::timeout(at.since(self.now()), self.has_work.notified()).await,
+                None => self.has_work.notified().await,
             }
         }
-        BATCH_MAX
+    }
+
+    /// A report is dropped if the core is far behind. Waiting for it would stop the link, and the next report follows soon.
+    fn pass_reports(&self, peer_inputs: &mpsc::Sender<PeerInput>) {
+        for message in lock(&self.link).reports.drain(..) {
+            _ = peer_inputs.try_send(PeerInput::on_behalf_of(NodeId::from_name(&self.name), message));
+        }
     }
 }
 
@@ -224,193 +238,126 @@ pub(crate) async fn run(
     credentials: Arc<Credentials>,
     peer_inputs: mpsc::Sender<PeerInput>,
 ) {
-    let mut backoff = BACKOFF_MIN;
     let mut last_failure = String::new();
     loop {
-        peer.wait_for_message().await;
-        let reason = match connect(&peer, &credentials, Intent::Messages).await {
+        peer.wait_until_connection_is_due().await;
+        peer.with_sender(Sender::on_connecting);
+        let reason = match dial::connect(&peer, &credentials, Intent::Messages).await {
             Ok((connection, version)) => {
                 tracing::info!(peer = peer.name, address = %peer.address(), "connected");
                 peer.connects.fetch_add(1, Ordering::Relaxed);
                 peer.has_failed.store(false, Ordering::Relaxed);
-                (backoff, last_failure) = (BACKOFF_MIN, String::new());
-                peer.is_connected.store(true, Ordering::Relaxed);
+                last_failure.clear();
+                peer.with_sender(|sender| sender.on_connected(peer.now(), version));
                 // A peer that has come back may have another clock.
                 peer.doubt_clock();
-                let reason = tokio::select! {
-                    biased; // Write nothing more to a connection that is to be replaced.
-                    () = peer.reconnect_requested.notified() => HandshakeError::Abandoned,
-                    reason = send_messages(&peer, connection, version) => reason,
-                };
-                peer.is_connected.store(false, Ordering::Relaxed);
-                reason
+                use_connection(&peer, connection, &peer_inputs).await
             }
-            Err(error) => {
-                peer.drop_queue();
-                if let HandshakeError::OwnNameInUse { occupied, .. } = error {
-                    let (from, message) =
-                        (NodeId::from_name(&peer.name), MembershipMessage::Occupied(occupied));
-                    let message = Message::Membership(message);
-                    drop(peer_inputs.send(PeerInput::Message { from, message, bytes: None }).await);
-                }
-                if peer.planted_bug == Some(PlantedBug::RefusedPeerForgotten) && error.is_refused_connection()
-                {
-                    return;
-                }
-                error
-            }
+            Err(error) => error,
         };
+        peer.with_sender(|sender| sender.on_failed(peer.now(), u64::from_le_bytes(runtime::random())));
         peer.has_failed.store(true, Ordering::Relaxed);
+        if let HandshakeError::OwnNameInUse { occupied, .. } = reason {
+            let message = Message::Membership(MembershipMessage::Occupied(occupied));
+            drop(peer_inputs.send(PeerInput::on_behalf_of(NodeId::from_name(&peer.name), message)).await);
+        }
+        if peer.planted_bug == Some(PlantedBug::RefusedPeerForgotten) && reason.is_refused_connection() {
+            return;
+        }
         // Log a repeated failure only once, because a peer may be down for days.
         let failure = reason.to_string();
         if failure != last_failure {
             tracing::warn!(peer = peer.name, address = %peer.address(), error = failure, "no connection; trying again");
             last_failure = failure;
         }
-        backoff = peer.pause(backoff).await;
     }
-}
-
-pub(crate) type Connection = (FrameReader<tokio::io::ReadHalf<Stream>>, tokio::io::WriteHalf<Stream>);
-
-/// Connects to the address that the peer has reported, or else to the one from which it has last connected, or else to the
-/// one in the configuration. In all cases the handshake checks that the right node answers. The function also returns the
-/// version of the protocol.
-pub(crate) async fn connect(
-    peer: &Peer,
-    credentials: &Credentials,
-    intent: Intent,
-) -> Result<(Connection, u32), HandshakeError> {
-    let reported = peer.address();
-    match connect_to_first(&reported, peer.address_of_last_call(&reported), peer, credentials, intent).await {
-        Ok(connection) => Ok(connection),
-        Err(error) => match peer.configured.as_ref().filter(|configured| **configured != reported) {
-            Some(configured) => connect_to(configured, peer, credentials, intent).await.map_err(|_| error),
-            None => Err(error),
-        },
-    }
-}
-
-/// Connects to the `preferred` address, or to `other` if `preferred` fails or has not answered after [`HEAD_START`].
-async fn connect_to_first(
-    preferred: &Endpoint,
-    other: Option<Endpoint>,
-    peer: &Peer,
-    credentials: &Credentials,
-    intent: Intent,
-) -> Result<(Connection, u32), HandshakeError> {
-    let first = connect_to(preferred, peer, credentials, intent);
-    let Some(other) = other else { return first.await };
-    let second = async {
-        tokio::time::sleep(HEAD_START).await;
-        connect_to(&other, peer, credentials, intent).await
-    };
-    let (mut first, mut second) = (pin!(first), pin!(second));
-    tokio::select! {
-        result = &mut first => match result {
-            Ok(connection) => Ok(connection),
-            Err(error) => second.await.map_err(|_| error),
-        },
-        Ok(connection) = &mut second => Ok(connection),
-    }
-}
-
-async fn connect_to(
-    address: &Endpoint,
-    peer: &Peer,
-    credentials: &Credentials,
-    intent: Intent,
-) -> Result<(Connection, u32), HandshakeError> {
-    let stream =
-        with_timeout(CONNECT_TIMEOUT, "connecting", TcpStream::connect(address.host_and_port())).await?;
-    stream.set_nodelay(true).map_err(frame::FrameError::Io)?;
-    let handshake = async {
-        let stream = credentials.tls.connect(stream, &peer.name).await.map_err(HandshakeError::Tls)?;
-        let (reader, mut writer) = tokio::io::split(stream);
-        let mut reader = FrameReader::new(reader, HELLO_BYTES_MAX);
-        let version = credentials.call(&peer.name, intent, &mut reader, &mut writer).await?;
-        Ok(((reader, writer), version))
-    };
-    timeout(HANDSHAKE_TIMEOUT, handshake).await.map_err(|_| timeout_error("the handshake"))?
 }
 
 /// Returns the reason why the connection ended.
-async fn send_messages(peer: &Peer, (mut reader, mut writer): Connection, version: u32) -> HandshakeError {
-    let mut amendments = (version >= AMENDMENTS_VERSION).then(AmendmentWriter::default);
+async fn use_connection(
+    peer: &Peer,
+    connection: Connection,
+    peer_inputs: &mpsc::Sender<PeerInput>,
+) -> HandshakeError {
+    let (reader, writer) = connection;
+    let (reader, buffer) = reader.into_parts();
+    tokio::select! {
+        // Write nothing more to a connection that is to be replaced, and read the acknowledgements before missing them.
+        biased;
+        () = peer.reconnect_requested.notified() => HandshakeError::Abandoned,
+        Err(reason) = read_acknowledgements(peer, reader, buffer, peer_inputs) => reason,
+        () = wait_for_stall(peer) => HandshakeError::Stalled,
+        Err(error) = write_messages(peer, writer, peer_inputs) => error.into(),
+    }
+}
+
+async fn read_acknowledgements(
+    peer: &Peer,
+    mut reader: impl AsyncRead + Unpin,
+    mut buffer: BytesMut,
+    peer_inputs: &mpsc::Sender<PeerInput>,
+) -> Result<Infallible, HandshakeError> {
+    loop {
+        buffer.reserve(4 << 10);
+        if reader.read_buf(&mut buffer).await.map_err(FrameError::Io)? == 0 {
+            return Err(HandshakeError::Closed);
+        }
+        peer.with_sender(|sender| sender.on_bytes(peer.now(), &mut buffer)).map_err(FrameError::Link)?;
+        peer.pass_reports(peer_inputs);
+        peer.has_work.notify_one();
+    }
+}
+
+async fn wait_for_stall(peer: &Peer) {
+    while !peer.with_sender(|sender| sender.is_stalled(peer.now())) {
+        let at = peer.with_sender(|sender| sender.next_stall_check(peer.now()));
+        sleep_until(peer.own_clock.instant(at)).await;
+    }
+}
+
+async fn write_messages(
+    peer: &Peer,
+    mut writer: impl AsyncWrite + Unpin,
+    peer_inputs: &mpsc::Sender<PeerInput>,
+) -> Result<Infallible, FrameError> {
     let mut out = BytesMut::new();
     loop {
-        tokio::select! {
-            // The called side never sends anything after the handshake, so anything that arrives ends the connection.
-            heard = reader.next() => return match heard {
-                Err(error) => error.into(),
-                Ok(_) => HandshakeError::Closed,
-            },
-            () = peer.wait_for_message() => {}
+        while !peer.with_sender(|sender| sender.can_transmit()) {
+            peer.has_work.notified().await;
         }
-        let messages = peer.take_batch(&mut out, &mut amendments);
+        let mut messages = 0;
+        peer.with_sender(|sender| sender.transmit(peer.now(), &mut out, |_| messages += 1));
+        peer.pass_reports(peer_inputs);
         if peer.planted_bug == Some(PlantedBug::LoneFrameUnflushed) && messages == 1 {
             drop(writer.write_all(&out).await);
-            out.clear();
-            continue;
-        }
-        if let Err(error) = write(&mut writer, &out).await {
-            return error.into();
+        } else {
+            write(&mut writer, &out).await?;
         }
         out.clear();
     }
 }
 
-/// Fails if the peer accepts no data for [`WRITE_TIMEOUT`]. A large message may take longer than that on a slow link.
-async fn write<W: AsyncWrite + Unpin>(writer: &mut W, mut out: &[u8]) -> Result<(), frame::FrameError> {
+/// Fails if the peer accepts no data for [`WRITE_TIMEOUT`]. All of `out` may take longer than that on a slow link.
+async fn write<W: AsyncWrite + Unpin>(writer: &mut W, mut out: &[u8]) -> Result<(), FrameError> {
     while !out.is_empty() {
         let written = with_timeout(WRITE_TIMEOUT, "writing", writer.write(out)).await?;
         if written == 0 {
-            return Err(frame::FrameError::Io(io::ErrorKind::WriteZero.into()));
+            return Err(FrameError::Io(io::ErrorKind::WriteZero.into()));
         }
         out = &out[written..];
     }
     with_timeout(WRITE_TIMEOUT, "writing", writer.flush()).await
 }
 
-/// Drops the message if it is too large, because the peer would close the connection.
-fn write_message(
-    out: &mut BytesMut,
-    message: &Message,
-    peer: &Peer,
-    amendments: &mut Option<AmendmentWriter>,
-) {
-    let max = cartwheel_wire::limits::MESSAGE_BYTES_MAX;
-    let bytes = frame::put(out, max, |out| match amendments {
-        Some(amendments) => amendments.put_message(out, message),
-        None => cartwheel_wire::put_message(out, message),
-    });
-    if bytes > max {
-        // The peer never gets the bases in this message.
-        *amendments = amendments.take().map(|_| AmendmentWriter::default());
-        tracing::error!(peer = peer.name, bytes, max, "message too large; not sent");
-        peer.queue().count(message);
-    }
-}
-
-async fn with_timeout<T>(
-    limit: Duration,
-    what: &'static str,
-    work: impl Future<Output = io::Result<T>>,
-) -> Result<T, frame::FrameError> {
-    Ok(timeout(limit, work).await.map_err(|_| timeout_error(what))??)
-}
-
-fn timeout_error(what: &str) -> frame::FrameError {
-    frame::FrameError::Io(io::Error::new(io::ErrorKind::TimedOut, format!("{what} took too long")))
-}
-
 #[cfg(test)]
 mod tests {
     use cartwheel_core::message::LivenessMessage;
-    use tokio::io::AsyncReadExt;
-    use tokio::net::TcpListener;
+    use tokio::net::{TcpListener, TcpStream};
+    use tokio::time::timeout;
 
     use super::*;
+    use crate::peers::frame::FrameReader;
+    use crate::peers::handshake::HELLO_BYTES_MAX;
     use crate::tls::Proof;
 
     const PING: Message = Message::Liveness(LivenessMessage::Ping);
@@ -435,7 +382,7 @@ mod tests {
         let peer = Arc::new(Peer::new("n2".to_owned(), address.into(), 10));
         let running = tokio::spawn(run(Arc::clone(&peer), credentials("n1"), mpsc::channel(1).0));
 
-        peer.send(PING);
+        peer.send(PING, Priority::Foreground);
         let (message, connection) = accept_message(&listener).await;
         assert_eq!(message, PING);
         drop(connection);
@@ -443,7 +390,7 @@ mod tests {
         // The node may not have noticed yet that the connection is closed. Repeat the message until it arrives on a new
         // one.
         let silent = loop {
-            peer.send(PING);
+            peer.send(PING, Priority::Foreground);
             if let Ok((message, connection)) =
                 timeout(Duration::from_millis(100), accept_message(&listener)).await
             {
@@ -451,8 +398,11 @@ mod tests {
                 break connection;
             }
         };
-        peer.reconnect();
-        peer.send(PING);
+        // Nothing is acknowledged on this connection.
+        while peer.is_connected() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        peer.send(PING, Priority::Foreground);
         let (message, _connection) =
             timeout(Duration::from_secs(10), accept_message(&listener)).await.expect("a connection");
         assert_eq!(message, PING);
@@ -461,7 +411,7 @@ mod tests {
 
         let new_listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         peer.set_address(new_listener.local_addr().expect("an address").into());
-        peer.send(PING);
+        peer.send(PING, Priority::Foreground);
         let (message, _connection) =
             timeout(Duration::from_secs(10), accept_message(&new_listener)).await.expect("a connection");
         assert_eq!(message, PING);
@@ -494,22 +444,10 @@ mod tests {
         let peer = Arc::new(Peer::new("n2".to_owned(), address, 10));
         let running = tokio::spawn(run(Arc::clone(&peer), credentials("n1"), mpsc::channel(1).0));
         peer.on_call(ip);
-        peer.send(PING);
+        peer.send(PING, Priority::Foreground);
         let (message, _connection) =
             timeout(Duration::from_secs(10), accept_message(&listener)).await.expect("a connection");
         assert_eq!(message, PING);
         running.abort();
-    }
-
-    #[tokio::test]
-    async fn a_peer_that_has_come_back_ends_the_backoff() {
-        let peer = Peer::new("n2".to_owned(), std::net::SocketAddr::from(([127, 0, 0, 1], 1)).into(), 2);
-        assert_eq!(peer.pause(BACKOFF_MIN).await, BACKOFF_MIN * 2, "the backoff doubles after a full pause");
-        peer.retry_now();
-        assert_eq!(
-            peer.pause(BACKOFF_MAX).await,
-            BACKOFF_MIN,
-            "the pause ends early, and the backoff is reset"
-        );
     }
 }

@@ -51,7 +51,7 @@ pub(crate) fn start_store(
 async fn work(worker: Worker, mut notifications: watch::Receiver<()>) {
     while notifications.changed().await.is_ok() {
         loop {
-            tokio::time::sleep(super::jittered(STEP_MAX)).await;
+            tokio::time::sleep(jittered(STEP_MAX)).await;
             match worker.step() {
                 Step::Done => {}
                 Step::Idle => break,
@@ -59,6 +59,12 @@ async fn work(worker: Worker, mut notifications: watch::Receiver<()>) {
             }
         }
     }
+}
+
+/// Returns a random duration between half of `span` and all of it.
+fn jittered(span: Duration) -> Duration {
+    let share = u32::from(u16::from_le_bytes(super::random()));
+    span / 2 + span / 2 * share / u32::from(u16::MAX)
 }
 
 /// Returns a unique random number. It requests each number separately: remembered numbers would pass from one

@@ -49,8 +49,10 @@ impl Standstills {
     ) -> Option<Step> {
         self.note_running(now);
         let waited = now.duration_since(received_at);
-        // Timeouts have no finer unit.
-        if waited >= Duration::from_millis(1) {
+        // Timeouts have no finer unit than a millisecond. Only a request without one gets more time for a large value, so an ordinary
+        // wait must not give it one.
+        let notable = if step.timeout.is_some() { Duration::from_millis(1) } else { STANDSTILL_MIN };
+        if waited >= notable.min(self.request_timeout) {
             step.timeout = Some(step.timeout.unwrap_or(self.request_timeout).checked_sub(waited)?);
         }
         let is_harmless = matches!(step.op, ClientOp::Get(_)) && !step.is_get_for_write;

@@ -55,6 +55,9 @@ pub struct Cause {
     /// The scenario has `disk.slow`, which no other run takes away.
     #[serde(skip)]
     has_slow_disks: bool,
+    /// The scenario has `network.connections`, which loses no single message at random.
+    #[serde(skip)]
+    has_connections: bool,
     #[serde(skip)]
     pub(crate) mechanism: Mechanism,
 }
@@ -208,7 +211,9 @@ impl Cause {
         let violation @ &Violation { kind, exemption, .. } = &trail.violation;
         let mechanism = Mechanism { kind, exemption, steps: BTreeSet::new() };
         let has_slow_disks = !trail.slow_disks.is_empty();
-        let mut cause = Self { key: trail.key_name(), mechanism, has_slow_disks, ..Self::default() };
+        let has_connections = trail.has_connections;
+        let mut cause =
+            Self { key: trail.key_name(), mechanism, has_slow_disks, has_connections, ..Self::default() };
         let is_whole = rule(kind)(trail, violation, &mut cause).is_some() && !cause.stops_short;
         if cause.sentences.is_empty() {
             cause.add(trail.nearest(violation), &trail.summary);

@@ -23,6 +23,7 @@ mod handoff;
 mod hints;
 mod hints_suffice;
 pub(crate) mod ledger;
+pub mod links;
 mod listing;
 mod losses;
 mod no_undo;

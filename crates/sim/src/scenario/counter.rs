@@ -156,6 +156,10 @@ pub enum Counter {
     Cancellations,
     /// A disk or a response showed a write as expired. Each write counts once.
     ValuesExpired,
+    /// A connection between two nodes has broken, or its sender has given it up.
+    ConnectionsClosed,
+    /// The queue for a peer has dropped a message, because it was full.
+    QueueOverflows,
 }
 
 impl Counter {

@@ -3,7 +3,10 @@
 use cartwheel_core::internal::{Limits, ReapLimits};
 use serde::{Deserialize, Serialize};
 
-use super::{LeaderReads, PlantedBug, RateChange, Replication, RequestFile, Routing, SlowDisk, Span};
+use super::{
+    FurtherNetworkKeys, LeaderReads, PlantedBug, RateChange, Replication, RequestFile, Routing, SlowDisk,
+    Span,
+};
 #[cfg(doc)]
 use crate::ScenarioFile;
 
@@ -18,6 +21,8 @@ pub struct FurtherKeys {
     pub workload: FurtherWorkloadKeys,
     /// These settings apply to single disks.
     pub disk: FurtherDiskKeys,
+    /// These settings apply to all links between nodes.
+    pub network: FurtherNetworkKeys,
     /// [`ScenarioFile::with_bug`] sets this for a bug that is no `Flaw`.
     #[serde(skip)]
     pub(crate) bug: Option<PlantedBug>,
@@ -148,5 +153,11 @@ impl FurtherKeys {
         ("workload", "rate_changes"),
         ("workload", "file"),
         ("disk", "slow"),
+        ("network", "connections"),
+        ("network", "connection_version"),
+        ("network", "reset"),
+        ("network", "peer_queue_max"),
+        ("network", "peer_queue_bytes_max"),
+        ("network", "small_message_bytes_max"),
     ];
 }

@@ -103,6 +103,7 @@ impl Scenario {
             ("cluster.siblings_bytes_max", cluster.siblings_bytes_max.is_some()),
             ("cluster.storage_wait_max", is_on(further.storage_wait_max)),
             ("cluster.careful_operators", further.careful_operators == Some(true)),
+            ("network.connections", self.has_connections()),
             ("network.read", self.network.read.is_some()),
             ("network.response", self.network.response.is_some()),
             ("disk.device", self.disk.device.is_some()),

@@ -73,7 +73,10 @@ impl Scenario {
             .map_err(|mistake| ScenarioError::of_mistake(file, text, mistake))?;
         let origin = Origin::read(text, scenario.seed.unwrap_or(1));
         let scenario = Self { further, origin, ..scenario }.checked(file, text)?;
-        let checked = scenario.check_load().and_then(|()| scenario.check_leader());
+        let checked = scenario
+            .check_load()
+            .and_then(|()| scenario.check_leader())
+            .and_then(|()| scenario.check_connections());
         checked.map_err(|(key, message)| ScenarioError::at_key(file, text, key, message))?;
         Ok(scenario)
     }

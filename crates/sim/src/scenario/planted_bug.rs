@@ -16,12 +16,20 @@ pub enum PlantedBug {
     /// Nodes admit all work however long their disks' queues are, and answer each late replica with a fallback and a hint. After a
     /// short stall, that extra work keeps all replicas late (Cartwheel's own release a55af26b).
     OverloadFeedsItself,
+    /// A link sends each message in one piece, so small ones wait behind a large one (Cartwheel's own release 803ff86f).
+    LargeValueBlocksLink,
+    /// The queue of a link charges each change of a large set as the whole set, and overflows (Cartwheel's own release 803ff86f).
+    DeltasFillQueue,
 }
 
 impl PlantedBug {
     /// Returns the bugs that `cartwheel museum` shows.
     pub fn shown() -> impl Iterator<Item = Self> {
-        Flaw::ALL.iter().copied().map(Self::Core).chain([Self::OverloadFeedsItself])
+        Flaw::ALL.iter().copied().map(Self::Core).chain([
+            Self::OverloadFeedsItself,
+            Self::LargeValueBlocksLink,
+            Self::DeltasFillQueue,
+        ])
     }
 
     /// Returns the name on the command line and in scenario files.
@@ -29,6 +37,8 @@ impl PlantedBug {
         match self {
             Self::Core(flaw) => flaw.name(),
             Self::OverloadFeedsItself => "overload-feeds-itself",
+            Self::LargeValueBlocksLink => "large-value-blocks-link",
+            Self::DeltasFillQueue => "deltas-fill-queue",
         }
     }
 }

@@ -37,16 +37,17 @@ pub enum Promise {
     NewHomesWhole,
     Expires,
     Bounded,
+    LinksFlow,
 }
 
 impl Promise {
     /// All promises, in the order of their definition.
     pub const ALL: &'static [Self] = Self::VARIANTS;
 
-    /// Returns whether every run has this promise. `Merged` is only for data types, `NoUndo` for buckets with a single value, and
-    /// `Expires` for scenarios with expiry.
+    /// Returns whether every run has this promise. `Merged` is only for data types, `NoUndo` for buckets with a single value,
+    /// `Expires` for scenarios with expiry, and `LinksFlow` for those with connections.
     pub fn is_universal(self) -> bool {
-        !matches!(self, Self::Merged | Self::NoUndo | Self::Expires)
+        !matches!(self, Self::Merged | Self::NoUndo | Self::Expires | Self::LinksFlow)
     }
 
     /// Returns whether the promise applies to all keys of a bucket with `policy`. Otherwise, it has an exemption for the
@@ -90,6 +91,7 @@ impl Promise {
             Self::HintsSuffice => "needs plain writes, hints and `anti_entropy = false`",
             Self::NewHomesWhole => "no ring change moved a record",
             Self::Expires => "no value expired",
+            Self::LinksFlow => "needs `connections` with a limited bandwidth, or a full queue",
             Self::AtRest => "needs `rest`, and a cluster that converges",
         }
     }
@@ -135,6 +137,7 @@ impl Promise {
             }
             Self::NewHomesWhole => "Gets switched to a new home that lacks data of the old ones",
             Self::Expires => "A value expired too early or too late, or came back after it had expired",
+            Self::LinksFlow => "The link between two nodes held a message back, or dropped it, without need",
             Self::Bounded => "The metadata of a key grows with its use",
             Self::AtRest => "Nodes keep changing or sending data although there is nothing left to do",
         }

@@ -6,6 +6,7 @@
 
 mod buckets;
 mod cluster;
+mod connections;
 mod damage;
 mod expiry;
 mod faults;
@@ -83,6 +84,7 @@ fn with_long_or_large_key(seed: u64, mut scenario: Scenario) -> Scenario {
     let streams = Streams::new(seed);
     small_limits::draw_hot_key(&mut streams.of_swarm_subject(21), &mut scenario);
     small_limits::draw_large_values(&mut streams.of_swarm_subject(22), &mut scenario);
+    connections::draw(&mut streams.of_swarm_subject(23), &mut scenario);
     scenario
 }
 

@@ -23,7 +23,7 @@ use crate::node_index::NodeIndex;
 ///
 /// - `Deliver` loses the message if its receiver is down.
 /// - `Synced` makes the updates durable that were applied before the sync began, unless the sync fails.
-/// - `Timer` means only that a timeout may be due.
+/// - `Timer` and `Link` mean only that something may be due.
 /// - A `Response` without a result means that the connection broke.
 /// - `Visit` begins nothing after the first phase. `BeginListing` recurs until then, each time on the next node.
 /// - `ClientCrash` has no effect after the response. On `ClientRestart`, the client repeats its request.
@@ -37,6 +37,7 @@ use crate::node_index::NodeIndex;
 #[derive(Debug)]
 pub(crate) enum Event {
     Deliver { from: NodeIndex, to: NodeIndex, traffic: Traffic, message: Message },
+    Link { from: NodeIndex, to: NodeIndex },
     Storage { node: NodeIndex, start: u32, request: StorageRequest },
     Synced { node: NodeIndex, start: u32 },
     CancelUpdate { node: NodeIndex, start: u32, ticket: Ticket },

@@ -3,8 +3,9 @@
 pub(crate) mod message_role;
 mod outages;
 mod pending_requests;
+mod segments;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_core::internal::Message;
 use cartwheel_core::message::ReplicaMessage;
@@ -12,9 +13,10 @@ use cartwheel_core::message::ReplicaMessage;
 use self::message_role::Role;
 use self::outages::LinkOutages;
 pub(super) use self::pending_requests::PendingRequests;
+pub(super) use self::segments::RETRANSMISSION_NS;
 use crate::explanation::trace::message_size;
 use crate::node_index::NodeIndex;
-use crate::scenario::{Latency, NetworkSpec, Sites};
+use crate::scenario::{Latency, NetworkSpec, Probability, Sites};
 use crate::simulator::agenda::event_seeds::{EventPlace, EventSeed, EventSeeds, Subject};
 use crate::simulator::streams::Streams;
 
@@ -33,6 +35,12 @@ pub struct Network {
     faults: BTreeMap<(NodeIndex, NodeIndex), Vec<LinkFault>>,
     /// The last time at which a fault of the link began or ended.
     changed_ns: BTreeMap<(NodeIndex, NodeIndex), u64>,
+    /// The links whose connections have not recovered from a fault yet.
+    disrupted: BTreeSet<(NodeIndex, NodeIndex)>,
+    /// A late segment holds up all later ones of its link, even after its fault has ended.
+    delayed_until_ns: BTreeMap<(NodeIndex, NodeIndex), u64>,
+    /// The probability that a write breaks its connection.
+    reset: Probability,
     /// Random loss, duplication, reordering and queueing have ended for good.
     is_healed: bool,
     pub outages: LinkOutages,
@@ -86,6 +94,9 @@ impl Network {
             free_at_ns: vec![0; nodes * nodes],
             faults: BTreeMap::new(),
             changed_ns: BTreeMap::new(),
+            disrupted: BTreeSet::new(),
+            delayed_until_ns: BTreeMap::new(),
+            reset: Probability::default(),
             is_healed: false,
             outages: LinkOutages::default(),
             sent: 0,
@@ -98,6 +109,11 @@ impl Network {
     /// A request must bear messages that are late by a twentieth of its time.
     pub fn with_request_timeout(mut self, timeout_ns: u64) -> Self {
         self.outages.late_ns = timeout_ns / 20;
+        self
+    }
+
+    pub fn with_resets(mut self, reset: Option<Probability>) -> Self {
+        self.reset = reset.unwrap_or_default();
         self
     }
 
@@ -249,7 +265,8 @@ impl Network {
     /// Returns the time since which the link `from` → `to` has had no faults, or `None` if it has one now.
     pub fn clear_since(&self, from: NodeIndex, to: NodeIndex) -> Option<u64> {
         let is_clear = !self.faults.contains_key(&(from, to));
-        is_clear.then(|| self.changed_ns.get(&(from, to)).copied().unwrap_or(0))
+        let flows_since = self.flows_since((from, to))?;
+        is_clear.then(|| self.changed_ns.get(&(from, to)).copied().unwrap_or(0).max(flows_since))
     }
 }
 
@@ -293,7 +310,7 @@ mod tests {
     use cartwheel_core::message::LivenessMessage;
 
     use super::*;
-    use crate::scenario::{Probability, Span};
+    use crate::scenario::Span;
 
     const A: NodeIndex = NodeIndex::new(0);
     const B: NodeIndex = NodeIndex::new(1);

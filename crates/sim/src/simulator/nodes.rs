@@ -7,6 +7,7 @@ mod device;
 pub(crate) mod disk;
 pub(super) mod disk_errors;
 mod driver;
+mod links;
 mod names;
 pub(crate) mod process;
 mod storage;
@@ -19,6 +20,7 @@ use cartwheel_core::internal::{Node, Outbox, StorageOp, StorageRequest};
 use cartwheel_core::ring::Ring;
 use cartwheel_core::version::Siblings;
 
+use self::links::Links;
 use self::names::Names;
 use self::process::Process;
 use super::agenda::{Agenda, Event};
@@ -33,6 +35,8 @@ pub(crate) struct Nodes {
     processes: Vec<Process>,
     pub rings: Rings,
     pub names: Names,
+    /// `None`: each message travels by itself.
+    pub links: Option<Links>,
     streams: Streams,
     /// All nodes share it, so that an input allocates nothing.
     outbox: Outbox,
@@ -50,6 +54,7 @@ impl Nodes {
             processes: NodeIndex::all((cluster.nodes + cluster.spares) as usize).map(process).collect(),
             rings: Rings::new(ring.with_founding_n(cluster.n), scenario.n_max()),
             names: Names::default(),
+            links: Links::of(scenario),
             streams,
             outbox: Outbox::new(),
             repairs_only_n_val: false,

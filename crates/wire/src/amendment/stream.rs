@@ -1,7 +1,7 @@
 //! Writes and reads the messages of one connection, or the inputs of one segment of a recording.
 //!
 //! Both ends keep the last large value of each key in a *slot*. The writer decides what the slots hold, so it knows which bases
-//! the reader has, and the reader never has to ask. Each amendment must be read, and in order.
+//! the reader has, and the reader never has to ask. Each amendment must be read, and those of one slot in order.
 
 use std::sync::Arc;
 
@@ -54,6 +54,17 @@ pub struct AmendmentWriter {
     /// An actor belongs to one key, and a clock never loses one. So any actor of a value's clock can find its slot.
     slots: LargeCache<Actor, (u64, Arc<DataType>)>,
     next_slot: u64,
+    /// The slots that the reader has yet to be told to free.
+    evicted: Vec<u64>,
+}
+
+/// The result of [`AmendmentWriter::plan`].
+#[derive(Clone, Debug, Default)]
+pub struct AmendmentPlan {
+    /// The estimated size of the values and differences.
+    pub bytes: u64,
+    /// The slots with the bases of the differences.
+    pub slots: Vec<u64>,
 }
 
 impl Default for AmendmentWriter {
@@ -65,7 +76,7 @@ impl Default for AmendmentWriter {
 impl AmendmentWriter {
     /// `bytes_max` must not exceed [`BASES_BYTES_MAX`].
     pub fn with_limit(bytes_max: u64) -> Self {
-        Self { slots: LargeCache::new(bytes_max), next_slot: 0 }
+        Self { slots: LargeCache::new(bytes_max), next_slot: 0, evicted: Vec::new() }
     }
 
     /// Returns the memory of the bases. Without any, the next amendment does not depend on earlier ones.
@@ -73,19 +84,60 @@ impl AmendmentWriter {
         self.slots.bytes()
     }
 
+    /// Makes the next amendments independent of all earlier ones.
+    pub fn forget_bases(&mut self) {
+        self.evicted.extend(self.slots.drain().map(|(slot, _)| slot));
+    }
+
+    /// Returns the state that `message` carries, if it is of a kind that can be an amendment.
+    pub fn state_of(message: &Message) -> Option<&Siblings> {
+        if let message_with!(state) = message { Some(state) } else { None }
+    }
+
     /// Checks whether [`put_message`](Self::put_message) writes an amendment.
     pub fn amends(message: &Message) -> bool {
         matches!(message, message_with!(state) if has_large_value(state))
     }
 
-    /// Appends the message to `out`. A message without large values has its ordinary encoding.
-    pub fn put_message(&mut self, out: &mut BytesMut, message: &Message) {
+    /// Returns what the large values of `message` would cost if it was written now.
+    pub fn plan(&mut self, message: &Message) -> AmendmentPlan {
+        let mut plan = AmendmentPlan::default();
+        let message_with!(state) = message else { return plan };
+        plan.bytes = state.value_bytes();
+        for (dot, value) in large_values(state) {
+            plan.bytes -= value.value_bytes();
+            let actor = self.actor_of_slot(dot, value);
+            match self.slots.get(&actor) {
+                Some((slot, base)) => {
+                    plan.bytes += value.differing_bytes(base);
+                    plan.slots.push(*slot);
+                }
+                None => plan.bytes += value.size_bytes(),
+            }
+        }
+        plan
+    }
+
+    /// Appends the message to `out`, and returns the slots that it fills. A message without large values has its ordinary encoding.
+    ///
+    /// The message may overtake amendments that are still on their way, unless they fill a slot of its [plan](Self::plan). `is_busy`
+    /// names their slots, which must not be freed yet.
+    pub fn put_message(
+        &mut self,
+        out: &mut BytesMut,
+        message: &Message,
+        is_busy: impl Fn(u64) -> bool,
+    ) -> Vec<u64> {
         if !Self::amends(message) {
-            return put_message(out, message);
+            put_message(out, message);
+            return Vec::new();
         }
         let mut rest = message.clone();
-        let values = if let message_with!(state) = &mut rest { self.take_values(state) } else { Vec::new() };
+        let message_with!(state) = &mut rest else { unreachable!("an amendment has a state") };
+        let values = self.take_values(state, is_busy);
+        let slots = values.iter().map(|value| value.slot).collect();
         put_amendment(out, encode_message(&rest), values);
+        slots
     }
 
     /// Returns `None` if the input has no large values.
@@ -93,20 +145,30 @@ impl AmendmentWriter {
         let mut rest =
             matches!(input, input_with!(state) if has_large_value(state)).then(|| input.clone())?;
         let input_with!(state) = &mut rest else { return None };
-        let (values, mut bytes) = (self.take_values(state), Vec::new());
+        let (values, mut bytes) = (self.take_values(state, |_| false), Vec::new());
         put_amendment(&mut bytes, encode_input(&rest).into(), values);
         Some(bytes)
     }
 
-    fn take_values(&mut self, state: &mut Siblings) -> Vec<proto::LargeValue> {
-        let values = large_values(state).map(|(dot, value)| self.encode_value(dot, value)).collect();
+    fn take_values(&mut self, state: &mut Siblings, is_busy: impl Fn(u64) -> bool) -> Vec<proto::LargeValue> {
+        let values =
+            large_values(state).map(|(dot, value)| self.encode_value(dot, value, &is_busy)).collect();
         *state = without_large_values(state);
         values
     }
 
-    fn encode_value(&mut self, dot: Dot, value: &Arc<DataType>) -> proto::LargeValue {
+    fn actor_of_slot(&mut self, dot: Dot, value: &DataType) -> Actor {
         let mut actors = value.clock().entries().iter().map(|dot| dot.actor);
-        let actor = actors.find(|actor| self.slots.get(actor).is_some()).unwrap_or(dot.actor);
+        actors.find(|actor| self.slots.get(actor).is_some()).unwrap_or(dot.actor)
+    }
+
+    fn encode_value(
+        &mut self,
+        dot: Dot,
+        value: &Arc<DataType>,
+        is_busy: impl Fn(u64) -> bool,
+    ) -> proto::LargeValue {
+        let actor = self.actor_of_slot(dot, value);
         let (slot, difference) = match self.slots.get(&actor) {
             Some((slot, base)) => (*slot, encode_difference(value, base)),
             None => {
@@ -115,11 +177,12 @@ impl AmendmentWriter {
             }
         };
         let evicted = self.slots.insert(actor, (slot, Arc::clone(value)), value.memory_bytes());
+        self.evicted.extend(evicted.into_iter().map(|(_, (slot, _))| slot));
         proto::LargeValue {
             dot: Some((&dot).into()),
             form: Some(difference.unwrap_or_else(|| large_value::Form::Whole(value.as_ref().into()))),
             slot,
-            free_slots: evicted.into_iter().map(|(_, (slot, _))| slot).collect(),
+            free_slots: self.evicted.extract_if(.., |slot| !is_busy(*slot)).collect(),
         }
     }
 }

@@ -1,9 +1,10 @@
 use std::sync::Arc;
+use std::time::Duration;
 
 use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::{LEAVES_PER_STEP, Leaf, TreeHash, TreeNode};
 use cartwheel_core::id::{NodeId, OpId, StoreId};
-use cartwheel_core::internal::{LeaseMessage, Message};
+use cartwheel_core::internal::{LeaseMessage, LinkMessage, Message};
 use cartwheel_core::membership::{BootConflict, BootId, ClusterDigest, StoreMark};
 use cartwheel_core::message::{
     AntiEntropyMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaError, ReplicaMessage,
@@ -15,11 +16,11 @@ use prost::Message as _;
 
 use super::{
     Result, checked_items, choice, decode_all, decode_list, encode_all, from_halves, narrow, out_of_range,
-    present, required, to_halves, unknown_code,
+    present, required, to_halves, to_nanos, unknown_code,
 };
 use crate::cluster::decode_cluster;
 use crate::error::{DecodeError, check_limit};
-use crate::limits::{KEYS_PER_STEP_MAX, SWIM_BYTES_MAX};
+use crate::limits::{KEYS_PER_STEP_MAX, OPS_IN_TRANSIT_MAX, SWIM_BYTES_MAX};
 use crate::proto::envelope::Conversation;
 use crate::proto::{self, read_reply, write_reply};
 
@@ -34,6 +35,7 @@ impl From<&Message> for proto::Envelope {
             Message::Reap(message) => Conversation::Reap(message.into()),
             Message::Coverage(message) => Conversation::Listing(message.into()),
             Message::Lease(message) => Conversation::Lease(message.into()),
+            Message::Link(message) => Conversation::Link(message.into()),
             Message::Swim(payload) => Conversation::Swim(payload.clone()),
         };
         Self { conversation: Some(conversation) }
@@ -52,10 +54,36 @@ impl TryFrom<proto::Envelope> for Message {
             Conversation::Reap(message) => Self::Reap(message.try_into()?),
             Conversation::Listing(message) => Self::Coverage(message.try_into()?),
             Conversation::Lease(message) => Self::Lease(message.try_into()?),
+            Conversation::Link(message) => Self::Link(message.try_into()?),
             Conversation::Swim(payload) => {
                 check_limit("bytes of a failure-detection message", payload.len(), SWIM_BYTES_MAX)?;
                 Self::Swim(payload)
             }
+        })
+    }
+}
+
+impl From<&LinkMessage> for proto::Link {
+    fn from(message: &LinkMessage) -> Self {
+        let body = match message {
+            LinkMessage::InTransit { ops } => {
+                proto::link::Body::InTransit(proto::InTransit { ops: ops.iter().map(|op| op.0).collect() })
+            }
+            LinkMessage::RoundTrip(time) => proto::link::Body::RoundTripNs(to_nanos(*time)),
+        };
+        Self { body: Some(body) }
+    }
+}
+
+impl TryFrom<proto::Link> for LinkMessage {
+    type Error = DecodeError;
+    fn try_from(proto::Link { body }: proto::Link) -> Result<Self> {
+        Ok(match choice("link.body", body)? {
+            proto::link::Body::InTransit(proto::InTransit { ops }) => {
+                check_limit("operations in transit", ops.len(), OPS_IN_TRANSIT_MAX)?;
+                Self::InTransit { ops: ops.into_iter().map(OpId).collect() }
+            }
+            proto::link::Body::RoundTripNs(nanos) => Self::RoundTrip(Duration::from_nanos(nanos)),
         })
     }
 }

@@ -53,7 +53,7 @@ fn message(record: &Record) -> Message {
 
 fn encode(writer: &mut AmendmentWriter, record: &Record) -> Bytes {
     let mut bytes = BytesMut::new();
-    writer.put_message(&mut bytes, &message(record));
+    writer.put_message(&mut bytes, &message(record), |_| false);
     bytes.freeze()
 }
 

@@ -13,7 +13,7 @@ use cartwheel_core::bucket::{Bucket, BucketType, Datatype, Props};
 use cartwheel_core::datatype::Mutation;
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId, StoreId};
 use cartwheel_core::internal::{
-    Change as RecordChange, Input, LeaseMessage, Message, Record, Stamp, StorageCompletion,
+    Change as RecordChange, Input, LeaseMessage, LinkMessage, Message, Record, Stamp, StorageCompletion,
 };
 use cartwheel_core::listing::{
     Entry, EntryPage, Listing, ListingMessage, ListingOp, ListingRequest, Query, Refusal as ListingRefusal,
@@ -454,6 +454,8 @@ fn membership(g: &mut Gen) -> MembershipMessage {
 fn message(g: &mut Gen) -> Message {
     match below(g, 14) {
         13 if any(g) => Message::Lease(LeaseMessage::Ask { op: OpId(any(g)) }),
+        13 if any(g) => Message::Link(LinkMessage::InTransit { ops: vec![OpId(any(g)), OpId(any(g))] }),
+        13 if any(g) => Message::Link(LinkMessage::RoundTrip(Duration::from_nanos(any(g)))),
         13 => Message::Lease(LeaseMessage::Grant { op: OpId(any(g)) }),
         12 => Message::Coverage(listing(g)),
         11 => Message::Swim(Bytes::from(any::<Vec<u8>>(g))),

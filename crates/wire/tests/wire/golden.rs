@@ -10,7 +10,7 @@ use cartwheel_core::anti_entropy::{Leaf, TreeHash, TreeNode};
 use cartwheel_core::bucket::{Bucket, BucketType, Datatype, Props};
 use cartwheel_core::datatype::{Count, Counter, DataType, DeferredRemovals, RecentRequest, Set, State};
 use cartwheel_core::id::{NodeId, OpId, RequestId, StoreId};
-use cartwheel_core::internal::{LeaseMessage, Message, Record};
+use cartwheel_core::internal::{LeaseMessage, LinkMessage, Message, Record};
 use cartwheel_core::listing::{Entry, EntryPage, ListingMessage, Query, Refusal, Scan, Span};
 use cartwheel_core::membership::{
     Change, Cluster, ClusterDigest, Contact, Departure, LastBoot, Member, MemberStatus, MetadataValue,
@@ -501,4 +501,6 @@ fn leases() {
     let op = OpId(5);
     assert_message(Message::Lease(LeaseMessage::Ask { op }), "4a0b0905000000000000001200");
     assert_message(Message::Lease(LeaseMessage::Grant { op }), "4a0b0905000000000000001a00");
+    assert_message(Message::Link(LinkMessage::InTransit { ops: vec![op] }), "520c0a0a0a080500000000000000");
+    assert_message(Message::Link(LinkMessage::RoundTrip(Duration::from_nanos(7))), "52021007");
 }

@@ -22,12 +22,9 @@ impl ReplicaRead {
         self.is_silent(cx) && self.is_suspected(cx)
     }
 
-    /// Returns whether the get should wait for a reply without which it fails. A distant node seems down between its messages.
+    /// Returns whether the get should wait for a reply without which it fails.
     fn may_reply_late(&self, cx: &Cx) -> bool {
-        let is_lost = (cx.silence_of(self.node) >= cx.env.config.request_timeout
-            && cx.env.liveness.ignores_pings(self.node))
-            || cx.env.cluster.is_gone(self.node);
-        self.reply.is_none() && !(self.seems_down(cx) && is_lost)
+        self.reply.is_none() && !cx.is_unreachable(self.node)
     }
 
     /// Returns whether the node has ignored a ping: one for suspected nodes, or that of this get after the replica timeout.
@@ -112,6 +109,7 @@ impl Get {
         if are_only_slow && !self.fallbacks.is_empty() && !self.is_urgent(cx) && !cx.take_extra_work() {
             return None;
         }
+        self.fallbacks.retain(|node| !cx.is_unreachable(*node));
         if self.can_be_filled(cx) || self.read_from_fallback(cx, op) { None } else { self.final_result(cx) }
     }
 

@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 
-use crate::boundary::ClientError;
+use crate::boundary::{ClientError, QuorumKind};
 use crate::coordinator::quorum::Needs;
 use crate::cx::Cx;
 use crate::flaw::Flaw;
@@ -57,6 +57,28 @@ impl PutRequest {
     pub fn unless_in_doubt(&self, error: ClientError) -> ClientError {
         let is_open = matches!(error, ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. });
         if self.may_be_done && !is_open { self.timeout() } else { error }
+    }
+
+    /// Returns the error for a put that needs more nodes, or more homes, than this node [can reach](Cx::is_unreachable).
+    pub(super) fn unreachable_quorum(&self, cx: &Cx) -> Option<ClientError> {
+        if !cx.env.liveness.is_probing {
+            return None;
+        }
+        let is_reachable = |node: &NodeId| !cx.is_unreachable(*node);
+        let homes = cx.placement(&self.key, self.needs.n).homes().into_iter().filter(is_reachable).count();
+        let nodes = if self.needs.sloppy {
+            cx.env.cluster.remaining_nodes().filter(is_reachable).count()
+        } else {
+            homes
+        };
+        [(QuorumKind::Pw, self.needs.homes, homes), (QuorumKind::W, self.needs.total, nodes)]
+            .into_iter()
+            .find(|(_, needed, reachable)| *reachable < usize::from(*needed))
+            .map(|(quorum, needed, reachable)| ClientError::QuorumUnmet {
+                quorum,
+                needed,
+                got: reachable as u8,
+            })
     }
 
     /// Returns the update that issues the dot, within the limits for the size of a key. `made` is the dot of an earlier

@@ -1,5 +1,6 @@
 //! Defines the state of one put on its coordinator: who waits for it, and which nodes hold the write.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -60,6 +61,8 @@ pub(super) struct Put {
     /// The earliest time for sending the state again, and the pause before it, which doubles each time.
     repetition: (Instant, Duration),
     pub timer_at: Instant,
+    /// The last time at which the state was known to be on its way to each node.
+    pub in_transit_at: BTreeMap<NodeId, Instant>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -115,6 +118,7 @@ impl Put {
             sent_at: now,
             repetition: (now, Duration::ZERO),
             timer_at: now,
+            in_transit_at: BTreeMap::new(),
             request,
         };
         (put, hint_home)

@@ -66,8 +66,8 @@ async fn a_call_for_another_generation_passes_only_what_that_may_take() {
     let peer = Arc::new(crate::peers::outgoing::Peer::new("n2~2".to_owned(), address.into(), 10));
     let result = inquiry::ask(&peer, &credentials("n1"), &inquiry::Question::summary()).await;
     assert!(result.is_err_and(|why| why.contains("was called here")));
-    peer.send(Message::Liveness(LivenessMessage::Pong));
-    peer.send(Message::Liveness(LivenessMessage::Ping));
+    peer.send(Message::Liveness(LivenessMessage::Pong), Priority::Foreground);
+    peer.send(Message::Liveness(LivenessMessage::Ping), Priority::Foreground);
     tokio::spawn(crate::peers::outgoing::run(peer, Arc::new(credentials("n1")), mpsc::channel(1).0));
     assert!(matches!(timeout(TIMEOUT, inputs.recv()).await, Ok(Some(PeerInput::Caller { .. }))));
     let Some(PeerInput::Message { message, .. }) = inputs.recv().await else { panic!("no message") };

@@ -88,6 +88,9 @@ impl Obstacle<'_> {
             Kind::CopyLost => ("had lost the key".into(), " through"),
         };
         if self.fault.is_none() && matches!(self.kind, Kind::Lost | Kind::ReplyLost) {
+            if cause.has_connections {
+                return format!("{what}, through a full queue or a broken connection");
+            }
             cause.note("random loss");
             return format!("{what} at random (`network.loss`)");
         }

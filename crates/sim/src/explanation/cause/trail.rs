@@ -30,6 +30,7 @@ pub struct Trail {
     pub cluster: Option<ClusterSpec>,
     pub slow_disks: Vec<SlowDisk>,
     pub has_device: bool,
+    pub has_connections: bool,
     key: Option<Key>,
     buckets: Vec<String>,
     steps: u64,
@@ -70,6 +71,7 @@ impl Trail {
             cluster: None,
             slow_disks: Vec::new(),
             has_device: false,
+            has_connections: false,
             key: None,
             buckets: Vec::new(),
             steps: 0,
@@ -86,6 +88,7 @@ impl Trail {
         if let Some(settings) = &part.settings {
             (self.cluster, self.buckets) = (Some(settings.cluster.clone()), settings.buckets.clone());
             (self.slow_disks, self.has_device) = (settings.slow_disks.clone(), settings.has_device);
+            self.has_connections = settings.has_connections;
         }
         let mut changes = part.disk_changes.iter().peekable();
         for (count, step) in (1..).zip(&part.steps) {

@@ -296,6 +296,7 @@ fn summary(message: &Message, truth: &Truth) -> (MessagePurpose, Summary) {
         ) => (MessagePurpose::Trees, anti_entropy(message)),
         Message::AntiEntropy(message) => (MessagePurpose::AntiEntropy, anti_entropy(message)),
         Message::Reap(message) => (MessagePurpose::Reap, reap(message)),
+        Message::Link(_) => membership("link-report", "I am slow, not dead".into()),
         Message::Lease(LeaseMessage::Ask { .. }) => membership("lease-ask", "have I missed a write?".into()),
         Message::Lease(LeaseMessage::Grant { .. }) => {
             membership("lease-grant", "you have missed none".into())

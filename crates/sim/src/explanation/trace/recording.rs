@@ -151,6 +151,7 @@ pub(crate) struct Settings {
     pub slow_disks: Vec<SlowDisk>,
     /// Each disk serves one request at a time.
     pub has_device: bool,
+    pub has_connections: bool,
     /// The names of the buckets, by their numbers in faults.
     pub buckets: Vec<String>,
 }

@@ -22,7 +22,11 @@ impl<'a> Payload<'a> {
             Event::Storage { request, .. } => Self::of_storage(request),
             _ => None,
         });
-        scheduled.chain(nodes.iter().flat_map(|it| it.device.waiting()).filter_map(Self::of_storage))
+        let on_links =
+            nodes.links.iter().flat_map(|links| links.messages()).filter_map(|(_, it)| Self::of_message(it));
+        scheduled
+            .chain(on_links)
+            .chain(nodes.iter().flat_map(|it| it.device.waiting()).filter_map(Self::of_storage))
     }
 
     fn of_message(message: &'a Message) -> Option<Self> {

@@ -34,6 +34,6 @@ pub(super) fn draw_hot_key(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 /// Returns whether no other draw has made the run costly, or has fitted its load to its disks.
-fn is_light(scenario: &Scenario) -> bool {
+pub(super) fn is_light(scenario: &Scenario) -> bool {
     scenario.disk.device.is_none() && scenario.cluster.nodes <= 12 && scenario.workload.keys <= 150
 }

@@ -36,6 +36,7 @@ impl Simulator<'_> {
 
     /// Without `error`, the connection broke.
     pub fn note_failure(&mut self, call: &Call, error: Option<&ClientError>) {
+        self.note_late_messages();
         let request = self.clients.ask(call.client);
         let Some(failure) = self.failure_of(call, &request, error) else { return };
         if matches!(&request.op, ClientOp::Put { options, .. } if options.condition.is_some()) {

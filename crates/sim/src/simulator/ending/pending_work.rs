@@ -33,26 +33,36 @@ pub fn work_in_cluster(scenario: &Scenario, agenda: &Agenda, nodes: &Nodes) -> i
 
 /// Describes the messages that can still change data or members. Their senders may have forgotten them long ago.
 fn changes_under_way(agenda: &Agenda, nodes: &Nodes) -> impl Iterator<Item = String> {
-    agenda.iter().filter_map(|(due_ns, event)| {
+    let scheduled = agenda.iter().filter_map(|(due_ns, event)| {
         let (what, to) = match event {
-            Event::Request { node, .. } => ("a client's request", node),
-            Event::Deliver { from, to, message, .. } => match message {
-                Message::Forward(_) => ("a forwarded put", to),
-                Message::Replica(ReplicaMessage::Write { .. }) => ("the state of a key", to),
-                Message::Reap(_) => ("a message about tombstones", to),
-                // A node ignores the state of a former member, which may send it for ever.
-                Message::Membership(MembershipMessage::State { .. })
-                    if !nodes[*to].status().is_some_and(|it| it.cluster().is_gone(from.id())) =>
-                {
-                    ("the state of the cluster", to)
-                }
-                _ => return None,
-            },
+            Event::Request { node, .. } => ("a client's request", *node),
+            Event::Deliver { from, to, message, .. } => (change_in(nodes, (*from, *to), message)?, *to),
             _ => return None,
         };
-        let is_received = !nodes[*to].is_gone();
+        let is_received = !nodes[to].is_gone();
         is_received.then(|| format!("{what} is on its way to {to} until {}", seconds(due_ns)))
-    })
+    });
+    let on_links =
+        nodes.links.iter().flat_map(|links| links.messages()).filter_map(|((from, to), message)| {
+            let what = change_in(nodes, (from, to), message).filter(|_| !nodes[to].is_gone())?;
+            Some(format!("{what} is on the link from {from} to {to}"))
+        });
+    scheduled.chain(on_links)
+}
+
+fn change_in(nodes: &Nodes, (from, to): (NodeIndex, NodeIndex), message: &Message) -> Option<&'static str> {
+    match message {
+        Message::Forward(_) => Some("a forwarded put"),
+        Message::Replica(ReplicaMessage::Write { .. }) => Some("the state of a key"),
+        Message::Reap(_) => Some("a message about tombstones"),
+        // A node ignores the state of a former member, which may send it for ever.
+        Message::Membership(MembershipMessage::State { .. })
+            if !nodes[to].status().is_some_and(|it| it.cluster().is_gone(from.id())) =>
+        {
+            Some("the state of the cluster")
+        }
+        _ => None,
+    }
 }
 
 /// Counts the running members that the failure detector of a member still takes for failed.

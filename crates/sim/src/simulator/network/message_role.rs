@@ -43,6 +43,7 @@ pub fn classify(message: &Message) -> (u8, Role) {
         Message::Coverage(ListingMessage::Answer { op, .. }) => (81, Role::FinalReply(*op)),
         Message::Lease(LeaseMessage::Ask { .. }) => (90, Role::OneWay),
         Message::Lease(LeaseMessage::Grant { .. }) => (91, Role::OneWay),
+        Message::Link(_) => (100, Role::OneWay),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Records when links did not carry the messages of requests, so that a judge can tell which nodes could be reached.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use cartwheel_check::Peaks;
 
@@ -58,9 +59,13 @@ impl LinkOutages {
         if let Some(takes_ns) = takes_ns.filter(|ns| *ns <= usual_ns + self.late_ns) {
             return self.times.note(now_ns, takes_ns);
         }
-        let until_ns = now_ns.saturating_add(takes_ns.unwrap_or(0));
-        self.last_mishap_ns = self.last_mishap_ns.max(Some(until_ns));
-        self.ended.push(LinkOutage { link, fault: None, from_ns: now_ns, until_ns });
+        self.on_mishap(link, now_ns..now_ns.saturating_add(takes_ns.unwrap_or(0)));
+    }
+
+    /// Records a single message that was lost or late.
+    pub fn on_mishap(&mut self, link: (NodeIndex, NodeIndex), period: Range<u64>) {
+        self.last_mishap_ns = self.last_mishap_ns.max(Some(period.end));
+        self.ended.push(LinkOutage { link, fault: None, from_ns: period.start, until_ns: period.end });
     }
 
     pub fn forget_before(&mut self, at_ns: u64) {

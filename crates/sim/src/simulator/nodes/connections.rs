@@ -37,7 +37,7 @@ impl Connections {
             *connection = open();
         }
         let mut bytes = BytesMut::new();
-        connection.writer.put_message(&mut bytes, message);
+        connection.writer.put_message(&mut bytes, message, |_| false);
         let received =
             connection.reader.decode_message(bytes.freeze()).expect("a peer can read an amendment");
         assert!(received == *message, "an amendment has changed a message");

@@ -95,7 +95,7 @@ impl Simulator<'_> {
 
     #[inline(always)]
     pub fn deliver(&mut self, (from, to): (NodeIndex, NodeIndex), traffic: Traffic, mut message: Message) {
-        if AmendmentWriter::amends(&message) {
+        if AmendmentWriter::amends(&message) && self.nodes.links.is_none() {
             let starts = [from, to].map(|node| self.nodes[node].starts);
             self.nodes[to].connections.carry(from, starts, &mut message);
         }
@@ -208,6 +208,13 @@ impl Simulator<'_> {
             self.meter.count(Counter::DigestReplies);
         }
         let traffic = self.meter.traffic_of(self.agenda.now(), &self.nodes, (from, to), message);
+        if self.nodes.links.is_some() {
+            return self.send_on_link(
+                (from, to),
+                traffic,
+                mem::replace(message, Message::Liveness(LivenessMessage::Ping)),
+            );
+        }
         let mut arrivals = self.network.send(self.agenda.now(), (from, to), message);
         let (first, second) = (arrivals.next(), arrivals.next());
         let arrivals = [first, second].map(|after| Some(self.agenda.now() + after?));
@@ -232,6 +239,10 @@ impl Simulator<'_> {
             }
             CoreEvent::Suspected { node: suspect } => {
                 self.meter.on_suspicion(self.agenda.now(), *suspect, &self.nodes);
+                self.tell_link_of_suspicion((node, NodeIndex::from_id(*suspect)), true);
+            }
+            CoreEvent::Alive { node: peer } => {
+                self.tell_link_of_suspicion((node, NodeIndex::from_id(*peer)), false)
             }
             CoreEvent::MemberChanged { .. } => {
                 self.inform(|oracle, snapshot| oracle.on_members_changed(snapshot, node));

@@ -183,7 +183,7 @@ impl Meter {
             }
             Message::Replica(_) => Traffic::Puts,
             Message::Forward(_) | Message::Lease(_) => return Traffic::Puts,
-            Message::Liveness(_) | Message::Swim(_) => return Traffic::FailureDetection,
+            Message::Liveness(_) | Message::Swim(_) | Message::Link(_) => return Traffic::FailureDetection,
             Message::AntiEntropy(_) => return Traffic::MerkleTrees,
             Message::Membership(_) => return Traffic::Gossip,
             Message::Reap(_) => return Traffic::Reaping,

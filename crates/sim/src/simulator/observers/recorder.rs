@@ -46,6 +46,8 @@ pub(crate) struct Recorder {
     recording: Recording,
     /// The messages between nodes that have not arrived yet, by sender, receiver and time of arrival, in order.
     under_way: BTreeMap<(NodeIndex, NodeIndex, u64), VecDeque<usize>>,
+    /// The indexes of the messages that are on a link, by their numbers.
+    on_links: BTreeMap<usize, usize>,
     calls: BTreeMap<CallId, Call>,
     requests: BTreeMap<u128, usize>,
     ops: Operations,
@@ -63,8 +65,13 @@ impl Recorder {
             (0..scenario.workload.buckets).map(|number| scenario.workload.kind.bucket(number)).collect();
         let (slow_disks, has_device) =
             (scenario.further.disk.slow.clone().unwrap_or_default(), scenario.disk.device.is_some());
-        let settings =
-            Some(Box::new(Settings { cluster: scenario.cluster.clone(), slow_disks, has_device, buckets }));
+        let settings = Some(Box::new(Settings {
+            cluster: scenario.cluster.clone(),
+            slow_disks,
+            has_device,
+            has_connections: scenario.has_connections(),
+            buckets,
+        }));
         let recording =
             Recording { nodes, clients, rings: vec![(0, ring)], n, settings, ..Recording::default() };
         Self { recording, ..Self::default() }
@@ -116,8 +123,7 @@ impl Recorder {
         (traffic, message): (Traffic, &Message),
         arrivals: [Option<u64>; 2],
     ) {
-        let mut trace = self.ops.trace(message, snapshot.truth, from.index(), to.index(), snapshot.at_ns);
-        trace.fields.extend([("purpose", traffic.name().into()), ("bytes", message_size(message).into())]);
+        let trace = self.trace(snapshot, (from, to), (traffic, message));
         let original = self.recording.messages.len();
         let outcome = |due: Option<u64>| due.map_or(MessageOutcome::Lost, |_| MessageOutcome::UnderWay(due));
         let [first, second] = arrivals;
@@ -135,6 +141,51 @@ impl Recorder {
         self.message_step(snapshot.at_ns, Lane::Node(from.index()), StepKind::Send, original);
     }
 
+    /// Records a message that a link takes, and returns its number. The reports of links are no part of a recording.
+    pub fn record_queued(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        (from, to): (NodeIndex, NodeIndex),
+        (traffic, message): (Traffic, &Message),
+    ) -> Option<usize> {
+        if let Message::Link(_) = message {
+            return None;
+        }
+        let trace = self.trace(snapshot, (from, to), (traffic, message));
+        let index = self.recording.messages.len();
+        let number = self.messages;
+        self.on_links.insert(number, index);
+        self.add_messages([MessageTrace { outcome: MessageOutcome::UnderWay(None), ..trace }]);
+        self.message_step(snapshot.at_ns, Lane::Node(from.index()), StepKind::Send, index);
+        Some(number)
+    }
+
+    /// Records that a message leaves its link. Without `due`, it is lost.
+    pub fn record_end_of_link(
+        &mut self,
+        number: Option<usize>,
+        (from, to): (NodeIndex, NodeIndex),
+        due: Option<u64>,
+    ) {
+        let Some(index) = number.and_then(|number| self.on_links.remove(&number)) else { return };
+        self.recording.messages[index].outcome =
+            due.map_or(MessageOutcome::Lost, |_| MessageOutcome::UnderWay(due));
+        if let Some(due) = due {
+            self.under_way.entry((from, to, due)).or_default().push_back(index);
+        }
+    }
+
+    fn trace(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        (from, to): (NodeIndex, NodeIndex),
+        (traffic, message): (Traffic, &Message),
+    ) -> MessageTrace {
+        let mut trace = self.ops.trace(message, snapshot.truth, from.index(), to.index(), snapshot.at_ns);
+        trace.fields.extend([("purpose", traffic.name().into()), ("bytes", message_size(message).into())]);
+        trace
+    }
+
     fn add_messages(&mut self, copies: impl IntoIterator<Item = MessageTrace>) {
         let number = self.messages;
         for message in copies {
@@ -150,6 +201,7 @@ impl Recorder {
         let (at, lane) = (snapshot.at_ns, Lane::Node(node.index()));
         let is_up = snapshot.processes[node.position()].node.is_some();
         match input {
+            Input::Peer { message: Message::Link(_), .. } => {}
             Input::Peer { from, .. } => self.record_arrival(at, NodeIndex::from_id(*from), node, is_up),
             Input::Client(request) => {
                 if let Some(Call { request_message, .. }) = self.calls.get(&request.call).copied() {

@@ -3,7 +3,7 @@
 /// Each frame between two nodes contains one envelope.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Envelope {
-    #[prost(oneof = "envelope::Conversation", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "envelope::Conversation", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
     pub conversation: ::core::option::Option<envelope::Conversation>,
 }
 /// Nested message and enum types in `Envelope`.
@@ -29,7 +29,31 @@ pub mod envelope {
         Listing(super::Listing),
         #[prost(message, tag = "9")]
         Lease(super::Lease),
+        #[prost(message, tag = "10")]
+        Link(super::Link),
     }
+}
+/// A report about the link between two nodes. Only peers with version 3 of the protocol get it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Link {
+    #[prost(oneof = "link::Body", tags = "1, 2")]
+    pub body: ::core::option::Option<link::Body>,
+}
+/// Nested message and enum types in `Link`.
+pub mod link {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Body {
+        #[prost(message, tag = "1")]
+        InTransit(super::InTransit),
+        #[prost(uint64, tag = "2")]
+        RoundTripNs(u64),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InTransit {
+    /// The operations of the receiver that wait for large messages.
+    #[prost(fixed64, repeated, tag = "1")]
+    pub ops: ::prost::alloc::vec::Vec<u64>,
 }
 /// A node asks whether it has missed a write. The grant has the `op` of the request.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -29,7 +29,7 @@ impl Recorder {
         let of_calls = self.calls.values_mut().flat_map(|call| {
             [Some(&mut call.request_message), call.response_message.as_mut()].into_iter().flatten()
         });
-        for index in of_calls.chain(self.under_way.values_mut().flatten()) {
+        for index in of_calls.chain(self.under_way.values_mut().flatten()).chain(self.on_links.values_mut()) {
             *index = *moved.entry(*index).or_insert_with(|| {
                 whole.messages.push(part.messages[*index].clone());
                 whole.message_numbers.push(part.message_numbers[*index]);

@@ -1,0 +1,31 @@
+//! Lets a get wait for a state that is [on its way](crate::transit).
+
+use super::{GetCaller, Gets};
+use crate::coordinator::Caller;
+use crate::cx::Cx;
+use crate::id::{NodeId, OpId};
+
+impl Gets {
+    pub fn on_in_transit(&mut self, cx: &mut Cx, node: NodeId, op: OpId) {
+        let Some(get) = self.running.get_mut(&op) else { return };
+        let Some(read) = get.reads.iter_mut().find(|read| read.node == node && read.is_pending()) else {
+            return;
+        };
+        read.sent_at = cx.time();
+        read.is_overdue = false;
+        // Another node would send the same state no faster.
+        get.state_wait = get.state_wait.max(cx.env.config.replica_timeout);
+        let caller = match &get.caller {
+            Some(GetCaller::Client(call, _)) => Caller::Client(*call),
+            Some(GetCaller::Condition(waiting)) => waiting.caller,
+            None => return,
+        };
+        let Some(mut at) = cx.grant_time_for_transit(caller, get.started_at) else { return };
+        if let Some(GetCaller::Condition(waiting)) = &mut get.caller {
+            waiting.put.expires_at = waiting.put.expires_at.max(at);
+            // The put needs some of the time.
+            at = cx.time() + at.since(cx.time()) / 2;
+        }
+        get.expires_at = get.expires_at.max(at);
+    }
+}

@@ -1,0 +1,26 @@
+//! Passes a report of [bytes in transit](crate::transit) to the state machine that waits for them.
+
+use super::Machines;
+use crate::cx::Cx;
+use crate::id::{NodeId, OpId};
+use crate::peer_requests::Requester;
+
+impl Machines {
+    pub(super) fn on_in_transit(&mut self, cx: &mut Cx, peer: NodeId, op: OpId) {
+        match cx.env.peer_requests.requester(op) {
+            Some(Requester::Gets) => self.gets.on_in_transit(cx, peer, op),
+            Some(Requester::Puts) => self.puts.on_in_transit(cx, peer, op),
+            Some(Requester::Forwards) => self.forwards.on_in_transit(cx, peer, op),
+            Some(Requester::Hints(home)) => self.hints.on_in_transit(cx, home),
+            Some(Requester::Exchanges) => self.exchanges.on_in_transit(cx, op),
+            Some(Requester::Handoff) => self.handoff.on_in_transit(cx),
+            Some(Requester::Rescue) => self.rescue.on_in_transit(cx),
+            // A rebuild has no time limit.
+            Some(Requester::Rebuilder) => {}
+            None => {
+                self.exchanges.on_in_transit(cx, op);
+                self.listings.on_in_transit(cx, op);
+            }
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! Counts the bytes of the values that wait in a queue.
+//!
+//! Each change of a [large](DataType::is_large) set or map queues a whole new version, but the versions share nearly all of their
+//! memory. So such a value counts once, and each further version with what distinguishes it from the one before.
+
+use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use crate::datatype::DataType;
+use crate::version::{Actor, Siblings, Value};
+
+/// The total size of the values in a queue.
+#[derive(Debug, Default)]
+pub struct QueuedValues {
+    bytes: u64,
+    large: BTreeMap<Family, Versions>,
+    is_by_memory: bool,
+}
+
+/// An actor belongs to one key, so the first actor of a clock identifies the versions of one value. The number tells copies apart that
+/// share no memory.
+type Family = (Actor, usize);
+
+#[derive(Debug)]
+struct Versions {
+    last: Arc<DataType>,
+    count: usize,
+}
+
+/// The share of one entry in [`QueuedValues`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Charge {
+    bytes: u64,
+    large: Vec<Family>,
+}
+
+impl QueuedValues {
+    /// Creates a total in which a copy counts whole if it shares no memory with the others, for example because it was decoded anew.
+    ///
+    /// Equal inputs can then give different totals, so the core must not use this: a replay would decide otherwise.
+    pub fn by_memory() -> Self {
+        Self { is_by_memory: true, ..Self::default() }
+    }
+
+    /// Returns the total in bytes.
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// Adds an entry that shares nothing with the others.
+    pub fn add_bytes(&mut self, bytes: u64) -> Charge {
+        self.bytes += bytes;
+        Charge { bytes, large: Vec::new() }
+    }
+
+    /// Adds an entry with the values of `state`.
+    pub fn add_state(&mut self, state: &Siblings) -> Charge {
+        let mut charge = Charge { bytes: state.value_bytes(), large: Vec::new() };
+        for version in state.versions() {
+            if let Value::DataType(value) = &version.value
+                && value.is_large()
+            {
+                let actor = value.clock().entries().first().map_or(version.dot.actor, |dot| dot.actor);
+                let family = (actor, if self.is_by_memory { value.origin() } else { 0 });
+                charge.bytes -= value.value_bytes();
+                charge.large.push(family);
+                self.bytes += value.value_bytes();
+                let mut count = 1;
+                if let Some(earlier) = self.large.remove(&family) {
+                    charge.bytes += value.differing_bytes(&earlier.last).min(value.value_bytes());
+                    self.bytes -= earlier.last.value_bytes();
+                    count += earlier.count;
+                }
+                self.large.insert(family, Versions { last: Arc::clone(value), count });
+            }
+        }
+        self.bytes += charge.bytes;
+        charge
+    }
+
+    /// Removes the entry that has got `charge`.
+    pub fn remove(&mut self, charge: &Charge) {
+        self.bytes -= charge.bytes;
+        for family in &charge.large {
+            let versions = self.large.get_mut(family).expect("a charge is removed once");
+            versions.count -= 1;
+            if versions.count == 0 {
+                self.bytes -= versions.last.value_bytes();
+                self.large.remove(family);
+            }
+        }
+    }
+
+    /// Returns whether the total is that of `charges`.
+    pub(crate) fn is_sum_of<'a>(&self, charges: impl Iterator<Item = &'a Charge>) -> bool {
+        let shared: u64 = self.large.values().map(|versions| versions.last.value_bytes()).sum();
+        self.bytes == shared + charges.map(|charge| charge.bytes).sum::<u64>()
+    }
+}

@@ -1,0 +1,129 @@
+//! Sorts messages into lanes. The messages of one lane keep their order, and different lanes take turns.
+
+use cartwheel_core::Purpose;
+use cartwheel_core::id::OpId;
+use cartwheel_core::internal::Message;
+use cartwheel_core::listing::ListingMessage;
+use cartwheel_core::message::{AntiEntropyMessage, ForwardMessage, ReplicaMessage};
+use cartwheel_wire::AmendmentWriter;
+
+/// Says whether a client may wait for a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Priority {
+    /// Client requests, replies, failure detection and gossip.
+    Foreground,
+    /// Hint delivery, handoff, repairs and reaping.
+    Background,
+}
+
+impl Priority {
+    /// Returns the priority of a message that the core has just sent. `purpose_of` is
+    /// [`Status::purpose_of`](cartwheel_core::Status::purpose_of).
+    pub fn of(message: &Message, purpose_of: impl FnOnce(OpId) -> Purpose) -> Self {
+        let is_background = match message {
+            Message::Replica(ReplicaMessage::Read { op, .. } | ReplicaMessage::Write { op, .. }) => {
+                !matches!(purpose_of(*op), Purpose::Get | Purpose::Put)
+            }
+            Message::Replica(ReplicaMessage::Confirm { .. }) | Message::AntiEntropy(_) | Message::Reap(_) => {
+                true
+            }
+            _ => false,
+        };
+        if is_background { Self::Background } else { Self::Foreground }
+    }
+}
+
+/// Returns the name under which a node counts `message` if it is dropped.
+pub fn kind_of(message: &Message) -> &'static str {
+    match message {
+        Message::Replica(ReplicaMessage::Confirm { .. }) => "handoff",
+        Message::Replica(_) => "replica",
+        Message::Forward(_) => "forward",
+        Message::Liveness(_) | Message::Lease(_) | Message::Link(_) => "liveness",
+        Message::AntiEntropy(_) => "anti_entropy",
+        Message::Membership(_) => "gossip",
+        Message::Reap(_) => "reap",
+        Message::Swim(_) => "swim",
+        Message::Coverage(_) => "coverage",
+    }
+}
+
+/// Returns the size of the values in `message`. The rest of it is usually small.
+pub(crate) fn value_bytes(message: &Message) -> u64 {
+    match message {
+        Message::Forward(ForwardMessage::Request { value, .. } | ForwardMessage::Offer { value, .. }) => {
+            value.value_bytes()
+        }
+        Message::Coverage(ListingMessage::Answer { result: Ok(page), .. }) => {
+            page.entries.iter().map(|entry| entry.bytes() as u64).sum()
+        }
+        _ => AmendmentWriter::state_of(message).map_or(0, |state| state.value_bytes()),
+    }
+}
+
+/// A request whose time runs while a message is on its way.
+pub(crate) enum Waiter {
+    Sender(OpId),
+    Receiver(OpId),
+}
+
+/// Returns the request that waits for `message`, if that is of a kind that can be large.
+pub(crate) fn waiter_of(message: &Message) -> Option<Waiter> {
+    match message {
+        Message::Replica(ReplicaMessage::Write { op, .. })
+        | Message::Forward(ForwardMessage::Offer { op, .. })
+        | Message::AntiEntropy(AntiEntropyMessage::Keys { op, .. }) => Some(Waiter::Sender(*op)),
+        Message::Replica(ReplicaMessage::ReadReply { op, .. })
+        | Message::Forward(ForwardMessage::Reply { op, .. })
+        | Message::AntiEntropy(AntiEntropyMessage::KeysDiffer { op, .. })
+        | Message::Coverage(ListingMessage::Answer { op, .. }) => Some(Waiter::Receiver(*op)),
+        _ => None,
+    }
+}
+
+/// The number of a lane. Its bits are the priority, whether the messages have large sets or maps, and two for the class of their size.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Lane(u8);
+
+impl Lane {
+    pub const COUNT: usize = 16;
+    /// The only lane whose messages are neither cut into chunks nor held back.
+    pub const SMALL: Self = Self(0);
+    const BACKGROUND: u8 = 8;
+    /// The differences of a set wait for its whole value, so they must not wait for plain values as well.
+    const AMENDMENTS: u8 = 4;
+    const CLASS: u8 = 3;
+
+    /// Returns the lane for a message of `bytes`. Each class holds messages up to 16 times as large as the one before.
+    pub fn new(priority: Priority, is_amendment: bool, bytes: u64, small_bytes_max: u64) -> Self {
+        let class =
+            (0..Self::CLASS).find(|class| bytes <= small_bytes_max << (4 * class)).unwrap_or(Self::CLASS);
+        let amendments = if is_amendment && class > 0 { Self::AMENDMENTS } else { 0 };
+        let background = if priority == Priority::Background { Self::BACKGROUND } else { 0 };
+        Self(background | amendments | class)
+    }
+
+    pub fn from_number(number: u8) -> Option<Self> {
+        (usize::from(number) < Self::COUNT).then_some(Self(number))
+    }
+
+    pub fn all() -> impl Iterator<Item = Self> + Clone {
+        (0..Self::COUNT as u8).map(Self)
+    }
+
+    pub fn number(self) -> u8 {
+        self.0
+    }
+
+    pub fn index(self) -> usize {
+        self.0.into()
+    }
+
+    pub fn class(self) -> u8 {
+        self.0 & Self::CLASS
+    }
+
+    pub fn priority(self) -> Priority {
+        if self.0 & Self::BACKGROUND == 0 { Priority::Foreground } else { Priority::Background }
+    }
+}

@@ -1,0 +1,143 @@
+//! Turns the bytes of one connection into messages.
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use cartwheel_core::internal::{LinkMessage, Message};
+use cartwheel_core::time::Instant;
+use cartwheel_wire::limits::MESSAGE_BYTES_MAX;
+use cartwheel_wire::{AmendmentReader, DecodeError, is_amendment};
+
+use crate::frame::{self, FrameError, Kind};
+use crate::lane::{Lane, Priority};
+use crate::{LinkError, REPORT_INTERVAL};
+
+/// The buffer gets room for `READ_BYTES` more when it has room for fewer than `READ_BYTES_MIN`.
+const READ_BYTES_MIN: usize = 4 << 10;
+const READ_BYTES: usize = 64 << 10;
+/// The limit on the total size of the messages that have begun and are not complete.
+const UNFINISHED_BYTES_MAX: usize = 2 * MESSAGE_BYTES_MAX;
+
+/// The receiving end of one connection.
+#[derive(Debug, Default)]
+pub struct Receiver {
+    buffer: BytesMut,
+    unfinished: [Option<Unfinished>; Lane::COUNT],
+    amendments: AmendmentReader,
+    /// The number of chunks and probes so far.
+    received: u64,
+    acknowledged: u64,
+    /// The time since which the same frame has been arriving, or at which that was last reported.
+    waiting_since: Option<Instant>,
+}
+
+#[derive(Debug)]
+struct Unfinished {
+    bytes: BytesMut,
+    total: usize,
+}
+
+/// A message that has arrived.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Received {
+    /// The message, or the reason why this release cannot decode it. A later release may have more kinds.
+    pub message: Result<Message, DecodeError>,
+    /// The ordinary encoding of the message, unless it has come as an amendment.
+    pub encoding: Option<Bytes>,
+    /// The priority at the sender, for [`Sender::on_background_request`](crate::Sender::on_background_request).
+    pub priority: Priority,
+}
+
+impl Receiver {
+    /// Creates the receiver of a connection whose first bytes are in `buffer`.
+    pub fn with_buffer(buffer: BytesMut) -> Self {
+        Self { buffer, ..Self::default() }
+    }
+
+    /// Returns the buffer to which the driver appends the bytes that arrive. It has room for some.
+    pub fn buffer(&mut self) -> &mut BytesMut {
+        if self.buffer.capacity() - self.buffer.len() < READ_BYTES_MIN {
+            self.buffer.reserve(READ_BYTES);
+        }
+        &mut self.buffer
+    }
+
+    /// Returns the next message in the buffer. Call this until it returns `None`.
+    ///
+    /// # Errors
+    ///
+    /// The driver must close the connection.
+    pub fn next_message(&mut self) -> Result<Option<Received>, LinkError> {
+        while let Some((kind, payload)) = frame::take(&mut self.buffer, MESSAGE_BYTES_MAX)? {
+            self.waiting_since = None;
+            match kind {
+                Kind::Whole => return self.decode(payload, Priority::Foreground).map(Some),
+                Kind::Probe => self.received += 1,
+                Kind::Chunk => {
+                    self.received += 1;
+                    if let Some((lane, bytes)) = self.add_chunk(payload)? {
+                        return self.decode(bytes, lane.priority()).map(Some);
+                    }
+                }
+                Kind::Ack => return Err(FrameError::Kind(kind as u8).into()),
+            }
+        }
+        Ok(None)
+    }
+
+    /// Appends the acknowledgement that is due, if any. The driver sends it back on the same connection.
+    pub fn acknowledge(&mut self, out: &mut BytesMut) {
+        if self.acknowledged < self.received {
+            self.acknowledged = self.received;
+            frame::put(out, Kind::Ack, |out| out.put_u64(self.received));
+        }
+    }
+
+    /// Returns a message for the core if a frame is taking long. Call this after each read, when no message is left.
+    ///
+    /// A sender of an earlier version cannot interrupt a large frame to say that it lives.
+    pub fn report(&mut self, now: Instant) -> Option<Message> {
+        if self.buffer.is_empty() {
+            return None;
+        }
+        let since = self.waiting_since.get_or_insert(now);
+        (now.since(*since) >= REPORT_INTERVAL).then(|| {
+            *since = now;
+            Message::Link(LinkMessage::InTransit { ops: Vec::new() })
+        })
+    }
+
+    /// Returns the message that `chunk` completes, if any.
+    fn add_chunk(&mut self, mut chunk: Bytes) -> Result<Option<(Lane, Bytes)>, LinkError> {
+        let lane = chunk.try_get_u8().ok().and_then(Lane::from_number);
+        let (Some(lane), Ok(remaining)) = (lane, chunk.try_get_u32()) else {
+            return Err(LinkError::Protocol("a chunk has no valid header"));
+        };
+        let missing = chunk.len().saturating_add(remaining as usize);
+        let mut message = match self.unfinished[lane.index()].take() {
+            None if remaining == 0 => return Ok(Some((lane, chunk))),
+            None => {
+                let others: usize = self.unfinished.iter().flatten().map(|message| message.total).sum();
+                if missing > MESSAGE_BYTES_MAX.min(UNFINISHED_BYTES_MAX - others) {
+                    return Err(LinkError::Protocol("its messages are too large"));
+                }
+                Unfinished { bytes: BytesMut::with_capacity(missing), total: missing }
+            }
+            Some(message) if message.total - message.bytes.len() == missing => message,
+            Some(_) => return Err(LinkError::Protocol("a chunk does not continue its message")),
+        };
+        message.bytes.extend_from_slice(&chunk);
+        if remaining == 0 {
+            return Ok(Some((lane, message.bytes.freeze())));
+        }
+        self.unfinished[lane.index()] = Some(message);
+        Ok(None)
+    }
+
+    fn decode(&mut self, bytes: Bytes, priority: Priority) -> Result<Received, LinkError> {
+        let encoding = (!is_amendment(&bytes)).then(|| bytes.clone());
+        match self.amendments.decode_message(bytes) {
+            Err(error @ DecodeError::NoBase) => Err(LinkError::NoBase(error)),
+            message => Ok(Received { message, encoding, priority }),
+        }
+    }
+}

@@ -1,0 +1,188 @@
+//! Holds the messages that wait for one peer, within limits.
+
+use std::cmp::Reverse;
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use cartwheel_core::internal::{Charge, Message, QueuedValues};
+use cartwheel_wire::AmendmentWriter;
+
+use super::{DropCause, Event, MessageId};
+use crate::Limits;
+use crate::lane::{Lane, Priority, kind_of, value_bytes};
+
+#[derive(Debug)]
+pub(super) struct Queue {
+    pub limits: Limits,
+    lanes: [VecDeque<Entry>; Lane::COUNT],
+    len: usize,
+    values: QueuedValues,
+    last_id: u64,
+    pub events: VecDeque<Event>,
+}
+
+#[derive(Debug)]
+pub(super) struct Entry {
+    pub id: MessageId,
+    pub message: Message,
+    pub priority: Priority,
+    charge: Charge,
+    /// Only the first entry of a lane can have begun.
+    pub transfer: Option<Transfer>,
+    /// Whether a connection has ended in the middle of this message.
+    was_interrupted: bool,
+}
+
+/// A message of which only a part was sent.
+#[derive(Debug)]
+pub(super) struct Transfer {
+    pub rest: Bytes,
+    /// The slots for bases that the message fills at the receiver.
+    pub slots: Vec<u64>,
+}
+
+impl Queue {
+    pub fn new(limits: Limits) -> Self {
+        Self {
+            limits,
+            lanes: Default::default(),
+            len: 0,
+            values: QueuedValues::by_memory(),
+            last_id: 0,
+            events: VecDeque::new(),
+        }
+    }
+
+    pub fn len(&self) -> usize {
+        self.len
+    }
+
+    pub fn lane(&self, lane: Lane) -> &VecDeque<Entry> {
+        &self.lanes[lane.index()]
+    }
+
+    pub fn first_mut(&mut self, lane: Lane) -> Option<&mut Entry> {
+        self.lanes[lane.index()].front_mut()
+    }
+
+    /// Returns whether any lane but the small one has a message.
+    pub fn has_bulk(&self) -> bool {
+        self.len > self.lane(Lane::SMALL).len()
+    }
+
+    /// Returns the lane of the unfinished message that fills `slot`, if there is one.
+    pub fn lane_with_slot(&self, slot: u64) -> Option<Lane> {
+        Lane::all().find(|lane| {
+            let transfer = self.lane(*lane).front().and_then(|entry| entry.transfer.as_ref());
+            transfer.is_some_and(|transfer| transfer.slots.contains(&slot))
+        })
+    }
+
+    /// Adds `message`, and drops messages if that exceeds a limit.
+    pub fn push(&mut self, message: Message, priority: Priority) -> MessageId {
+        self.last_id += 1;
+        let id = MessageId(self.last_id);
+        let is_amendment = AmendmentWriter::amends(&message);
+        let bytes = value_bytes(&message);
+        let charge = match AmendmentWriter::state_of(&message) {
+            Some(state) if is_amendment && !self.limits.charges_whole_values => self.values.add_state(state),
+            _ => self.values.add_bytes(bytes),
+        };
+        // The size of an amendment depends on the bases that the receiver has when its turn comes.
+        let expected_bytes = if is_amendment { 0 } else { bytes };
+        let lane = Lane::new(priority, is_amendment, expected_bytes, self.limits.small_bytes_max);
+        self.len += 1;
+        self.append(lane, Entry { id, message, priority, charge, transfer: None, was_interrupted: false });
+        while let Some((lane, cause)) = self.next_victim() {
+            let entries = &mut self.lanes[lane.index()];
+            let at = usize::from(entries[0].transfer.is_some());
+            let entry = entries.remove(at).expect("the lane has a message that has not begun");
+            self.discard(&entry, cause);
+        }
+        id
+    }
+
+    /// Moves the first message of `from`, which has not begun, to the end of `to`.
+    pub fn move_first(&mut self, from: Lane, to: Lane) {
+        if let Some(entry) = self.lanes[from.index()].pop_front() {
+            self.append(to, entry);
+        }
+    }
+
+    /// Removes the first message of `lane`, which was sent.
+    pub fn finish_first(&mut self, lane: Lane) -> MessageId {
+        let entry = self.lanes[lane.index()].pop_front().expect("the lane has a message");
+        self.release(&entry);
+        entry.id
+    }
+
+    pub fn drop_first(&mut self, lane: Lane, cause: DropCause) {
+        if let Some(entry) = self.lanes[lane.index()].pop_front() {
+            self.discard(&entry, cause);
+        }
+    }
+
+    /// Lets the unfinished messages begin again. Each gets only one more chance, or it could block its lane for ever.
+    pub fn interrupt_transfers(&mut self) {
+        for lane in Lane::all() {
+            if let Some(entry) = self.first_mut(lane)
+                && entry.transfer.take().is_some()
+                && std::mem::replace(&mut entry.was_interrupted, true)
+            {
+                self.drop_first(lane, DropCause::NoConnection);
+            }
+        }
+    }
+
+    pub fn clear(&mut self) {
+        for entry in std::mem::take(&mut self.lanes).iter().flatten() {
+            self.discard(entry, DropCause::NoConnection);
+        }
+    }
+
+    /// The core repeats a request that takes long. A second copy of a large message would only delay the next one.
+    fn append(&mut self, lane: Lane, entry: Entry) {
+        if lane.class() > 0 && self.lane(lane).iter().any(|other| other.message == entry.message) {
+            self.discard(&entry, DropCause::Repetition);
+        } else {
+            self.lanes[lane.index()].push_back(entry);
+        }
+    }
+
+    /// Returns the lane whose oldest waiting message must go. That request has waited longest, and gives up first.
+    fn next_victim(&self) -> Option<(Lane, DropCause)> {
+        let has_too_many_bytes = self.has_too_many_bytes();
+        if !has_too_many_bytes && self.len <= self.limits.messages_max {
+            return None;
+        }
+        let has_values = |entry: &Entry| value_bytes(&entry.message) > 0;
+        let (lane, _) = Lane::all()
+            .filter_map(|lane| Some((lane, self.lane(lane).iter().find(|entry| entry.transfer.is_none())?)))
+            .max_by_key(|(lane, entry)| {
+                // Without this, a few large values would cost many small requests their messages.
+                let size = has_too_many_bytes.then(|| (lane.class(), has_values(entry)));
+                (size, entry.priority == Priority::Background, Reverse(entry.id))
+            })?;
+        Some((lane, if has_too_many_bytes { DropCause::TooManyBytes } else { DropCause::TooManyMessages }))
+    }
+
+    /// The largest message does not count, so that a state of any size gets through.
+    fn has_too_many_bytes(&self) -> bool {
+        let Some(excess) = self.values.bytes().checked_sub(self.limits.bytes_max) else { return false };
+        let waiting = self.lanes.iter().flatten().filter(|entry| entry.transfer.is_none());
+        // A message that has begun cannot be dropped, so the others must not suffer for it either.
+        let begun = self.lanes.iter().filter_map(VecDeque::front).filter(|entry| entry.transfer.is_some());
+        let size = |entry: &Entry| value_bytes(&entry.message);
+        excess > waiting.map(size).max().unwrap_or(0) + begun.map(size).sum::<u64>()
+    }
+
+    fn discard(&mut self, entry: &Entry, cause: DropCause) {
+        self.release(entry);
+        self.events.push_back(Event::Dropped { id: entry.id, kind: kind_of(&entry.message), cause });
+    }
+
+    fn release(&mut self, entry: &Entry) {
+        self.len -= 1;
+        self.values.remove(&entry.charge);
+    }
+}

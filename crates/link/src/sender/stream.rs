@@ -1,0 +1,225 @@
+//! Writes the messages of the queue to one connection.
+
+use std::time::Duration;
+
+use bytes::{BufMut, BytesMut};
+use cartwheel_core::internal::{LinkMessage, Message};
+use cartwheel_core::time::Instant;
+use cartwheel_wire::limits::{MESSAGE_BYTES_MAX, OPS_IN_TRANSIT_MAX};
+use cartwheel_wire::{AmendmentWriter, put_message};
+
+use super::queue::{Queue, Transfer};
+use super::window::Window;
+use super::{DropCause, Event, MessageId};
+use crate::frame::{self, Kind};
+use crate::lane::{Lane, Priority, Waiter, waiter_of};
+use crate::{AMENDMENTS_VERSION, CHUNKS_VERSION, Limits, REPORT_INTERVAL};
+
+/// One write gets no further small message beyond this size, and no further chunk beyond twice this size.
+const BATCH_BYTES: usize = 128 << 10;
+/// While messages are sent, the receiver is asked for an acknowledgement at least this often.
+const PROBE_INTERVAL: Duration = Duration::from_millis(100);
+/// Background work gets one of this many turns, however much foreground work waits.
+const TURNS: u64 = 8;
+
+#[derive(Debug)]
+pub(super) struct Stream {
+    amendments: Option<AmendmentWriter>,
+    /// `None`: the version has neither chunks nor acknowledgements.
+    pub window: Option<Window>,
+    /// In such a version, this lane is in the middle of a frame.
+    open_frame: Option<Lane>,
+    turn: u64,
+    /// The last lane of the foreground, and of the background, that had its turn.
+    last_lanes: [Lane; 2],
+    probe_at: Instant,
+    /// The time since which large messages have been moving without a report.
+    pub unreported_since: Option<Instant>,
+}
+
+impl Stream {
+    pub fn new(version: u32, limits: &Limits) -> Self {
+        Self {
+            amendments: (version >= AMENDMENTS_VERSION)
+                .then(|| AmendmentWriter::with_limit(limits.bases_bytes_max)),
+            window: (version >= CHUNKS_VERSION).then(|| Window::new(limits.small_bytes_max)),
+            open_frame: None,
+            turn: 0,
+            last_lanes: [Lane::SMALL; 2],
+            probe_at: Instant::default(),
+            unreported_since: None,
+        }
+    }
+
+    pub fn can_transmit(&self, queue: &Queue) -> bool {
+        !queue.lane(Lane::SMALL).is_empty() || self.can_send_bulk(queue)
+    }
+
+    fn can_send_bulk(&self, queue: &Queue) -> bool {
+        queue.has_bulk() && self.window.as_ref().is_none_or(Window::has_room)
+    }
+
+    pub fn transmit(
+        &mut self,
+        now: Instant,
+        queue: &mut Queue,
+        out: &mut BytesMut,
+        on_sent: &mut impl FnMut(MessageId),
+    ) {
+        let start = out.len();
+        while self.open_frame.is_none()
+            && out.len() - start < BATCH_BYTES
+            && !queue.lane(Lane::SMALL).is_empty()
+        {
+            if self.encode_first(queue, Lane::SMALL, out).is_some() {
+                on_sent(queue.finish_first(Lane::SMALL));
+            }
+        }
+        let small_end = out.len();
+        while self.can_send_bulk(queue) && out.len() - small_end < BATCH_BYTES {
+            let lane = self.open_frame.unwrap_or_else(|| self.next_lane(queue));
+            if self.put_chunk(now, queue, lane, out) {
+                on_sent(queue.finish_first(lane));
+                // Without chunks, the end of a frame is the only chance of the small messages.
+                if self.window.is_none() {
+                    break;
+                }
+            }
+        }
+        if !queue.has_bulk() {
+            self.unreported_since = None;
+        } else if out.len() > small_end {
+            self.report(now, queue, out);
+        }
+        if let Some(window) = &mut self.window
+            && out.len() > start
+            && now >= self.probe_at
+        {
+            frame::put(out, Kind::Probe, |_| {});
+            window.on_sent(now, 0);
+            self.probe_at = now + PROBE_INTERVAL;
+        }
+    }
+
+    /// Returns the lane whose turn it is. Some lane beside the small one must have a message.
+    fn next_lane(&mut self, queue: &Queue) -> Lane {
+        self.turn += 1;
+        let mut order = [Priority::Foreground, Priority::Background];
+        order.rotate_left(usize::from(self.turn.is_multiple_of(TURNS)));
+        // A background message has the priority of those that wait for the base in it.
+        let has = |lane: Lane, priority| queue.lane(lane).iter().any(|entry| entry.priority == priority);
+        let next_of = |priority: Priority| {
+            let last = self.last_lanes[priority as usize];
+            let mut lanes = Lane::all().cycle().skip(last.index() + 1).take(Lane::COUNT);
+            Some((priority, lanes.find(|lane| *lane != Lane::SMALL && has(*lane, priority))?))
+        };
+        let (priority, lane) = order.into_iter().find_map(next_of).expect("a lane has a message");
+        self.last_lanes[priority as usize] = lane;
+        lane
+    }
+
+    /// Appends the next part of the first message of `lane`, and returns whether it was the last.
+    fn put_chunk(&mut self, now: Instant, queue: &mut Queue, lane: Lane, out: &mut BytesMut) -> bool {
+        if queue.lane(lane)[0].transfer.is_none() {
+            let mut bytes = BytesMut::new();
+            let Some(slots) = self.encode_first(queue, lane, &mut bytes) else { return false };
+            let entry = queue.first_mut(lane).expect("the message has stayed in its lane");
+            entry.transfer = Some(Transfer { rest: bytes.freeze(), slots });
+        }
+        let transfer = queue.first_mut(lane).and_then(|entry| entry.transfer.as_mut());
+        let rest = &mut transfer.expect("the message has begun").rest;
+        if let Some(window) = &mut self.window {
+            let chunk = rest.split_to(window.chunk_bytes(now).min(rest.len()));
+            let bytes = frame::put(out, Kind::Chunk, |out| {
+                out.put_u8(lane.number());
+                out.put_u32(rest.len() as u32);
+                out.put_slice(&chunk);
+            });
+            window.on_sent(now, bytes as u64);
+        } else {
+            out.put_slice(&rest.split_to(BATCH_BYTES.min(rest.len())));
+            self.open_frame = Some(lane).filter(|_| !rest.is_empty());
+        }
+        rest.is_empty()
+    }
+
+    /// Appends the first message of `lane`, in a frame unless it is to be cut into chunks, and returns the slots that it fills. The
+    /// result is `None` if the message has left the lane instead, because only its encoding tells its size for certain.
+    fn encode_first(&mut self, queue: &mut Queue, lane: Lane, out: &mut BytesMut) -> Option<Vec<u64>> {
+        let entry = &queue.lane(lane)[0];
+        let mut amendments = self.amendments.as_mut().filter(|_| AmendmentWriter::amends(&entry.message));
+        let is_amendment = amendments.is_some();
+        let larger_lane = |bytes: u64| {
+            let needed = Lane::new(entry.priority, is_amendment, bytes, queue.limits.small_bytes_max);
+            Some(needed).filter(|needed| needed.class() > lane.class())
+        };
+        if let Some(amendments) = &mut amendments {
+            let plan = amendments.plan(&entry.message);
+            let lane_of_base = plan.slots.iter().find_map(|slot| queue.lane_with_slot(*slot));
+            if let Some(other) = lane_of_base.or_else(|| larger_lane(plan.bytes)) {
+                queue.move_first(lane, other);
+                return None;
+            }
+        }
+        if self.window.is_none() && matches!(entry.message, Message::Link(_)) {
+            queue.drop_first(lane, DropCause::Needless);
+            return None;
+        }
+        let start = out.len();
+        let mut slots = Vec::new();
+        let mut encode = |out: &mut BytesMut| match &mut amendments {
+            Some(writer) => {
+                slots = writer.put_message(out, &entry.message, |slot| queue.lane_with_slot(slot).is_some())
+            }
+            None => put_message(out, &entry.message),
+        };
+        let bytes = if lane == Lane::SMALL || self.window.is_none() {
+            frame::put(out, Kind::Whole, encode)
+        } else {
+            encode(out);
+            out.len() - start
+        };
+        if bytes > MESSAGE_BYTES_MAX {
+            // The receiver never gets the bases in this message.
+            if let Some(writer) = amendments {
+                writer.forget_bases();
+            }
+            queue.drop_first(lane, DropCause::TooLarge { bytes });
+        } else if let Some(other) = larger_lane(bytes as u64).filter(|_| !is_amendment && lane.class() == 0) {
+            queue.move_first(lane, other);
+        } else {
+            return Some(slots);
+        }
+        out.truncate(start);
+        None
+    }
+
+    /// Tells both cores which of their requests wait. Call this when bytes of a large message have left, and more remain.
+    fn report(&mut self, now: Instant, queue: &mut Queue, out: &mut BytesMut) {
+        let is_first = self.unreported_since.is_none();
+        let since = self.unreported_since.get_or_insert(now);
+        if !is_first && now.since(*since) < REPORT_INTERVAL {
+            return;
+        }
+        *since = now;
+        let mut own = Vec::new();
+        let mut theirs = Vec::new();
+        for lane in Lane::all().filter(|lane| *lane != Lane::SMALL) {
+            for entry in queue.lane(lane).iter().take(OPS_IN_TRANSIT_MAX / Lane::COUNT) {
+                match waiter_of(&entry.message) {
+                    Some(Waiter::Sender(op)) => own.push(op),
+                    Some(Waiter::Receiver(op)) => theirs.push(op),
+                    None => {}
+                }
+            }
+        }
+        // The first bytes prove nothing about the peer, because the socket and the window had room for them anyway.
+        if !is_first {
+            queue.events.push_back(Event::Report(LinkMessage::InTransit { ops: own }));
+        }
+        if self.window.is_some() {
+            let report = Message::Link(LinkMessage::InTransit { ops: theirs });
+            frame::put(out, Kind::Whole, |out| put_message(out, &report));
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! Opens a connection to a peer: finds an address that works, and runs TLS and the handshake.
+
+use std::io;
+use std::pin::pin;
+use std::time::Duration;
+
+use cartwheel_link::CONNECT_TIMEOUT;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use crate::config::endpoint::Endpoint;
+use crate::peers::frame::{FrameError, FrameReader};
+use crate::peers::handshake::{Credentials, HELLO_BYTES_MAX, HandshakeError, Intent};
+use crate::peers::outgoing::Peer;
+use crate::runtime;
+use crate::tls::Stream;
+
+/// The time after which the node tries a second address while the first one does not answer.
+const HEAD_START: Duration = Duration::from_millis(250);
+
+pub(crate) type Connection = (FrameReader<tokio::io::ReadHalf<Stream>>, tokio::io::WriteHalf<Stream>);
+
+/// Connects to the address that the peer has reported, or else to the one from which it has last connected, or else to the
+/// one in the configuration. In all cases the handshake checks that the right node answers. The function also returns the
+/// version of the protocol.
+pub(crate) async fn connect(
+    peer: &Peer,
+    credentials: &Credentials,
+    intent: Intent,
+) -> Result<(Connection, u32), HandshakeError> {
+    let reported = peer.address();
+    match connect_to_first(&reported, peer.address_of_last_call(&reported), peer, credentials, intent).await {
+        Ok(connection) => Ok(connection),
+        Err(error) => match peer.configured.as_ref().filter(|configured| **configured != reported) {
+            Some(configured) => connect_to(configured, peer, credentials, intent).await.map_err(|_| error),
+            None => Err(error),
+        },
+    }
+}
+
+/// Connects to the `preferred` address, or to `other` if `preferred` fails or has not answered after [`HEAD_START`].
+async fn connect_to_first(
+    preferred: &Endpoint,
+    other: Option<Endpoint>,
+    peer: &Peer,
+    credentials: &Credentials,
+    intent: Intent,
+) -> Result<(Connection, u32), HandshakeError> {
+    let first = connect_to(preferred, peer, credentials, intent);
+    let Some(other) = other else { return first.await };
+    let second = async {
+        tokio::time::sleep(HEAD_START).await;
+        connect_to(&other, peer, credentials, intent).await
+    };
+    let (mut first, mut second) = (pin!(first), pin!(second));
+    tokio::select! {
+        result = &mut first => match result {
+            Ok(connection) => Ok(connection),
+            Err(error) => second.await.map_err(|_| error),
+        },
+        Ok(connection) = &mut second => Ok(connection),
+    }
+}
+
+async fn connect_to(
+    address: &Endpoint,
+    peer: &Peer,
+    credentials: &Credentials,
+    intent: Intent,
+) -> Result<(Connection, u32), HandshakeError> {
+    let stream =
+        with_timeout(CONNECT_TIMEOUT, "connecting", TcpStream::connect(address.host_and_port())).await?;
+    stream.set_nodelay(true).map_err(FrameError::Io)?;
+    runtime::limit_unsent(&stream);
+    let handshake = async {
+        let stream = credentials.tls.connect(stream, &peer.name).await.map_err(HandshakeError::Tls)?;
+        let (reader, mut writer) = tokio::io::split(stream);
+        let mut reader = FrameReader::new(reader, HELLO_BYTES_MAX);
+        let version = credentials.call(&peer.name, intent, &mut reader, &mut writer).await?;
+        Ok(((reader, writer), version))
+    };
+    timeout(peer.handshake_timeout(), handshake).await.map_err(|_| timeout_error("the handshake"))?
+}
+
+pub(super) async fn with_timeout<T>(
+    limit: Duration,
+    what: &'static str,
+    work: impl Future<Output = io::Result<T>>,
+) -> Result<T, FrameError> {
+    Ok(timeout(limit, work).await.map_err(|_| timeout_error(what))??)
+}
+
+fn timeout_error(what: &str) -> FrameError {
+    FrameError::Io(io::Error::new(io::ErrorKind::TimedOut, format!("{what} took too long")))
+}

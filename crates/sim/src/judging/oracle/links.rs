@@ -1,0 +1,132 @@
+//! Checks the promise `LinksFlow`. The judges excuse a request whose messages were late or lost, so this oracle must find the delays and
+//! losses that a link causes by itself:
+//!
+//! - A small message leaves about when it would if there were only small messages.
+//! - A queue drops no message for its bytes while it holds less than half of its limit, beside its largest value.
+
+use cartwheel_check::ViolationKind;
+use cartwheel_core::internal::{Message, QueuedValues};
+use cartwheel_link::{Limits, Priority};
+use cartwheel_wire::{AmendmentWriter, encode_message};
+
+use super::findings::found;
+use super::{Findings, Promise, seconds};
+use crate::node_index::NodeIndex;
+
+/// The bytes that a small message can cost beside its encoding: its frame, a probe, a report and an acknowledgement.
+const OVERHEAD_BYTES: u64 = 64;
+/// The queueing delay that a link may always cause.
+const DELAY_NS: u64 = 50_000_000;
+/// The window can be a few times too large while it looks for its size.
+const OVERSHOOT: u64 = 4;
+
+/// Watches one link.
+#[derive(Debug)]
+pub struct LinkOracle {
+    ends: (NodeIndex, NodeIndex),
+    limits: Limits,
+    /// With 0, no delay is checked.
+    bandwidth_kib: u64,
+    /// The time at which the link would have sent all small messages so far.
+    free_ns: u64,
+    /// The longest delay for which the link is not to blame.
+    longest_delay_ns: u64,
+    /// Until this time, a pause, a cut or a missing connection may have held messages back.
+    blocked_until_ns: u64,
+}
+
+/// The time at which a small message was queued, and at which it is due to leave.
+#[derive(Clone, Copy, Debug)]
+pub struct Turn {
+    queued_ns: u64,
+    due_ns: u64,
+}
+
+impl LinkOracle {
+    pub fn new(ends: (NodeIndex, NodeIndex), limits: Limits, bandwidth_kib: u64) -> Self {
+        Self { ends, limits, bandwidth_kib, free_ns: 0, longest_delay_ns: 0, blocked_until_ns: u64::MAX }
+    }
+
+    /// Returns the turn of `message` if it is small.
+    pub fn on_queued(&mut self, now_ns: u64, message: &Message, priority: Priority) -> Option<Turn> {
+        if self.bandwidth_kib == 0 || priority == Priority::Background {
+            return None;
+        }
+        // The difference of a large set may count as small, but need not.
+        let is_amendment = AmendmentWriter::amends(message);
+        let bytes =
+            if is_amendment { self.limits.small_bytes_max } else { encode_message(message).len() as u64 };
+        if bytes > self.limits.small_bytes_max {
+            return None;
+        }
+        let due_ns = self.free_ns.max(now_ns);
+        self.free_ns = due_ns + self.time_ns(bytes + OVERHEAD_BYTES);
+        self.on_latency(self.free_ns - now_ns);
+        (!is_amendment).then_some(Turn { queued_ns: now_ns, due_ns })
+    }
+
+    pub fn on_latency(&mut self, latency_ns: u64) {
+        self.longest_delay_ns = self.longest_delay_ns.max(latency_ns);
+    }
+
+    pub fn on_obstacle(&mut self, until_ns: u64) {
+        self.blocked_until_ns = self.blocked_until_ns.max(until_ns);
+    }
+
+    pub fn on_connected(&mut self, now_ns: u64) {
+        self.blocked_until_ns = now_ns;
+    }
+
+    /// The write that contains the message begins to cross the network at `leaves_ns`.
+    pub fn on_written(&mut self, turn: Turn, leaves_ns: u64, findings: &mut Findings) {
+        if turn.queued_ns <= self.blocked_until_ns {
+            // Later messages wait behind those that were held back.
+            self.free_ns = self.free_ns.max(leaves_ns);
+            return self.on_latency(leaves_ns - turn.queued_ns);
+        }
+        findings.count(Promise::LinksFlow, 1);
+        let allowed_ns =
+            OVERSHOOT * (2 * self.longest_delay_ns + DELAY_NS + self.time_ns(self.limits.small_bytes_max));
+        if leaves_ns > turn.due_ns + allowed_ns {
+            let (from, to) = self.ends;
+            let facts = found(ViolationKind::Other, from.id(), turn.queued_ns).peer(to.number());
+            findings.add(Promise::LinksFlow, facts, || {
+                let [queued, left, allowed] = [turn.queued_ns, leaves_ns, allowed_ns].map(seconds);
+                format!("a small message from {from} to {to} waited behind large ones from {queued} to {left}: longer than {allowed}")
+            });
+        }
+    }
+
+    /// The link drops one of `queued` because of their size.
+    pub fn on_full_queue<'a>(
+        &self,
+        now_ns: u64,
+        queued: impl Iterator<Item = &'a Message>,
+        findings: &mut Findings,
+    ) {
+        findings.count(Promise::LinksFlow, 1);
+        let mut values = QueuedValues::by_memory();
+        let mut largest = 0;
+        for message in queued {
+            let before = values.bytes();
+            match AmendmentWriter::state_of(message) {
+                Some(state) => values.add_state(state),
+                None => values.add_bytes(encode_message(message).len() as u64),
+            };
+            largest = largest.max(values.bytes().saturating_sub(before));
+        }
+        let bytes = values.bytes() - largest.min(values.bytes());
+        let limit = self.limits.bytes_max;
+        if 2 * bytes < limit {
+            let (from, to) = self.ends;
+            findings.add(Promise::LinksFlow, found(ViolationKind::Other, from.id(), now_ns).peer(to.number()), || {
+                let now = seconds(now_ns);
+                format!("{from} dropped a message for {to} at {now}, although its queue held {bytes} of {limit} bytes beside the largest value")
+            });
+        }
+    }
+
+    fn time_ns(&self, bytes: u64) -> u64 {
+        bytes * 1_000_000_000 / (self.bandwidth_kib * 1_024)
+    }
+}

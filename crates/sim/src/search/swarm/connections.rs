@@ -1,0 +1,54 @@
+//! Lets a share of the runs send their messages over the links of real nodes, with small limits, and with values that are large for them.
+
+use super::small_limits::is_light;
+use super::{large_values, pick};
+use crate::internal::Scenario;
+use crate::scenario::{DiskSpec, KindSpec, NetworkSpec, Probability, TypeSpec};
+use crate::simulator::streams::Stream;
+
+/// A request without padding has about this many bytes.
+const REQUEST_BYTES: u64 = 100;
+
+pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
+    if stream.below(10) > 0 || !is_light(scenario) || scenario.workload.clients > 8 {
+        return;
+    }
+    let keys = &mut scenario.further.network;
+    keys.connections = Some(true);
+    keys.connection_version = pick(stream, &[None, None, None, None, None, None, Some(2), Some(1)]);
+    keys.reset = Probability::new(pick(stream, &[0.0, 0.0, 0.001])).filter(|chance| chance.value() > 0.0);
+    keys.small_message_bytes_max = pick(stream, &[None, Some(256), Some(2_048)]);
+    keys.peer_queue_max = pick(stream, &[None, None, Some(32), Some(256)]);
+    keys.peer_queue_bytes_max = pick(stream, &[None, Some(128 << 10), Some(512 << 10)]);
+    let NetworkSpec {
+        latency, between_zones, client, loss, reordering, reordering_delay, bandwidth_kib, ..
+    } = scenario.network.clone();
+    scenario.network = NetworkSpec {
+        latency,
+        between_zones,
+        client,
+        loss,
+        reordering,
+        reordering_delay,
+        bandwidth_kib: bandwidth_kib.max(100),
+        ..NetworkSpec::default()
+    };
+    let is_padded = scenario.further.workload.value_bytes.is_some();
+    match scenario.workload.kind {
+        KindSpec::DataTypes { of: TypeSpec::Set | TypeSpec::Map, .. } if !is_padded => {
+            large_values::draw(stream, scenario);
+        }
+        KindSpec::Registers { .. } if !is_padded && has_no_size_limits(scenario) => {
+            let median = pick(stream, &[100, 500]);
+            scenario.further.workload.value_bytes = Some(median);
+            scenario.further.workload.value_bytes_sigma = Some(2.5);
+            scenario.network.bandwidth_kib = 100 * u64::from(median) / REQUEST_BYTES * pick(stream, &[1, 4]);
+        }
+        _ => {}
+    }
+}
+
+fn has_no_size_limits(scenario: &Scenario) -> bool {
+    scenario.cluster.siblings_bytes_max.is_none()
+        && scenario.disk.record_bytes_max == DiskSpec::default().record_bytes_max
+}
