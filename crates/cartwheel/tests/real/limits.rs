@@ -156,7 +156,7 @@ fn the_memory_for_values_in_a_json_body_is_reserved_before_they_are_decoded() {
     };
     assert_eq!(set(100).status, 204);
     let refused = set(100_000);
-    assert_eq!(refused.status, 503, "{refused:?}");
+    assert_eq!(refused.status, 413, "no retry can help: {refused:?}");
     assert!(refused.body.contains("bodies_bytes_max is 1000000 bytes"), "{refused:?}");
 }
 

@@ -82,7 +82,7 @@ fn the_memory_for_lists_in_a_message_is_reserved_before_they_are_decoded() {
     client.ask::<RpbPutResp>(&with_links(1_000)).expect("written");
     let before = node.memory();
     let refused = client.ask::<RpbPutResp>(&with_links(400_000)).expect_err("the message has too many links");
-    assert!(refused.contains("bodies_bytes_max is 1500000"), "{refused}");
+    assert!(refused.contains("bodies_bytes_max is 1500000") && !refused.contains("try again"), "{refused}");
     assert!(node.memory() < before + (16 << 20), "{} bytes, {before} before", node.memory());
     Client::connect(pb).ask::<RpbPutResp>(&with_links(1_000)).expect("others are served");
 }

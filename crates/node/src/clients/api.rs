@@ -72,11 +72,24 @@ impl BodyLimits {
         Self { body_bytes_max, timeout, memory: Arc::new(Semaphore::new(total_bytes_max)), total_bytes_max }
     }
 
-    /// If too little memory is left, the function returns the limit for all bodies.
-    pub fn reserve(&self, bytes: usize) -> Result<OwnedSemaphorePermit, usize> {
+    /// Reserves `bytes` more for a request that holds `held_bytes` already.
+    pub fn reserve(&self, bytes: usize, held_bytes: usize) -> Result<OwnedSemaphorePermit, NoMemory> {
+        let limit = self.total_bytes_max;
+        if held_bytes.saturating_add(bytes) > limit {
+            return Err(NoMemory::Ever { limit });
+        }
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
-        Arc::clone(&self.memory).try_acquire_many_owned(bytes).map_err(|_| self.total_bytes_max)
+        Arc::clone(&self.memory).try_acquire_many_owned(bytes).map_err(|_| NoMemory::Now { limit })
     }
+}
+
+/// Why a request gets no memory. `limit` is the memory for all requests together.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NoMemory {
+    /// Other requests use it, so a retry can succeed.
+    Now { limit: usize },
+    /// The request alone needs more than the limit.
+    Ever { limit: usize },
 }
 
 impl ClientApi {
@@ -246,11 +259,12 @@ mod tests {
     #[test]
     fn bodies_share_a_memory_limit_and_release_their_memory() {
         let bodies = BodyLimits::new(8, 10, Duration::from_secs(1));
-        let first = bodies.reserve(8).expect("the memory is reserved");
-        assert_eq!(bodies.reserve(8).map(drop), Err(10));
-        let second = bodies.reserve(2).expect("the memory is reserved");
+        let first = bodies.reserve(8, 0).expect("the memory is reserved");
+        assert_eq!(bodies.reserve(8, 0).map(drop), Err(NoMemory::Now { limit: 10 }));
+        assert_eq!(bodies.reserve(3, 8).map(drop), Err(NoMemory::Ever { limit: 10 }));
+        let second = bodies.reserve(2, 0).expect("the memory is reserved");
         drop(first);
-        assert!(bodies.reserve(8).is_ok());
+        assert!(bodies.reserve(8, 0).is_ok());
         drop(second);
     }
 }

@@ -12,7 +12,7 @@ use hyper::body::{Body, Incoming};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
-use crate::clients::api::BodyLimits;
+use crate::clients::api::{BodyLimits, NoMemory};
 use crate::clients::pace::{Pace, TooSlow};
 
 /// The maximum size of a body that is read although nothing needs it, and the maximum time for reading it.
@@ -53,7 +53,7 @@ impl BodyLimits {
     /// before they are parsed: a value can need far more memory than its text.
     pub(super) async fn read_json(&self, body: &mut RequestBody) -> Result<BufferedBody, Refusal> {
         let mut body = self.read(body).await?;
-        body.reserved.merge(self.reserve_body(json_memory(&body.bytes))?);
+        body.reserved.merge(self.reserve_body(json_memory(&body.bytes), body.bytes.len())?);
         Ok(body)
     }
 
@@ -94,7 +94,7 @@ impl BodyLimits {
     /// wait for each other.
     async fn collect(&self, body: &mut RequestBody, limit: usize) -> Result<BufferedBody, Refusal> {
         let mut bytes = BytesMut::new();
-        let mut reserved = self.reserve_body(0)?;
+        let mut reserved = self.reserve_body(0, 0)?;
         let mut pace = Pace::new(self.timeout);
         let too_slow = |why: TooSlow| Refusal::Body(why.to_string());
         while let Some(frame) = pace.wait(body.incoming.frame()).await.map_err(too_slow)? {
@@ -103,15 +103,18 @@ impl BodyLimits {
             if bytes.len() + data.len() > limit {
                 return Err(Refusal::BodyTooLarge { limit });
             }
-            reserved.merge(self.reserve_body(data.len())?);
+            reserved.merge(self.reserve_body(data.len(), bytes.len())?);
             pace.count(data.len());
             bytes.extend_from_slice(&data);
         }
         Ok(BufferedBody { bytes: bytes.freeze(), reserved })
     }
 
-    fn reserve_body(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Refusal> {
-        self.reserve(bytes).map_err(|limit| Refusal::BodiesTooLarge { limit })
+    fn reserve_body(&self, bytes: usize, held_bytes: usize) -> Result<OwnedSemaphorePermit, Refusal> {
+        self.reserve(bytes, held_bytes).map_err(|error| match error {
+            NoMemory::Now { limit } => Refusal::BodiesTooLarge { limit },
+            NoMemory::Ever { limit } => Refusal::NeedsTooMuchMemory { limit },
+        })
     }
 }
 

@@ -215,7 +215,7 @@ impl ClientConnection {
         }
         let mut answers = Vec::new();
         for (key, response) in responses {
-            let failed = |error: ClientError| AdminError::new("unavailable", format!("{key}: {error}"));
+            let failed = |error: ClientError| AdminError::new(kind_of(&error), format!("{key}: {error}"));
             answers.push(response.await.map_err(|_| stopping())?.map_err(failed)?.answer);
         }
         Ok(answers)
@@ -241,4 +241,18 @@ fn size_of_key(answer: Answer) -> BucketSize {
         Value::Tombstone => 0,
     });
     BucketSize { keys: 1, keys_with_siblings: (shown.versions().len() > 1).into(), bytes: bytes.sum() }
+}
+
+/// Returns the kind of the [`AdminError`]. Callers repeat a request after `unavailable`, so that must be able to help.
+fn kind_of(error: &ClientError) -> &'static str {
+    match error {
+        ClientError::Overloaded { .. }
+        | ClientError::Timeout { .. }
+        | ClientError::QuorumUnmet { .. }
+        | ClientError::Unfit(_)
+        | ClientError::NotAMember
+        | ClientError::StorageFailed => "unavailable",
+        ClientError::NoType => "not_found",
+        ClientError::Invalid(_) | ClientError::Refused(_) | ClientError::SiblingsTooLarge { .. } => "invalid",
+    }
 }

@@ -7,7 +7,7 @@ use cartwheel_riak::pb::{Refusal, list_memory};
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::OwnedSemaphorePermit;
 
-use crate::clients::api::BodyLimits;
+use crate::clients::api::{BodyLimits, NoMemory};
 use crate::clients::pace::{Pace, TooSlow};
 use crate::tls::describe_io_error;
 
@@ -45,7 +45,7 @@ impl From<Refusal> for ReceiveError {
 
 impl<'a> FrameReceiver<'a> {
     pub fn new(bodies: &'a BodyLimits) -> Self {
-        let reserved = bodies.reserve(0).expect("a reservation of 0 bytes always succeeds");
+        let reserved = bodies.reserve(0, 0).expect("a reservation of 0 bytes always succeeds");
         Self { bodies, buffer: BytesMut::new(), reserved, pace: None }
     }
 
@@ -101,7 +101,10 @@ impl<'a> FrameReceiver<'a> {
     }
 
     fn reserve(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Refusal> {
-        self.bodies.reserve(bytes).map_err(|limit| Refusal::Overloaded { limit })
+        self.bodies.reserve(bytes, self.reserved.num_permits()).map_err(|error| match error {
+            NoMemory::Now { limit } => Refusal::Overloaded { limit },
+            NoMemory::Ever { limit } => Refusal::NeedsTooMuchMemory { limit },
+        })
     }
 }
 
@@ -177,7 +180,7 @@ mod tests {
         };
         assert_eq!(refusal, Refusal::Overloaded { limit: 30 });
         drop((first, incoming));
-        assert!(bodies.reserve(30).is_ok(), "all reserved memory is released");
+        assert!(bodies.reserve(30, 0).is_ok(), "all reserved memory is released");
     }
 
     #[tokio::test]

@@ -42,6 +42,7 @@ const INVALID: &[&str] = &[
     "Invalid bucket properties",
     "Unknown message code",
     "value too large",
+    "the request alone needs more memory",
     "bucket type, bucket and key are too long",
     "n_val ",
     "request_id:",

@@ -96,6 +96,10 @@ pub enum Refusal {
         "the bodies of all requests together are too large: bodies_bytes_max is {limit} bytes; try again later\n"
     )]
     BodiesTooLarge { limit: usize },
+    #[error(
+        "the request alone needs more memory than all may have together: bodies_bytes_max is {limit} bytes\n"
+    )]
+    NeedsTooMuchMemory { limit: usize },
     #[error("Security is enabled and Riak does not accept credentials over HTTP. Try HTTPS instead.")]
     TlsRequired,
     /// The response does not tell whether the client sent no credentials or wrong ones; the log does.
@@ -126,15 +130,14 @@ impl Refusal {
             Self::MethodNotAllowed { .. } => StatusCode::METHOD_NOT_ALLOWED,
             Self::Precondition(status) => *status,
             Self::NotAcceptable => StatusCode::NOT_ACCEPTABLE,
-            Self::TimedOut
-            | Self::BodiesTooLarge { .. }
-            | Self::ListTooLong { .. }
-            | Self::TooManyPasswordChecks => StatusCode::SERVICE_UNAVAILABLE,
+            Self::TimedOut | Self::BodiesTooLarge { .. } | Self::TooManyPasswordChecks => {
+                StatusCode::SERVICE_UNAVAILABLE
+            }
             Self::TlsRequired => StatusCode::UPGRADE_REQUIRED,
             Self::Unauthenticated => StatusCode::UNAUTHORIZED,
             Self::Forbidden(_) => StatusCode::FORBIDDEN,
             Self::MediaType(_) | Self::NotJson => StatusCode::UNSUPPORTED_MEDIA_TYPE,
-            Self::BodyTooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
+            Self::BodyTooLarge { .. } | Self::NeedsTooMuchMemory { .. } => StatusCode::PAYLOAD_TOO_LARGE,
             Self::Body(_) => StatusCode::REQUEST_TIMEOUT,
             _ => StatusCode::BAD_REQUEST,
         }

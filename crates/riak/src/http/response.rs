@@ -3,6 +3,7 @@
 use std::fmt::{Display, Write};
 
 use bytes::{Bytes, BytesMut};
+use cartwheel_core::datatype::Refusal as DataTypeRefusal;
 use cartwheel_core::{Answer, ClientError, InvalidRequest, Key, QuorumKind, UnmetCondition};
 use cartwheel_wire::ContextFormat;
 use http::header::{ALLOW, CONTENT_LENGTH, CONTENT_TYPE, HeaderName, VARY, WWW_AUTHENTICATE};
@@ -167,14 +168,14 @@ fn in_riaks_words(error: &ClientError) -> Response {
         ClientError::Unfit(UnmetCondition::Found) => return plain_page(StatusCode::PRECONDITION_FAILED),
         ClientError::Unfit(_) => return plain_page(StatusCode::CONFLICT),
         // Riak crashes in this case, and clients get this text.
-        ClientError::Refused(refusal) => {
+        ClientError::Refused(refusal @ (DataTypeRefusal::NoElement(_) | DataTypeRefusal::NoField(_))) => {
             let why = crate::datatype::refused(refusal);
             return text(StatusCode::INTERNAL_SERVER_ERROR, format!("Error:\n{why}\n"));
         }
         ClientError::Invalid(InvalidRequest::Quorum { asked, n }) if asked > n => {
             (StatusCode::BAD_REQUEST, Refusal::QuorumBeyondN { n: *n }.to_string())
         }
-        ClientError::Invalid(_) => (StatusCode::BAD_REQUEST, own_text()),
+        ClientError::Invalid(_) | ClientError::Refused(_) => (StatusCode::BAD_REQUEST, own_text()),
         ClientError::Timeout { .. } => (StatusCode::SERVICE_UNAVAILABLE, Refusal::TimedOut.to_string()),
         ClientError::QuorumUnmet { quorum, needed, got } => {
             (StatusCode::SERVICE_UNAVAILABLE, unmet(*quorum, *needed, *got))
@@ -212,6 +213,22 @@ mod tests {
         assert_eq!(body(QuorumKind::W), "Too Many write failures to satisfy W/DW\n");
         let error = error(QuorumKind::Pw);
         assert_eq!(failed(&error).headers()["x-cartwheel-error"], error.to_string().as_str());
+    }
+
+    /// Proxies and Riak's clients repeat a request after a status from 500 on.
+    #[test]
+    fn a_request_beyond_a_limit_is_an_error_of_the_client() {
+        let changes = [
+            DataTypeRefusal::TooDeep { max: 16 },
+            DataTypeRefusal::TooManyDeferred { max: 1_024 },
+            DataTypeRefusal::TooLarge { bytes: 9, max: 8 },
+        ];
+        let changes = changes.map(|refusal| failed(&ClientError::Refused(refusal)));
+        let others = [Refusal::ListTooLong { limit: 8 }, Refusal::NeedsTooMuchMemory { limit: 8 }];
+        for response in changes.into_iter().chain(others.iter().map(refused)) {
+            assert!(response.status().is_client_error(), "{response:?}");
+            assert_eq!(ErrorCode::of_response(&response), ErrorCode::Invalid);
+        }
     }
 
     #[test]

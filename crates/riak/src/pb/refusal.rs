@@ -62,6 +62,10 @@ pub enum Refusal {
         "the requests under way are too large together: bodies_bytes_max is {limit} bytes; try again later"
     )]
     Overloaded { limit: usize },
+    #[error(
+        "the request alone needs more memory than all may have together: bodies_bytes_max is {limit} bytes"
+    )]
+    NeedsTooMuchMemory { limit: usize },
     #[error("{}", failed(.0))]
     Failed(#[from] ClientError),
     #[error("{0}")]
@@ -120,6 +124,7 @@ impl Refusal {
                 | Self::Frame(_)
                 | Self::Vclock(_)
                 | Self::Overloaded { .. }
+                | Self::NeedsTooMuchMemory { .. }
                 | Self::Busy
                 | Self::TooManyPasswordChecks
         )
