@@ -127,7 +127,7 @@ fn users_are_shared_by_all_nodes_survive_restarts_and_operators_are_warned_befor
     wait_until("n1 asks nobody", || http::get(n1.http, "/ping").is_ok_and(|response| response.status == 200));
     let (done, output) = n1.admin(&["security", "status"]);
     assert!(
-        done && output.starts_with("Enabled\n")
+        done && output.starts_with("Disabled\n")
             && output.contains("the security file in its configuration has priority"),
         "{output}"
     );

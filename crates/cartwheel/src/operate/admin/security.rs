@@ -166,11 +166,12 @@ fn show(command: Command, report: &SecurityReport) -> Result<ExitCode, String> {
     };
     match command {
         Command::Status => {
-            print_line(&if report.enabled { "Enabled" } else { "Disabled" });
+            print_line(&if report.enabled_here { "Enabled" } else { "Disabled" });
             if report.enabled != report.enabled_here {
-                let here = if report.enabled_here { "on" } else { "off" };
+                let cluster = if report.enabled { "on" } else { "off" };
                 print_progress(&format!(
-                    "but security is {here} at the queried node: the security file in its configuration has priority"
+                    "this holds for the queried node: the security file in its configuration has priority over the setting of the \
+                     cluster, which is {cluster}"
                 ));
             }
         }
