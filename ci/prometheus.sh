@@ -41,11 +41,15 @@ write_and_read() {
 "$cartwheel" dev --tls --data "$work/dev" --http-port "$port" >"$work/dev.log" 2>&1 &
 eventually "the nodes start" grep -q ^ready "$work/dev.log"
 cp deploy/prometheus/alerts.yaml "$work"
-sed "s/15s/1s/; s/:8098/:$port/; s/:8108/:$((port + 10))/; s/:8118/:$((port + 20))/" deploy/prometheus/prometheus.yaml >"$work/prometheus.yaml"
+sed "s/_interval: .*/_interval: 1s/; s/:8098/:$port/; s/:8108/:$((port + 10))/; s/:8118/:$((port + 20))/" deploy/prometheus/prometheus.yaml >"$work/prometheus.yaml"
 prometheus --config.file "$work/prometheus.yaml" --storage.tsdb.path "$work/tsdb" --web.listen-address "$prometheus" 2>"$work/prometheus.log" &
 write_and_read before
 eventually "three nodes are scraped" has_data 'sum(cartwheel_serves{job="cartwheel"}) == 3'
 eventually "all clocks are compared" has_data 'count(cartwheel_clock_offset_seconds) == 6'
+# A rule that names a check wrongly would never fire.
+for check in $(sed -n 's/.*{check=~\?"\([a-z_|]*\)".*/\1/p' deploy/prometheus/alerts.yaml | tr '|' ' '); do
+  eventually "all nodes report $check" has_data "count(cartwheel_health_check_failed{check=\"$check\"}) == 3"
+done
 
 # Hints and failed requests have series only after a fault.
 kill -KILL "$(awk '$1 == "n3" && $3 == "pid" { print $4 }' "$work/dev.log")"

@@ -1,11 +1,13 @@
 #!/usr/bin/env bash
 # Runs the tests that need minutes, or more than Rust and a C compiler. It installs nothing, and fails at once if a tool is missing.
 #
-#   ci/second-tier.sh [rust]      `rust` runs only the tests that `cargo test` ignores. These need strace, and no root
+#   ci/second-tier.sh [rust]      `rust` runs only the tests that `cargo test` ignores. These need strace, libfaketime and user namespaces
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 command -v strace >/dev/null || { echo "strace is missing: install it"; exit 1; }
+unshare -rm true || { echo "user namespaces are missing: allow them, or run this as root"; exit 1; }
+[ -e /usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1 ] || { echo "libfaketime is missing: install faketime"; exit 1; }
 [ "${1-}" = rust ] || ci/tools.sh
 CARTWHEEL_BINARY=$(ci/binary.sh)
 export CARTWHEEL_BINARY

@@ -23,12 +23,29 @@ tests:
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:
-      - { series: 'cartwheel_storage_failures_total{instance="bad"}', values: 0+1x5 }
-      - { series: 'cartwheel_storage_failures_total{instance="good"}', values: 3x5 }
+      - { series: 'cartwheel_health_check_failed{instance="bad",check="no_quorum"}', values: 1x1 }
+      - { series: 'cartwheel_health_check_failed{instance="good",check="no_quorum"}', values: 0x1 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelNoQuorum",alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_health_check_failed{instance="bad",check="disk_hung"}', values: 1x1 }
+      - { series: 'cartwheel_health_check_failed{instance="good",check="disk_hung"}', values: 0x1 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelDiskHangs",alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_health_check_failed{instance="bad",check="disk_full"}', values: 1x1 }
+      - { series: 'cartwheel_health_check_failed{instance="bad",check="disk_failing"}', values: 1x1 }
+      - { series: 'cartwheel_health_check_failed{instance="good",check="disk_full"}', values: 0x1 }
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="CartwheelStoreRefuses",alertstate="firing"})
-        eval_time: 5m
-        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+        eval_time: 1m
+        exp_samples: [{ labels: '{instance="bad"}', value: 2 }]
   - interval: 1m
     input_series:
       - { series: 'cartwheel_records_damaged_total{instance="bad"}', values: 0 0 1 }
@@ -47,15 +64,11 @@ tests:
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:
-      - { series: 'cartwheel_disk_bytes{instance="bad"}', values: 1000x15 }
-      - { series: 'cartwheel_disk_bytes{instance="good"}', values: 1000x15 }
-      - { series: 'cartwheel_disk_needed_bytes{instance="bad"}', values: 50x15 }
-      - { series: 'cartwheel_disk_needed_bytes{instance="good"}', values: 50x15 }
-      - { series: 'cartwheel_disk_free_bytes{instance="bad"}', values: 140x15 }
-      - { series: 'cartwheel_disk_free_bytes{instance="good"}', values: 160x15 }
+      - { series: 'cartwheel_health_check_failed{instance="bad",check="disk_nearly_full"}', values: 1x14 }
+      - { series: 'cartwheel_health_check_failed{instance="good",check="disk_nearly_full"}', values: 0x7 1x7 }
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="CartwheelDiskFills",alertstate="firing"})
-        eval_time: 15m
+        eval_time: 14m
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:
@@ -132,13 +145,19 @@ tests:
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:
-      - { series: 'cartwheel_clock_offset_seconds{instance="bad"}', values: -2x10 }
-      - { series: 'cartwheel_clock_offset_seconds{instance="good"}', values: 2x10 }
-      - { series: 'cartwheel_clock_offset_error_seconds{instance="bad"}', values: 0.001x10 }
-      - { series: 'cartwheel_clock_offset_error_seconds{instance="good"}', values: 1.5x10 }
+      - { series: 'cartwheel_health_check_failed{instance="bad",check="clock_off"}', values: 1x1 }
+      - { series: 'cartwheel_health_check_failed{instance="good",check="clock_off"}', values: 0x1 }
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="CartwheelClocksDisagree",alertstate="firing"})
-        eval_time: 10m
+        eval_time: 1m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_health_check_failed{instance="bad",check="catching_up"}', values: 1x70 }
+      - { series: 'cartwheel_health_check_failed{instance="good",check="catching_up"}', values: 0x35 1x35 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelCatchesUp",alertstate="firing"})
+        eval_time: 70m
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:

@@ -7,7 +7,7 @@
 #     /etc/keys/$(CARTWHEEL_SET_NODE).key
 #   - Add the port of `https` to the service `cartwheel`, and to the second rule of the NetworkPolicy
 #   - Give the hook `preStop` the options of a user with the permission cartwheel.admin. Otherwise it fails, and the pod stops at once
-#   - Leave `http` at 0.0.0.0, because the probes ask the address of the pod. With users, only /health and /ready answer there
+#   - Leave `http` at 0.0.0.0, because the probes ask the address of the pod. With users, only the health checks answer there
 #
 # The founders are cartwheel-0, cartwheel-1 and cartwheel-2. To add nodes, increase `replicas`. Wait until each new pod runs, and then let
 # its node join. The pod becomes ready only after that:

@@ -1,13 +1,43 @@
 # Alerts for the metrics of Cartwheel, which Prometheus must collect in a job with the name `cartwheel`. docs/operate/monitoring.md explains
 # each alert, and what to do.
 groups:
-  - name: cartwheel
+  # The nodes decide these checks, and keep them from flapping. Only those that may fail for a while without harm wait with `for`.
+  - name: cartwheel-health
+    interval: 2s
     rules:
       - alert: CartwheelNodeNotServing
         expr: cartwheel_serves == 0 or up{job="cartwheel"} == 0
         for: 2m
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} takes no requests" }
+      - alert: CartwheelNoQuorum
+        expr: cartwheel_health_check_failed{check="no_quorum"} == 1
+        labels: { severity: critical }
+        annotations: { summary: "{{ $labels.instance }} reaches too few members for its requests" }
+      - alert: CartwheelDiskHangs
+        expr: cartwheel_health_check_failed{check="disk_hung"} == 1
+        labels: { severity: critical }
+        annotations: { summary: "the disk of {{ $labels.instance }} completes no writes" }
+      - alert: CartwheelStoreRefuses
+        expr: cartwheel_health_check_failed{check=~"disk_full|disk_failing"} == 1
+        labels: { severity: critical }
+        annotations: { summary: "the store of {{ $labels.instance }} takes no writes: {{ $labels.check }}" }
+      - alert: CartwheelDiskFills
+        expr: cartwheel_health_check_failed{check="disk_nearly_full"} == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: "less than a tenth of the disk of {{ $labels.instance }} is left for writes" }
+      - alert: CartwheelClocksDisagree
+        expr: cartwheel_health_check_failed{check="clock_off"} == 1
+        labels: { severity: warning }
+        annotations: { summary: "the clock of {{ $labels.instance }} disagrees with those of the other members" }
+      - alert: CartwheelCatchesUp
+        expr: cartwheel_health_check_failed{check="catching_up"} == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} has lacked some of its data for an hour" }
+  - name: cartwheel
+    rules:
       - alert: CartwheelRequestsFail
         expr: >
           sum by (instance) (rate(cartwheel_requests_total{outcome=~"timeout|quorum_unmet|overloaded|storage_failed|client_gone"}[5m]))
@@ -15,11 +45,6 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations: { summary: "more than one request in a hundred fails at {{ $labels.instance }}" }
-      - alert: CartwheelStoreRefuses
-        expr: rate(cartwheel_storage_failures_total[5m]) > 0
-        for: 2m
-        labels: { severity: critical }
-        annotations: { summary: "the store of {{ $labels.instance }} refuses or fails: its disk is full or broken" }
       - alert: CartwheelRecordsDamaged
         expr: increase(cartwheel_records_damaged_total[1h]) > 0
         labels: { severity: warning }
@@ -36,11 +61,6 @@ groups:
         for: 3d
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} has not checked its files for days" }
-      - alert: CartwheelDiskFills
-        expr: cartwheel_disk_free_bytes - cartwheel_disk_needed_bytes < 0.1 * cartwheel_disk_bytes
-        for: 10m
-        labels: { severity: warning }
-        annotations: { summary: "less than a tenth of the disk of {{ $labels.instance }} is left for writes" }
       - alert: CartwheelStoreOutgrowsDisk
         expr: deriv(cartwheel_store_bytes[6h]) * 3 * 86400 > cartwheel_disk_free_bytes - cartwheel_disk_needed_bytes
         for: 1h
@@ -80,11 +100,6 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} uses more than nine tenths of the memory that it can get" }
-      - alert: CartwheelClocksDisagree
-        expr: abs(cartwheel_clock_offset_seconds) - cartwheel_clock_offset_error_seconds > 1
-        for: 5m
-        labels: { severity: warning }
-        annotations: { summary: "the clocks of {{ $labels.instance }} and {{ $labels.peer }} differ by more than a second" }
       - alert: CartwheelCertificateExpires
         expr: cartwheel_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         labels: { severity: warning }

@@ -1,6 +1,6 @@
 # A configuration of Prometheus for the three nodes of `cartwheel dev`. For your cluster, replace the targets.
 global:
-  scrape_interval: 15s
+  scrape_interval: 5s
   evaluation_interval: 15s
 rule_files: [alerts.yaml]
 scrape_configs:

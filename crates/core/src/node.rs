@@ -261,6 +261,12 @@ impl<'a> Status<'a> {
         self.node.env.pending_storage.in_flight()
     }
 
+    /// Returns the time since which updates wait for the store, and it has neither applied nor synced one. Returns
+    /// `None` if no update waits.
+    pub fn storage_busy_since(&self) -> Option<Instant> {
+        self.node.env.pending_storage.busy_since()
+    }
+
     /// Returns the peers that this node suspects, because they did not reply to its requests.
     pub fn suspected(&self) -> Vec<NodeId> {
         self.node.env.liveness.suspected().collect()

@@ -3,6 +3,7 @@
 pub(crate) mod cluster;
 pub mod data;
 pub(crate) mod disk;
+pub(crate) mod health;
 pub(crate) mod printable;
 pub(crate) mod replicas;
 pub(crate) mod report;

@@ -31,6 +31,7 @@ use serde_json::json;
 pub use tls::{ClientTls, PeerTls, is_provable};
 
 use self::endpoint::Endpoint;
+use crate::health::Health;
 use crate::peers::contact::Addresses;
 use crate::planted_bugs::PlantedBug;
 
@@ -197,6 +198,7 @@ pub struct Settings {
     /// Clones share these counters, so they do not start again at zero when a process starts its node again.
     pub(crate) storage_failures: Arc<AtomicU64>,
     pub(crate) damaged_files: Arc<AtomicU64>,
+    pub(crate) health: Health,
     /// The commit from which the program was built, for the metrics.
     pub commit: Option<&'static str>,
     /// Only tests can set this.
@@ -241,6 +243,7 @@ impl Settings {
             core,
             storage_failures: Arc::default(),
             damaged_files: Arc::default(),
+            health: Health::default(),
             commit: None,
             planted_bug: None,
         })

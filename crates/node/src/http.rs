@@ -6,6 +6,7 @@ mod body;
 mod data;
 mod half_closed;
 mod header_names;
+pub(crate) mod health;
 mod listings;
 mod pages;
 mod props;

@@ -16,6 +16,7 @@ mod config;
 mod connection_limiter;
 #[doc(hidden)]
 pub mod fuzzing;
+mod health;
 mod http;
 mod lifecycle;
 mod metrics;
@@ -34,6 +35,7 @@ pub use admin::cluster::{
 };
 pub use admin::data;
 pub use admin::disk::{DiskReport, RoundReport, Rounds};
+pub use admin::health::MemberHealth;
 pub use admin::replicas::{ObjectReport, ReplicaReport, ReplicaState, VersionReport};
 pub use admin::report::{
     BackgroundReport, BackupReport, BackupRequest, HintReport, NodeInfo, PartitionReport, PeerReport, Report,
@@ -45,6 +47,7 @@ pub use config::{
     ClientTls, ConfigFile, FlightValues, LogFormat, Member, PeerTls, QuorumSetting, ReadPolicySetting,
     Settings, SettingsError, is_provable,
 };
+pub use health::{CheckReport, CheckState, HealthReport};
 pub use lifecycle::degraded;
 pub use lifecycle::restore::{RestoreTarget, preview_read_back, read_back, restore, verify_backup};
 pub use lifecycle::start::{RunError, RunningNode, StartError, check_files, rebuild, set_aside, start};

@@ -29,6 +29,7 @@ use tokio::time::Instant;
 use self::collector::{DegradedCollector, ReportCollector};
 use self::riak::Requests;
 use crate::admin::report::Report;
+use crate::health::HealthReport;
 use crate::sync::lock;
 
 pub(crate) const OPEN_METRICS: HeaderValue =
@@ -211,10 +212,10 @@ impl Metrics {
 }
 
 /// Returns the metrics of a node that has no open store.
-pub(crate) fn degraded_text(storage_failures: u64) -> String {
+pub(crate) fn degraded_text(storage_failures: u64, health: HealthReport) -> String {
     let mut text = String::new();
     let mut registry = Registry::with_prefix(PREFIX);
-    registry.register_collector(Box::new(DegradedCollector { storage_failures }));
+    registry.register_collector(Box::new(DegradedCollector { storage_failures, health }));
     // Writing to a string cannot fail.
     _ = encode(&mut text, &registry);
     text

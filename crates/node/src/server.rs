@@ -4,6 +4,7 @@
 mod admin;
 pub(crate) mod events;
 pub(crate) mod flight;
+mod health;
 mod inquiries;
 mod listings;
 mod own_props;
@@ -45,6 +46,7 @@ use crate::admin::report::{BackgroundReport, HintReport, NodeInfo, PeerReport, R
 use crate::admin::types::TypeReport;
 use crate::clients::current_defaults::CurrentDefaults;
 use crate::clients::socket::SocketView;
+use crate::health::verdict::NodeFacts;
 use crate::lifecycle::start::RunError;
 use crate::lifecycle::stop::StopSignal;
 use crate::metrics::counters::CounterHistory;
@@ -91,6 +93,7 @@ pub(crate) enum NodeRequest {
     Status(oneshot::Sender<Report>),
     /// A question why the store may lack data that it should have.
     LackOfData(oneshot::Sender<Option<String>>),
+    Health(oneshot::Sender<NodeFacts>),
     Cluster(oneshot::Sender<ClusterReport>),
     Directory(oneshot::Sender<Directory>),
     Place(Key, oneshot::Sender<Result<KeyPlace, AdminError>>),
@@ -252,6 +255,7 @@ impl Server {
         match request {
             NodeRequest::Status(answer) => drop(answer.send(self.report())),
             NodeRequest::LackOfData(answer) => drop(answer.send(self.report().lack_of_data())),
+            NodeRequest::Health(answer) => drop(answer.send(self.health_facts())),
             NodeRequest::Cluster(answer) => {
                 drop(answer.send(ClusterReport::of(&self.about.cluster, &self.node)));
             }
@@ -484,6 +488,7 @@ impl Server {
             peers: self.peers.iter().map(PeerReport::of).collect(),
             slow_requests: self.slow.report(),
             // The HTTP API fills in these fields, because only its tasks know them, or may wait for the disk.
+            health: None,
             disk: None,
             memory: None,
             certificates: Vec::new(),

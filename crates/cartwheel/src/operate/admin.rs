@@ -11,7 +11,7 @@ mod erlang;
 mod grid;
 mod security;
 
-use super::cluster::show;
+use super::cluster::{show, status};
 use crate::common::output::{CommandResult, print_success};
 use crate::common::{access, client};
 
@@ -52,7 +52,7 @@ pub fn run(Args { command, access }: Args) -> CommandResult {
             Command::Security(command) => security::run(command, &client).await,
             Command::Cluster(command) => cluster::run(command, &client).await,
             Command::Status => cluster::stats(&client).await,
-            Command::MemberStatus => print_success(&show::status(&client.cluster().await?)),
+            Command::MemberStatus => status::run(&client, false).await,
             Command::RingStatus => print_success(&show::ring(&client.cluster().await?)),
         }
     }))

@@ -3,6 +3,7 @@
 mod backup;
 mod ok_to_stop;
 pub mod show;
+pub mod status;
 mod transfers;
 mod upkeep;
 
@@ -38,7 +39,7 @@ pub struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Show the members: their status, how many partitions they own, and whether they answer.
+    /// Show the members: their status, how many partitions they own, whether they answer, and their health.
     Status,
     /// Check whether the node takes client requests, for health checks. This needs no user. The exit status is 0 if the
     /// node takes them, and 1 if not.
@@ -158,7 +159,7 @@ pub fn run(args: Args) -> CommandResult {
 async fn run_command(Args { command, json, .. }: Args, mut client: Client) -> Result<ExitCode, String> {
     let change = ChangeReport::new;
     let change = match command {
-        Command::Status => return print_result(json, &client.cluster().await?, show::status),
+        Command::Status => return status::run(&client, json).await,
         Command::Ready => return print_result(json, &client.ready().await?, Clone::clone),
         Command::OkToStop(args) => return ok_to_stop::run(&client, args, json).await,
         Command::Scrub => return upkeep::scrub(&client, json).await,

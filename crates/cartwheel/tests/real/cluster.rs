@@ -160,7 +160,7 @@ impl Node {
         prlimit(Some(self.pid()), Resource::Fsize, limit).expect("a limit");
     }
 
-    fn pid(&self) -> Pid {
+    pub fn pid(&self) -> Pid {
         let child = self.child.as_ref().expect("the node is running");
         Pid::from_raw(child.id().try_into().expect("a pid")).expect("a pid")
     }

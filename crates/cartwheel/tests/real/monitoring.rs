@@ -95,7 +95,11 @@ fn requests_are_counted_in_the_metrics_of_prometheus_and_of_riak() {
 fn health_and_ready_distinguish_a_running_node_from_a_serving_one() {
     let cluster = Cluster::of_three();
     let probe = |page: &str| get(cluster.http(0), page).expect("answered");
-    assert_eq!((probe("/health").status, probe("/health").body.as_str()), (200, "ok\n"));
+    assert_eq!(probe("/health").status, 200);
+    wait_until("no check fails, unless this machine is short of space", || {
+        let body = probe("/health").body;
+        body == "ok\n" || body.starts_with("disk_nearly_full: ")
+    });
     wait_until("it serves", || probe("/ready").status == 200);
     let mut new_node = Node::new(&cluster.dir, "n4");
     let members = cluster.nodes.iter().map(|node| (node.name.as_str(), node.peer));

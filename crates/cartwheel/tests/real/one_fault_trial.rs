@@ -4,8 +4,6 @@
 mod load;
 
 use std::ffi::OsString;
-use std::path::Path;
-use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use std::{env, fs};
@@ -15,26 +13,12 @@ use rustix::process::Signal;
 
 use self::load::{Fate, Load};
 use crate::cluster::{Cluster, Node, cartwheel, command, free_address};
+use crate::fake_clock::{set_clock, start};
 
 const NODES: usize = 5;
 /// The clients give an attempt up after 10 s.
 const PAUSE: Duration = Duration::from_secs(12);
 const FAULT_TIME: Duration = Duration::from_secs(4);
-const FAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
-
-fn set_clock(node: &Node, offset: &str) {
-    let new = node.dir().join("clock.new");
-    fs::write(&new, offset).and_then(|()| fs::rename(&new, node.dir().join("clock"))).expect("written");
-}
-
-fn start(node: &mut Node, mut program: Command) {
-    program.env("LD_PRELOAD", FAKETIME).env("FAKETIME_TIMESTAMP_FILE", node.dir().join("clock"));
-    program.envs(
-        ["FAKETIME_NO_CACHE", "FAKETIME_DONT_FAKE_MONOTONIC", "DONT_FAKE_MONOTONIC"].map(|name| (name, "1")),
-    );
-    node.spawn_with(program);
-    node.wait_until_ready();
-}
 
 fn start_cluster(pb: &[String], old_binary: Option<&OsString>) -> Cluster {
     let dir = tempfile::tempdir().expect("a directory");
@@ -92,7 +76,6 @@ async fn wrong_keys(client: &Client, fates: &[(String, Fate)]) -> [Vec<String>; 
 #[ignore = "it takes minutes, and needs the Python of ci/one-fault.sh"]
 #[expect(clippy::print_stdout, reason = "the trial reports what it has checked")]
 fn no_single_fault_loses_a_key_or_brings_one_back() {
-    assert!(Path::new(FAKETIME).exists(), "libfaketime is missing: install faketime");
     let faults: usize = env::var("FAULTS").map_or(30, |count| count.parse().expect("FAULTS is a number"));
     let old_binary = env::var_os("OLD_BINARY").filter(|path| !path.is_empty());
     let pb = [(); NODES].map(|()| free_address().to_string());

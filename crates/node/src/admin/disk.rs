@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use crate::clients::api::ClientApi;
+use crate::health::{Check, CheckState};
 use crate::runtime;
 
 const DISK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -58,6 +59,10 @@ pub struct RoundReport {
 impl ClientApi {
     /// Returns `None` if the disk hangs, so that the rest of a status is still shown.
     pub async fn disk_report(&self) -> Option<DiskReport> {
+        // Each request would leave another thread waiting for the disk.
+        if self.health.report().state(Check::DiskHung) == CheckState::Failed {
+            return None;
+        }
         let inspector = self.inspector.clone();
         let read = move || (inspector.health(), inspector.key_counts());
         let (health, counts) = timeout(DISK_TIMEOUT, runtime::blocking(read)).await.ok()?.ok()?;

@@ -8,6 +8,7 @@ use cartwheel_store::PartitionStats;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::disk::DiskReport;
+use crate::health::HealthReport;
 use crate::metrics::MemoryReport;
 use crate::metrics::counters::Counters;
 use crate::metrics::rejections::RejectionReport;
@@ -27,6 +28,9 @@ pub struct Report {
     pub held_back: Option<String>,
     #[serde(skip)]
     pub(crate) is_starting: bool,
+    /// `None`: the node runs a release that does not report it.
+    #[serde(default)]
+    pub health: Option<HealthReport>,
     /// The node's status as a member, or `unknown` if the node has not learned it yet.
     pub member: String,
     pub ring: String,
@@ -85,6 +89,18 @@ pub struct Report {
 }
 
 impl Report {
+    /// Returns why the node takes no client requests, provided that it takes none.
+    pub(crate) fn why_not_serving(self) -> String {
+        let node = &self.about.node;
+        self.held_back.unwrap_or_else(|| match self.member.as_str() {
+            "left" => "it has left its cluster".to_owned(),
+            "removed" => "it was removed from its cluster".to_owned(),
+            _ => format!(
+                "it is not a member yet; let it join with `cartwheel cluster join {node}` and `commit`"
+            ),
+        })
+    }
+
     pub(crate) fn lack_of_data(self) -> Option<String> {
         let is_fetching = self.recovering + self.fetches > 0;
         self.held_back.or_else(|| is_fetching.then(|| "the node is still fetching its data".to_owned()))

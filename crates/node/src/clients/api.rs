@@ -22,6 +22,7 @@ use crate::admin::cluster::{AdminAnswer, AdminError};
 use crate::admin::report::Report;
 use crate::clients::connection::ClientConnection;
 use crate::config::web_origin::WebOrigin;
+use crate::health::Health;
 use crate::metrics::rejections::Rejections;
 use crate::metrics::{MemoryReport, Metrics, Operation};
 use crate::runtime;
@@ -43,6 +44,7 @@ pub(crate) struct ClientApi {
     pub node: String,
     pub bodies: BodyLimits,
     pub metrics: Metrics,
+    pub health: Health,
     /// This limits the requests for which the node asks all members.
     pub surveys: Semaphore,
     pub backups: PathBuf,
@@ -127,7 +129,8 @@ impl ClientApi {
         let report = self.send_request(NodeRequest::Status).await?;
         let (certificates, strangers) = (self.certificates.report(), self.rejections.report());
         let (disk, memory) = (self.disk_report().await, MemoryReport::read());
-        Ok(Report { disk, memory, certificates, strangers, ..report })
+        let health = Some(self.health.report());
+        Ok(Report { health, disk, memory, certificates, strangers, ..report })
     }
 
     /// Runs an operator's change. It returns when the change is on this node's disk.

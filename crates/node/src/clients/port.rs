@@ -30,7 +30,7 @@ pub(crate) struct ClientPort {
 /// The maximum number of connections of one port that wait because the limit is reached. Later ones wait in the operating
 /// system, where the node does not see what they ask for.
 const WAITING_MAX: usize = 500;
-/// The maximum number of connections beyond the limit whose first request is for `/health` or `/ready`.
+/// The maximum number of connections beyond the limit whose first request is for a health check.
 const PROBES_MAX: u32 = 8;
 
 impl ClientPort {
@@ -86,7 +86,7 @@ struct Queue {
     turn: Mutex<()>,
     /// This is true if the node can read the first request of a waiting connection. TLS would hide it.
     has_probes: bool,
-    /// The limit for the additional connections that only ask for `/health` or `/ready`. Without them, an overloaded
+    /// The limit for the additional connections that only ask for a health check. Without them, an overloaded
     /// node would seem to be dead, and its supervisor would kill it.
     probes: Arc<ConnectionLimiter>,
 }
@@ -107,10 +107,17 @@ impl Queue {
     }
 }
 
-/// Returns when the client has asked for `/health` or `/ready`. If its first request is another one, this never returns.
+/// Returns when the client has asked for a health check. If its first request is another one, this never returns.
 async fn asks_for_probe(stream: &mut TcpStream) {
-    const PROBES: [&[u8]; 4] = [b"GET /health ", b"GET /ready ", b"HEAD /health ", b"HEAD /ready "];
-    let mut start = [0; 13];
+    const PROBES: [&[u8]; 6] = [
+        b"GET /health ",
+        b"GET /health/checks ",
+        b"GET /ready ",
+        b"HEAD /health ",
+        b"HEAD /health/checks ",
+        b"HEAD /ready ",
+    ];
+    let mut start = [0; 20];
     match runtime::peek(stream, &mut start).await {
         Ok(length) if PROBES.iter().any(|probe| start[..length].starts_with(probe)) => {}
         _ => std::future::pending().await,

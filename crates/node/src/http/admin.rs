@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `GET status` | the status of this node: [`Report`](crate::Report) |
 //! | `GET cluster` | what this node knows about the cluster: [`ClusterReport`](crate::ClusterReport) |
+//! | `GET cluster/health` | the health of each active member, by name: [`MemberHealth`](crate::MemberHealth) |
 //! | `GET cluster/plan` | the effect of committing the staged changes: [`AdminAnswer`](crate::AdminAnswer) |
 //! | `POST cluster/stage` | stages a change ([`ChangeReport`](crate::ChangeReport)): [`AdminAnswer`](crate::AdminAnswer) |
 //! | `POST cluster/clear` | discards the staged changes |
@@ -49,6 +50,7 @@ const BODY_BYTES_MAX: usize = 64 << 10;
 pub(crate) static ROUTES: &[(&str, &str)] = &[
     ("GET", "status"),
     ("GET", "cluster"),
+    ("GET", "cluster/health"),
     ("GET", "cluster/plan"),
     ("POST", "cluster/stage"),
     ("POST", "cluster/clear"),
@@ -95,6 +97,7 @@ impl ClientApi {
         match (head.method.as_str(), path) {
             ("GET", "status") => json(&self.full_report().await?),
             ("GET", "cluster") => json(&self.send_request(NodeRequest::Cluster).await?),
+            ("GET", "cluster/health") => json(&self.health_of_all().await?),
             ("GET", "cluster/plan") => json(&self.change(AdminOp::Plan).await?),
             ("POST", "cluster/stage") => {
                 json(&self.change(OperatorOp::Stage(parse(bodies, head, body).await?)).await?)

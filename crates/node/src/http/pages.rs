@@ -2,14 +2,15 @@
 //!
 //! | request | response |
 //! |---|---|
-//! | `GET /health` | 200 while the process responds. If this liveness probe fails, the process should be restarted. |
+//! | `GET /health` | 200 while the process responds, with the failed checks. If this liveness probe fails, the process should be restarted. |
+//! | `GET /health/checks` | all checks: [`HealthReport`](crate::HealthReport). 503 if a load balancer should avoid the node |
 //! | `GET /ready` | 200 if the node accepts client requests, otherwise 503 with the reason |
 //! | `GET /metrics` | metrics for Prometheus |
 //! | `GET /stats` | statistics in JSON, under Riak's names |
 //! | `GET /status`, `GET /status.json` | the status page, and what it shows |
 //! | `GET /replicas?bucket=B&key=K` | a key on its replicas: [`ObjectReport`](crate::ObjectReport) |
 //!
-//! The two probes never need credentials. The other pages do if security is on.
+//! The three probes never need credentials. The other pages do if security is on.
 
 use bytes::Bytes;
 use cartwheel_core::bucket::Bucket;
@@ -19,24 +20,23 @@ use http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode};
 
-use super::{Response, admin};
+use super::{Response, admin, health};
 use crate::admin::cluster::AdminError;
 use crate::admin::replicas::key_in;
-use crate::admin::report::Report;
 use crate::admin::status_page::PAGE;
 use crate::clients::api::ClientApi;
 use crate::metrics::{self, OPEN_METRICS};
 use crate::security::{Access, Action, Scope};
 use crate::server::NodeRequest;
 
-const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
+pub(super) const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
 const HTML: HeaderValue = HeaderValue::from_static("text/html; charset=utf-8");
 pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
 /// Riak shows `/stats` to every client that may connect, and its clients read the version there.
 pub(super) fn action(head: &Parts) -> Option<Action> {
     match head.uri.path() {
-        "/health" | "/ready" if is_read(head) => Some(Action::Probe),
+        "/health" | "/health/checks" | "/ready" if is_read(head) => Some(Action::Probe),
         "/metrics" | "/status" | "/status.json" => Some(Action::Administer),
         "/replicas" => Some(Action::ReadObject),
         "/stats" => Some(Action::GetNodeInfo),
@@ -66,7 +66,8 @@ impl ClientApi {
             ));
         }
         let page = match head.uri.path() {
-            "/health" => Ok(render(StatusCode::OK, TEXT, "ok\n")),
+            "/health" => Ok(health::liveness(&self.health.report())),
+            "/health/checks" => Ok(health::checks(&self.health.report())),
             "/ready" => self.ready().await,
             "/metrics" => self.metrics_text().await,
             "/status" => Ok(status_page()),
@@ -85,9 +86,8 @@ impl ClientApi {
         if report.serves {
             return Ok(render(StatusCode::OK, TEXT, "ready\n"));
         }
-        let why = report.held_back.clone().unwrap_or_else(|| explain_status(&report));
-        let why = format!("takes no requests: {why}\n");
         let code = if report.is_starting { ErrorCode::Starting } else { ErrorCode::NotServing };
+        let why = format!("takes no requests: {}\n", report.why_not_serving());
         Ok(code.add_to(render(StatusCode::SERVICE_UNAVAILABLE, TEXT, why)))
     }
 
@@ -117,15 +117,6 @@ fn live_json(result: Result<impl serde::Serialize, AdminError>) -> Response {
     };
     response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response
-}
-
-fn explain_status(report: &Report) -> String {
-    let node = &report.about.node;
-    match report.member.as_str() {
-        "left" => "it has left its cluster".to_owned(),
-        "removed" => "it was removed from its cluster".to_owned(),
-        _ => format!("it is not a member yet; let it join with `cartwheel cluster join {node}` and `commit`"),
-    }
 }
 
 pub(super) fn render(status: StatusCode, content_type: HeaderValue, body: impl Into<Bytes>) -> Response {

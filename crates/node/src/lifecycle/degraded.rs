@@ -26,6 +26,9 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::clients::linger::discard;
 use crate::config::Settings;
+use crate::health::Health;
+use crate::health::monitor::watch_without_store;
+use crate::health::verdict::Facts;
 use crate::metrics::{self, OPEN_METRICS};
 use crate::runtime::{self, JoinSet};
 
@@ -61,26 +64,30 @@ impl Retries {
 struct Pages {
     code: ErrorCode,
     why: Bytes,
-    metrics: Bytes,
+    storage_failures: u64,
+    health: Health,
 }
 
 impl Pages {
     fn new(code: ErrorCode, why: String, settings: &Settings) -> Self {
-        let metrics = metrics::degraded_text(settings.storage_failures.load(Ordering::Relaxed));
-        Self { code, why: why.into(), metrics: metrics.into() }
+        let storage_failures = settings.storage_failures.load(Ordering::Relaxed);
+        Self { code, why: why.into(), storage_failures, health: settings.health.clone() }
     }
 }
 
 /// Answers clients at the node's address `http` until `work` completes, and returns its result. Every request gets status
-/// 503 and the reason `why`, except for `/health` and `/metrics`. If the node cannot listen on the address, this function
+/// 503 and the reason `why`, except for the health and the metrics. If the node cannot listen on the address, this function
 /// only waits.
 pub async fn serve_unavailable<T>(settings: &Settings, why: &str, work: impl Future<Output = T>) -> T {
     let pages =
         Pages::new(ErrorCode::StorageFailed, format!("degraded: {why}; ask another node\n"), settings);
-    match TcpListener::bind(settings.file.http).await {
-        Ok(listener) => answer_until(&listener, pages, work).await,
-        Err(_) => work.await,
-    }
+    let serve = async {
+        match TcpListener::bind(settings.file.http).await {
+            Ok(listener) => answer_until(&listener, pages, work).await,
+            Err(_) => work.await,
+        }
+    };
+    with_health(settings, Facts::Degraded(why.to_owned()), serve).await
 }
 
 /// Waits until `opening` has opened the store. If that takes long, the function answers the clients that connect to
@@ -95,7 +102,18 @@ pub(crate) async fn serve_while_opening<T>(
         return result;
     }
     let why = format!("takes no requests: {}, and opens its store\n", NotReadyReason::Starting);
-    answer_until(listener, Pages::new(ErrorCode::Starting, why, settings), opening).await
+    let serve = answer_until(listener, Pages::new(ErrorCode::Starting, why, settings), opening);
+    with_health(settings, Facts::Opening, serve).await
+}
+
+/// Lets the node's health follow `facts` until `work` completes.
+async fn with_health<T>(settings: &Settings, facts: Facts, work: impl Future<Output = T>) -> T {
+    tokio::select! {
+        // The health must be up to date before the first client is answered.
+        biased;
+        never = watch_without_store(&settings.health, &facts) => match never {},
+        result = work => result,
+    }
 }
 
 async fn answer_until<T>(listener: &TcpListener, pages: Pages, work: impl Future<Output = T>) -> T {
@@ -132,9 +150,11 @@ async fn answer_once(mut stream: TcpStream, pages: Pages) {
 fn respond(path: &str, pages: &Pages) -> Response<Full<Bytes>> {
     let ok = |text: Bytes| Response::new(Full::new(text));
     match path {
-        "/health" => ok(Bytes::from_static(b"ok\n")),
+        "/health" => crate::http::health::liveness(&pages.health.report()).map(Full::new),
+        "/health/checks" => crate::http::health::checks(&pages.health.report()).map(Full::new),
         "/metrics" => {
-            let mut response = ok(pages.metrics.clone());
+            let mut response =
+                ok(metrics::degraded_text(pages.storage_failures, pages.health.report()).into());
             response.headers_mut().insert(CONTENT_TYPE, OPEN_METRICS);
             response
         }
@@ -187,7 +207,11 @@ mod tests {
         let (result, [health, ready, metrics]) = tokio::join!(work, client);
         assert_eq!(result, Ok(()));
         assert!(metrics.starts_with("HTTP/1.1 200 OK"), "{metrics}");
-        for sample in ["\ncartwheel_serves 0", "\ncartwheel_storage_failures_total 7\n"] {
+        for sample in [
+            "\ncartwheel_serves 0",
+            "\ncartwheel_health_check_failed{check=\"not_serving\"} 1",
+            "\ncartwheel_storage_failures_total 7\n",
+        ] {
             assert!(metrics.contains(sample), "{metrics}");
         }
         assert!(health.starts_with("HTTP/1.1 200 OK"), "{health}");

@@ -25,6 +25,7 @@ use crate::clients::current_defaults::CurrentDefaults;
 use crate::clients::port::{ClientPort, Protocol};
 use crate::config::{Member, Settings};
 use crate::connection_limiter::ConnectionLimiter;
+use crate::health::monitor;
 use crate::lifecycle::degraded;
 use crate::lifecycle::stop::StopSignal;
 use crate::metrics::Metrics;
@@ -121,7 +122,7 @@ pub struct RunningNode {
     clients: JoinHandle<()>,
     /// The task that accepts connections from peers. The tasks that send messages to peers belong to the server task.
     listener: JoinHandle<()>,
-    /// The tasks that reload changed files. They end when this value is dropped.
+    /// The tasks that reload changed files and watch the health. They end when this value is dropped.
     _watchers: JoinSet<()>,
 }
 
@@ -141,7 +142,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     let pb = listen_if_set("pb", settings.file.pb).await?;
     let standstills = Standstills::new(settings.core.request_timeout);
     let (tls, gate) = open_security(&settings)?;
-    let watchers = watch(&tls, &gate);
+    let mut watchers = watch(&tls, &gate);
     let (completion_sender, completions) = mpsc::unbounded_channel();
     let opening = open_in_background(settings.clone(), completion_sender);
     let (boot, store) = degraded::serve_while_opening(&http, &settings, opening).await?;
@@ -165,6 +166,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
         defaults: defaults.clone(),
         node: file.node.clone(),
         metrics: Metrics::new(settings.commit),
+        health: settings.health.clone(),
         surveys: Semaphore::new(SURVEYS_MAX),
         backups: file.backups.clone(),
         bodies: BodyLimits::new(file.body_bytes_max as usize, file.bodies_bytes_max as usize, body_timeout),
@@ -175,6 +177,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
         header_bytes_max: file.header_bytes_max as usize,
         header_timeout: Duration::from_millis(file.header_timeout_ms),
     });
+    watchers.spawn(monitor::watch_node(Arc::clone(&api), file.data.clone()));
     let (roster, weak_api) = (peers.roster.clone(), Arc::downgrade(&api));
     let inbox = Inbox { credentials, roster, rejections, peer_inputs, api: weak_api };
     let inputs = Inputs { client_calls: calls, peer: messages, completions, requests, stop: server_signal };

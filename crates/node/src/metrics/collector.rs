@@ -8,6 +8,7 @@ use prometheus_client::metrics::{MetricType, TypedMetric};
 
 use crate::admin::disk::DiskReport;
 use crate::admin::report::Report;
+use crate::health::{CheckState, HealthReport};
 use crate::peers::clocks::ClockReport;
 
 #[derive(Debug)]
@@ -17,6 +18,7 @@ impl Collector for ReportCollector {
     fn encode(&self, encoder: DescriptorEncoder) -> fmt::Result {
         let mut out = MetricEncoder(encoder);
         self.status(&mut out)?;
+        self.0.health.iter().try_for_each(|report| health(report, &mut out))?;
         self.hints_and_transfers(&mut out)?;
         self.0.disk.iter().try_for_each(|report| disk(report, &mut out))?;
         self.peers(&mut out)?;
@@ -29,12 +31,14 @@ impl Collector for ReportCollector {
 #[derive(Debug)]
 pub struct DegradedCollector {
     pub storage_failures: u64,
+    pub health: HealthReport,
 }
 
 impl Collector for DegradedCollector {
     fn encode(&self, encoder: DescriptorEncoder) -> fmt::Result {
         let mut out = MetricEncoder(encoder);
         out.gauge("serves", SERVES_HELP, 0.0)?;
+        health(&self.health, &mut out)?;
         out.counter("storage_failures", &counter_help("storage_failures"), self.storage_failures)
     }
 }
@@ -172,6 +176,14 @@ impl ReportCollector {
         }
         Ok(())
     }
+}
+
+fn health(report: &HealthReport, out: &mut MetricEncoder<'_>) -> fmt::Result {
+    let made = report.checks.iter().filter(|check| check.state != CheckState::Unknown);
+    let series = made.map(|check| {
+        (vec![("check", check.name.clone())], ConstGauge::new(i64::from(check.state == CheckState::Failed)))
+    });
+    out.family("health_check_failed", "Whether a health check fails; absent if it cannot be made", series)
 }
 
 fn disk(it: &DiskReport, out: &mut MetricEncoder<'_>) -> fmt::Result {

@@ -65,6 +65,9 @@ pub struct Counters {
     /// Writes to the store: those of clients, and states from other nodes.
     #[serde(default)]
     pub store_writes: u64,
+    /// Puts that this node took back from its own store, because that made no progress.
+    #[serde(default)]
+    pub store_stalls: u64,
 }
 
 impl Counters {
@@ -97,8 +100,8 @@ impl Counters {
             Event::BackgroundRecovered => &mut self.background_recoveries,
             Event::LastWriteWins { .. } => &mut self.last_write_wins_buckets,
             Event::SiblingRefused { .. } => &mut self.siblings_refused,
+            Event::StoreStalled { .. } => &mut self.store_stalls,
             Event::MetadataChanged
-            | Event::StoreStalled { .. }
             | Event::OldCopy { .. }
             | Event::OldDataKept
             | Event::SiblingsLarge { .. } => return,
@@ -113,6 +116,8 @@ pub(crate) struct CounterHistory {
     pub total: Counters,
     /// A copy of `total.storage_failures` that outlives this value, because a node stops when its store fails.
     storage_failures: Arc<AtomicU64>,
+    /// The storage failures since the last call of [`Self::take_new_storage_failures`].
+    new_storage_failures: u64,
     /// The beginning of each step of the last minute, and the counters at that time, oldest first. A step begins when
     /// something is counted.
     steps: VecDeque<(Instant, Counters)>,
@@ -132,7 +137,15 @@ impl CounterHistory {
     pub fn count_event(&mut self, event: &Event, now: Instant) {
         self.begin_step_if_due(now);
         self.total.count(event);
-        self.storage_failures.store(self.total.storage_failures, Ordering::Relaxed);
+        if matches!(event, Event::StorageFailed) {
+            self.storage_failures.store(self.total.storage_failures, Ordering::Relaxed);
+            self.new_storage_failures += 1;
+        }
+    }
+
+    /// Returns the number of storage failures since the previous call.
+    pub fn take_new_storage_failures(&mut self) -> u64 {
+        std::mem::take(&mut self.new_storage_failures)
     }
 
     pub fn count_storage(&mut self, op: &StorageOp, now: Instant) {

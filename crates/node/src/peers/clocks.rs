@@ -1,5 +1,5 @@
 //! Compares the clock of this node with that of a peer. The core needs the readings for expiry. Single clocks decide under
-//! last-write-wins, so an operator must also learn when they disagree.
+//! last-write-wins, so the health checks use them too.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,8 +19,6 @@ use crate::runtime::Clock;
 /// The pause after a question without an answer doubles between these limits.
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(30);
-/// The alert `CartwheelClocksDisagree` and the status page have the same limit.
-const OFFSET_US_MAX: u64 = 1_000_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockReport {
@@ -36,11 +34,6 @@ impl ClockReport {
         let error_us = u64::try_from((round_trip / 2).as_micros()).unwrap_or(u64::MAX);
         let signed = |us: u64| i64::try_from(us).unwrap_or(i64::MAX);
         Self { offset_us: signed(answered_us) - signed(asked_us.saturating_add(error_us)), error_us }
-    }
-
-    /// A slow reply alone never makes this true.
-    fn is_off(self) -> bool {
-        self.offset_us.unsigned_abs().saturating_sub(self.error_us) > OFFSET_US_MAX
     }
 }
 
@@ -59,7 +52,8 @@ pub(crate) async fn watch(
     own_clock: Clock,
     peer_inputs: mpsc::Sender<PeerInput>,
 ) {
-    let (mut was_off, mut pause, mut backoff) = (false, RETRY_MAX, RETRY_MIN);
+    let mut pause = RETRY_MAX;
+    let mut backoff = RETRY_MIN;
     loop {
         _ = tokio::time::timeout(pause, peer.clock_doubted()).await;
         if !peer.is_connected() {
@@ -72,40 +66,10 @@ pub(crate) async fn watch(
             continue;
         };
         let Measurement { asked_at, asked_us, answered_us } = measurement;
-        let clock = ClockReport::measure(asked_us, answered_us, asked_at.elapsed());
-        peer.set_clock(Some(clock));
+        peer.set_clock(Some(ClockReport::measure(asked_us, answered_us, asked_at.elapsed())));
         let asked = Now { monotonic: own_clock.monotonic(asked_at), wall: WallTime(asked_us) };
         let reading = ClockReading::new(NodeId::from_name(&peer.name), asked, WallTime(answered_us));
         (pause, backoff) = (reading.repeat_after(), RETRY_MIN);
         drop(peer_inputs.send(PeerInput::Clock(reading)).await);
-        if clock.is_off() != was_off {
-            was_off = clock.is_off();
-            let (peer, ahead_ms) = (&peer.name, clock.offset_us / 1_000);
-            if was_off {
-                tracing::warn!(
-                    peer,
-                    ahead_ms,
-                    "the peer's clock disagrees with this node's; check NTP on both"
-                );
-            } else {
-                tracing::info!(peer, ahead_ms, "the peer's clock no longer disagrees");
-            }
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_clock_is_off_only_if_no_delay_of_the_messages_explains_its_time() {
-        let measure = |answered_s: u64, round_trip_s| {
-            let clock =
-                ClockReport::measure(100_000_000, answered_s * 1_000_000, Duration::from_secs(round_trip_s));
-            (clock.offset_us / 1_000_000, clock.is_off())
-        };
-        assert_eq!([measure(102, 0), measure(98, 0), measure(100, 0)], [(2, true), (-2, true), (0, false)]);
-        assert_eq!([measure(100, 6), measure(106, 6), measure(108, 6)], [(-3, false), (3, false), (5, true)]);
     }
 }

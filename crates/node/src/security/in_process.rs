@@ -70,6 +70,7 @@ impl Node {
             node: "n1".to_owned(),
             bodies: BodyLimits::new(1 << 20, 1 << 20, Duration::from_secs(10)),
             metrics: Metrics::new(None),
+            health: crate::health::Health::default(),
             surveys: Semaphore::new(1),
             backups: dir.path().join("backups"),
             gate: Arc::new(Gate::open(None).expect("no file")),

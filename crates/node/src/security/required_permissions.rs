@@ -42,7 +42,7 @@ macro_rules! table {
 }
 
 table! {
-    /// A request to check whether the process runs and accepts requests: `/health`, `/ready`.
+    /// A request to check whether the process runs and accepts requests: `/health`, `/health/checks`, `/ready`.
     Probe: Everybody,
     LogIn: Everybody,
     /// A request to read information that reveals no data: `/ping`, `/`, `/stats`, the node's name and version, and the

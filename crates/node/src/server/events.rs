@@ -14,7 +14,6 @@ pub(crate) struct EventLog {
     /// Nodes of other clusters that the log has already mentioned. It mentions each of these nodes only once, because
     /// they keep sending messages.
     foreign_nodes: BTreeSet<NodeId>,
-    failures: FailureCounter,
     large_keys: LargeKeys,
 }
 
@@ -38,33 +37,11 @@ impl LargeKeys {
     }
 }
 
-/// With a full disk, thousands of store operations fail per second, so the log mentions them only from time to time.
-#[derive(Default)]
-struct FailureCounter {
-    count: u64,
-    last_line: Option<Instant>,
-}
-
-const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(10);
-
-impl FailureCounter {
-    /// If a new log line is due, the function returns the number of failures since the last line.
-    fn count(&mut self, now: Instant) -> Option<u64> {
-        self.count += 1;
-        let is_due = self.last_line.is_none_or(|last| now - last >= FAILURE_LOG_INTERVAL);
-        is_due.then(|| {
-            self.last_line = Some(now);
-            std::mem::take(&mut self.count)
-        })
-    }
-}
-
 impl EventLog {
     pub fn new(me: NodeId) -> Self {
         Self {
             me,
             foreign_nodes: BTreeSet::new(),
-            failures: FailureCounter::default(),
             large_keys: LargeKeys { tokens: BTreeSet::new(), since: Instant::now() },
         }
     }
@@ -75,12 +52,6 @@ impl EventLog {
                 tracing::warn!(node = name(*node), "suspected to be down: fallbacks take its place");
             }
             Event::Alive { node } => tracing::info!(node = name(*node), "alive again"),
-            Event::StorageFailed => {
-                self.log_failure("the store refused or failed; other nodes are asked instead");
-            }
-            Event::StoreStalled { .. } => {
-                self.log_failure("the disk hangs; other nodes coordinate the puts instead");
-            }
             Event::OldCopy { seen, number } => {
                 tracing::error!(
                     seen,
@@ -141,12 +112,6 @@ impl EventLog {
         }
     }
 
-    fn log_failure(&mut self, message: &str) {
-        if let Some(operations) = self.failures.count(Instant::now()) {
-            tracing::error!(operations, "{message}");
-        }
-    }
-
     fn log_member_change(&self, node: NodeId, status: MemberStatus, name: impl Fn(NodeId) -> String) {
         let (member, status_text) = (name(node), status.to_string());
         match status {
@@ -188,6 +153,8 @@ fn log_request(event: &Event, name: impl Fn(NodeId) -> String) {
         }
         Event::SiblingRefused { key, bytes } => tracing::debug!(%key, bytes, "a sibling refused"),
         Event::HandedOver { key } => tracing::debug!(%key, "handed over"),
+        Event::StorageFailed => tracing::debug!("the store refused or failed an update"),
+        Event::StoreStalled { .. } => tracing::debug!("put taken back from the stalled store"),
         Event::Reaped { key } => tracing::debug!(%key, "reaped"),
         other => tracing::info!(?other, "event"),
     }
@@ -196,17 +163,6 @@ fn log_request(event: &Event, name: impl Fn(NodeId) -> String) {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_flood_of_failures_is_logged_only_from_time_to_time() {
-        let (mut failures, now) = (FailureCounter::default(), Instant::now());
-        assert_eq!(failures.count(now), Some(1));
-        for _ in 0..1_000 {
-            assert_eq!(failures.count(now + Duration::from_secs(9)), None);
-        }
-        assert_eq!(failures.count(now + Duration::from_secs(10)), Some(1_001));
-        assert_eq!(failures.count(now + Duration::from_secs(11)), None);
-    }
 
     #[test]
     fn a_key_with_large_siblings_is_logged_once_a_day() {

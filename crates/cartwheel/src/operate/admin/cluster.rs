@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 use super::erlang::term;
 use crate::common::client::Client;
 use crate::common::output::{print_line, print_success};
-use crate::operate::cluster::{print_staged, show, stage};
+use crate::operate::cluster::{print_staged, stage, status};
 
 #[derive(clap::Subcommand)]
 pub enum Command {
@@ -53,7 +53,7 @@ pub enum Command {
 pub async fn run(command: Command, client: &Client) -> Result<ExitCode, String> {
     let change = ChangeReport::new;
     let change = match command {
-        Command::Status => return print_success(&show::status(&client.cluster().await?)),
+        Command::Status => return status::run(client, false).await,
         Command::Plan => return print_staged(client, false, &client.plan().await?).await,
         Command::Commit => {
             let plan = client.plan().await?.plan.ok_or("no changes are staged")?;

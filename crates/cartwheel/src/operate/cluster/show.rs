@@ -3,6 +3,7 @@ use cartwheel_node::{
     TransferReport,
 };
 
+use super::status::{ClusterStatus, address_cell};
 use crate::common::output::quoted;
 use crate::common::survey::{NodeSurvey, Survey};
 use crate::common::table::Table;
@@ -10,15 +11,21 @@ use crate::common::table::Table;
 const OWNERS_PER_LINE: usize = 8;
 const MOVES_MAX: usize = 64;
 
-pub fn status(cluster: &ClusterReport) -> String {
-    let mut table = Table::new(["node", "status", "seen", "owns", "weight", "zone", "peer", "http"]);
+pub fn status(report: &ClusterStatus) -> String {
+    let cluster = &report.cluster;
+    let mut table =
+        Table::new(["node", "status", "seen", "owns", "weight", "zone", "peer", "http", "https", "health"]);
     for member in &cluster.members {
-        let MemberReport { name, status, seen, owns, owns_next, weight, zone, peer, http, .. } = member;
+        let MemberReport { name, status, seen, owns, owns_next, weight, zone, peer, http, https, .. } =
+            member;
         let owns = if owns == owns_next { owns.to_string() } else { format!("{owns} -> {owns_next}") };
-        let [peer, http] = [peer, http].map(|address| address.as_deref().unwrap_or("-"));
-        table.row(&[name, status, seen, &owns, weight, &or_dash(zone), &peer, &http]);
+        let peer = peer.as_deref().unwrap_or("-");
+        let [http, https] = [http, https].map(|address| address_cell(member, address.as_deref()));
+        let health = report.health_cell(member);
+        table.row(&[name, status, seen, &owns, weight, &or_dash(zone), &peer, &http, &https, &health]);
     }
     let mut lines = vec![headline(cluster), table.to_string()];
+    lines.extend(report.health_lines());
     let has_old_ring =
         |it: &&MemberReport| ["member", "leaving"].contains(&it.status.as_str()) && !it.knows_ring;
     let with_old_ring: Vec<&str> =

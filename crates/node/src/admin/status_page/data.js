@@ -12,7 +12,9 @@
  * @typedef {{ what: string, after_ms: number, took_ms: number, is_answered: boolean }} Wait
  * @typedef {{ ended_at_ms: number, operation: string, key: string, outcome: string, took_ms: number, waits: Wait[] }} SlowRequest
  * @typedef {{ offset_us: number, error_us: number }} ClockOffset
- * @typedef {{ serves: boolean, held_back?: string, suspected: string[], recovering: number, handoff_open: number, disk: Disk | null,
+ * @typedef {{ name: string, state: string, message?: string }} Check
+ * @typedef {{ health?: { checks: Check[] }, serves: boolean, held_back?: string,
+ *   suspected: string[], recovering: number, handoff_open: number, disk: Disk | null,
  *   hints: { home: string, keys: number, bytes: number }[], memory: { bytes: number, limit_bytes: number } | null,
  *   peers: { name: string, clock: ClockOffset | null }[], certificates: { file: string, subject: string, days_left: number }[],
  *   slow_requests: { limit_ms: number, total: number, latest: SlowRequest[] } }} NodeStatus
@@ -50,8 +52,8 @@ export const summaryOf = ({ nodes }, name) => (Object.hasOwn(nodes, name) ? node
 /** @param {Overview} overview */
 export const presentMembers = ({ cluster }) => cluster.members.filter(({ status }) => status !== "left" && status !== "removed");
 
-/** These are the limits of the alerts. @param {Disk} disk */
-export const isDiskFull = (disk) => disk.free_bytes - disk.needed_bytes < 0.1 * disk.disk_bytes;
+/** A node of an earlier release reports no checks. @param {NodeStatus | undefined} status */
+export const failedChecks = (status) => status?.health?.checks.filter(({ state }) => state === "failed") ?? [];
 
-/** @param {ClockOffset} clock */
-export const isClockOff = (clock) => Math.abs(clock.offset_us) - clock.error_us > 1e6;
+/** @param {NodeStatus | undefined} status @param {string} check */
+export const hasFailed = (status, check) => failedChecks(status).some(({ name }) => name === check);

@@ -1,10 +1,10 @@
 // Shows the members, and what each of them reports.
 
-import { answered, isClockOff, isDiskFull, presentMembers, summaryOf } from "./data.js";
+import { answered, failedChecks, hasFailed, presentMembers, summaryOf } from "./data.js";
 import { bar, byId, count, counted, element, note, show, size, span, table, timeOfDay } from "./dom.js";
 import { named } from "./ring.js";
 
-/** @import { Latency, Member, Overview, SlowRequest } from "./data.js" */
+/** @import { Latency, Member, NodeStatus, Overview, SlowRequest } from "./data.js" */
 /** @import { Child } from "./dom.js" */
 
 const SLOW_ROWS_MAX = 12;
@@ -12,7 +12,7 @@ const SLOW_ROWS_MAX = 12;
 /** @param {Overview} overview */
 export function showTables(overview) {
   const rows = presentMembers(overview).map((member) => memberRow(overview, member));
-  show("members", table(["node", "status", `seen by ${overview.cluster.node}`, "zone", "#owns", "#keys", "#memory", "#clock ahead"], rows));
+  show("members", table(["node", "status", `seen by ${overview.cluster.node}`, "zone", "#owns", "~health", "#keys", "#memory", "#clock ahead"], rows));
   showLatencies(overview);
   showDisks(overview);
   showTransfers(overview);
@@ -25,11 +25,19 @@ function memberRow(overview, { name, status, seen, zone, owns, owns_next }) {
   const summary = summaryOf(overview, name);
   const colour = { self: "green", alive: "green", suspected: "red", down: "red" }[seen] ?? "";
   const row = [named(overview, name), status, span(colour, seen), zone || "-", owns === owns_next ? `${owns}` : `${owns} → ${owns_next}`];
-  if (summary?.error) return [...row, element("div", { class: "red number" }, "no answer")];
+  if (summary?.error) return [...row, span("red", "no answer")];
   const [keys, memory] = [summary?.status?.disk?.keys, summary?.status?.memory];
   const clock = summaryOf(overview, overview.cluster.node)?.status?.peers.find((peer) => peer.name === name)?.clock;
-  const offset = clock ? span(isClockOff(clock) ? "red" : "", `${count(Math.round(clock.offset_us / 1e3) || 0)} ± ${Math.ceil(clock.error_us / 1e3)} ms`) : "-";
-  return [...row, typeof keys === "number" ? count(keys) : "-", memory ? size(memory.bytes) : "-", offset];
+  const offset = clock ? `${count(Math.round(clock.offset_us / 1e3) || 0)} ± ${Math.ceil(clock.error_us / 1e3)} ms` : "-";
+  return [...row, healthCell(summary?.status), typeof keys === "number" ? count(keys) : "-", memory ? size(memory.bytes) : "-", offset];
+}
+
+/** @param {NodeStatus | undefined} status */
+function healthCell(status) {
+  if (!status) return "-";
+  if (!status.health) return "unknown";
+  const failed = failedChecks(status).map(({ name }) => name);
+  return failed.length > 0 ? span("red", failed.join(", ")) : span("green", "ok");
 }
 
 /** @param {Overview} overview */
@@ -47,7 +55,7 @@ function showDisks(overview) {
     const disk = status?.disk;
     if (!disk) return [name, span("red", "no answer")];
     const used = 1 - disk.free_bytes / Math.max(disk.disk_bytes, 1);
-    const use = span("", bar(0, used, isDiskFull(disk) ? "red" : ""), `${Math.round(100 * used)}%`);
+    const use = span("", bar(0, used, hasFailed(status, "disk_nearly_full") ? "red" : ""), `${Math.round(100 * used)}%`);
     return [name, use, size(disk.free_bytes), size(disk.disk_bytes), size(disk.store_bytes)];
   });
   show("disks", table(["node", "used", "#free", "#size", "#store"], rows));

@@ -348,7 +348,9 @@ async fn probes_need_no_credentials() {
     let mut node = Node::new();
     node.node_requests.close();
     node.set_policy(&users());
-    for (probe, status) in [("GET /health", " 200 "), ("GET /ready", " 503 ")] {
+    for (probe, status) in
+        [("GET /health", " 200 "), ("GET /health/checks", "no_quorum"), ("GET /ready", " 503 ")]
+    {
         let answer = node.http(&format!("{probe} HTTP/1.1"), None).await;
         assert!(answer.contains(status), "{answer}");
     }

@@ -1,0 +1,102 @@
+//! `cartwheel cluster status` shows the members, and the health of each.
+
+use std::collections::BTreeMap;
+use std::process::ExitCode;
+
+use bytes::Bytes;
+use cartwheel_node::{ClusterReport, Endpoint, MemberHealth, MemberReport};
+use http::{Method, StatusCode};
+use serde::Serialize;
+
+use super::show;
+use crate::common::client::Client;
+use crate::common::output::print_result;
+
+#[derive(Serialize)]
+pub struct ClusterStatus {
+    #[serde(flatten)]
+    pub cluster: ClusterReport,
+    /// The health of each active member, by name. It is empty if the queried node runs a release without it.
+    health: BTreeMap<String, MemberHealth>,
+}
+
+pub async fn run(client: &Client, json: bool) -> Result<ExitCode, String> {
+    let cluster = client.cluster().await?;
+    let response = client.send(Method::GET, "/cartwheel/cluster/health", Bytes::new()).await?;
+    let health = if response.status() == StatusCode::NOT_FOUND {
+        BTreeMap::new()
+    } else {
+        client.decode(&response)?
+    };
+    print_result(json, &ClusterStatus { cluster, health }, show::status)
+}
+
+impl ClusterStatus {
+    /// Returns the member's cell in the column `health`.
+    pub fn health_cell(&self, member: &MemberReport) -> String {
+        match self.health.get(&member.name) {
+            None => "-".to_owned(),
+            Some(MemberHealth::Unknown { .. }) => "unknown".to_owned(),
+            Some(MemberHealth::Known(health)) => {
+                let failed: Vec<&str> = health.failed().map(|check| check.name.as_str()).collect();
+                if failed.is_empty() { "ok".to_owned() } else { failed.join(",") }
+            }
+        }
+    }
+
+    /// Returns a line for each failed check, and for each member whose health is unknown.
+    pub fn health_lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (name, health) in &self.health {
+            match health {
+                MemberHealth::Unknown { error } => {
+                    lines.push(format!("health of {name} is unknown: {error}"))
+                }
+                MemberHealth::Known(health) => lines.extend(health.failed().map(|check| {
+                    format!("{} on {name}: {}", check.name, check.message.as_deref().unwrap_or_default())
+                })),
+            }
+        }
+        lines
+    }
+}
+
+/// Returns the cell for an address at which `member` serves clients. A loopback address leads to the member only in a
+/// cluster on one machine, where the address for peers is one too.
+pub fn address_cell<'a>(member: &MemberReport, address: Option<&'a str>) -> &'a str {
+    match address {
+        None => "-",
+        Some(address) if is_loopback(address) && !member.peer.as_deref().is_some_and(is_loopback) => {
+            "local-only"
+        }
+        Some(address) => address,
+    }
+}
+
+fn is_loopback(address: &str) -> bool {
+    let ip = address.parse::<Endpoint>().ok().and_then(|endpoint| endpoint.ip());
+    address.starts_with("localhost:") || ip.is_some_and(|ip| ip.is_loopback())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn member_at(peer: &str) -> MemberReport {
+        let member = serde_json::json!({
+            "name": "n1", "node_id": "1", "peer": peer, "status": "member", "weight": 1, "zone": "", "seen": "self",
+            "owns": 1, "owns_next": 1, "knows_ring": true, "transfers": { "all": 0, "done": 0 },
+        });
+        serde_json::from_value(member).expect("a member")
+    }
+
+    #[test]
+    fn a_loopback_address_is_shown_only_in_a_cluster_on_one_machine() {
+        let remote = member_at("n1.example:8099");
+        assert_eq!(address_cell(&remote, Some("127.0.0.1:8098")), "local-only");
+        assert_eq!(address_cell(&remote, Some("n1.example:8443")), "n1.example:8443");
+        for peer in ["127.0.0.1:8099", "[::1]:8099", "localhost:8099"] {
+            assert_eq!(address_cell(&member_at(peer), Some("127.0.0.1:8098")), "127.0.0.1:8098");
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! Asks all members for their health (`GET /cartwheel/cluster/health`).
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::admin::cluster::AdminError;
+use crate::clients::api::ClientApi;
+use crate::health::HealthReport;
+use crate::peers::inquiry::{Content, Question};
+use crate::server::NodeRequest;
+
+/// What a member has said about its health.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum MemberHealth {
+    Known(HealthReport),
+    Unknown { error: String },
+}
+
+impl MemberHealth {
+    /// Reads only the health, because the rest of the summary differs between releases.
+    fn of_summary(summary: Content) -> Self {
+        #[derive(Deserialize)]
+        struct Summary {
+            status: Status,
+        }
+        #[derive(Deserialize)]
+        struct Status {
+            health: Option<HealthReport>,
+        }
+        let health = summary.and_then(|json| {
+            let summary: Summary = serde_json::from_slice(&json).map_err(|error| error.to_string())?;
+            summary.status.health.ok_or_else(|| "its release reports no health".to_owned())
+        });
+        health.map_or_else(|error| Self::Unknown { error }, Self::Known)
+    }
+}
+
+impl ClientApi {
+    /// Returns the health of each active member, by name.
+    pub async fn health_of_all(&self) -> Result<BTreeMap<String, MemberHealth>, AdminError> {
+        let directory = self.send_request(NodeRequest::Directory).await?;
+        let summaries = self.survey(&directory, Question::summary()).await.into_iter();
+        Ok(summaries
+            .map(|(node, summary)| (directory.name(node), MemberHealth::of_summary(summary)))
+            .collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_of_an_earlier_release_does_not_count_as_healthy() {
+        let health = MemberHealth::of_summary(Ok(r#"{"status": {"serves": true}}"#.into()));
+        assert_eq!(health, MemberHealth::Unknown { error: "its release reports no health".to_owned() });
+    }
+}

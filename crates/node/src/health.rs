@@ -1,0 +1,149 @@
+//! Decides whether the node is healthy.
+//!
+//! Once a second, [`monitor`] gathers [`Facts`], and [`verdict`] turns them into the outcome of each [`Check`]. [`Health`]
+//! keeps the result, and logs each change. The routes, the metrics, the alerts, the status page and `cluster status` all
+//! show that result, and have no thresholds of their own. Reading it waits neither for the disk nor for the server task.
+
+mod damping;
+mod disk_probe;
+pub(crate) mod monitor;
+pub(crate) mod verdict;
+
+use std::sync::{Arc, Mutex};
+
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use self::damping::DampedOutcome;
+use self::verdict::{Facts, Outcome, verdict};
+use crate::sync::lock;
+
+/// A check has the name of the problem that it looks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Check {
+    NotServing,
+    NoQuorum,
+    DiskHung,
+    DiskFailing,
+    DiskFull,
+    DiskNearlyFull,
+    ClockOff,
+    CatchingUp,
+}
+
+impl Check {
+    const ALL: [Self; 8] = [
+        Self::NotServing,
+        Self::NoQuorum,
+        Self::DiskHung,
+        Self::DiskFailing,
+        Self::DiskFull,
+        Self::DiskNearlyFull,
+        Self::ClockOff,
+        Self::CatchingUp,
+    ];
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::NotServing => "not_serving",
+            Self::NoQuorum => "no_quorum",
+            Self::DiskHung => "disk_hung",
+            Self::DiskFailing => "disk_failing",
+            Self::DiskFull => "disk_full",
+            Self::DiskNearlyFull => "disk_nearly_full",
+            Self::ClockOff => "clock_off",
+            Self::CatchingUp => "catching_up",
+        }
+    }
+}
+
+/// The health of one node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HealthReport {
+    pub checks: Vec<CheckReport>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CheckReport {
+    pub name: String,
+    pub state: CheckState,
+    /// Why the check has failed, or could not be made.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CheckState {
+    Passed,
+    Failed,
+    #[serde(other)]
+    Unknown,
+}
+
+impl HealthReport {
+    /// Returns the checks that have failed.
+    pub fn failed(&self) -> impl Iterator<Item = &CheckReport> {
+        self.checks.iter().filter(|check| check.state == CheckState::Failed)
+    }
+
+    pub(crate) fn state(&self, check: Check) -> CheckState {
+        let found = self.checks.iter().find(|found| found.name == check.name());
+        found.map_or(CheckState::Unknown, |found| found.state)
+    }
+
+    /// Returns whether a load balancer should send requests to the node.
+    ///
+    /// With a bad disk or clock, a node still answers with the help of the other replicas. All nodes can have such a fault
+    /// at once, and must then go on serving what they can.
+    pub(crate) fn takes_traffic(&self) -> bool {
+        self.state(Check::NotServing) == CheckState::Passed
+            && self.state(Check::NoQuorum) != CheckState::Failed
+    }
+}
+
+/// The present outcome of each check. Clones share it, so it outlives a node whose store has failed.
+#[derive(Clone, Debug)]
+pub(crate) struct Health(Arc<Mutex<[DampedOutcome; Check::ALL.len()]>>);
+
+impl Default for Health {
+    fn default() -> Self {
+        Self(Arc::new(Mutex::new(Check::ALL.map(DampedOutcome::new))))
+    }
+}
+
+impl Health {
+    /// Runs all checks on `facts`, and logs those that begin or cease to fail.
+    pub fn update(&self, facts: &Facts) {
+        let now = Instant::now();
+        for damped in lock(&self.0).iter_mut() {
+            if damped.update(verdict(damped.check, facts), now) {
+                log_change(damped.check, &damped.shown);
+            }
+        }
+    }
+
+    pub fn report(&self) -> HealthReport {
+        let report = |damped: &DampedOutcome| {
+            let (state, message) = match &damped.shown {
+                Outcome::Passed => (CheckState::Passed, None),
+                Outcome::Failed(why) => (CheckState::Failed, Some(why.clone())),
+                Outcome::Unknown(why) => (CheckState::Unknown, Some((*why).to_owned())),
+            };
+            CheckReport { name: damped.check.name().to_owned(), state, message }
+        };
+        HealthReport { checks: lock(&self.0).iter().map(report).collect() }
+    }
+}
+
+fn log_change(check: Check, outcome: &Outcome) {
+    // Every start goes through these phases.
+    let is_routine = matches!(check, Check::NotServing | Check::CatchingUp);
+    let check = check.name();
+    match outcome {
+        Outcome::Failed(why) if is_routine => tracing::info!(check, why, "health check fails"),
+        Outcome::Failed(why) => tracing::warn!(check, why, "health check fails"),
+        Outcome::Passed => tracing::info!(check, "health check passes"),
+        Outcome::Unknown(why) => tracing::info!(check, why, "health check cannot be made"),
+    }
+}

@@ -1,0 +1,91 @@
+//! Writes to the disk regularly, so that a node without clients also notices when its disk hangs or fails.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::time::Duration;
+
+use cartwheel_store::Inspector;
+use tokio::time::Instant;
+
+use super::verdict::{DiskFacts, Space, WriteError};
+use crate::runtime;
+use crate::sync::lock;
+
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+const FILE: &str = "probe.tmp";
+
+pub(super) struct DiskProbe {
+    path: PathBuf,
+    inspector: Inspector,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    running_since: Option<Instant>,
+    write: Option<Result<(), WriteError>>,
+    space: Option<Space>,
+}
+
+impl DiskProbe {
+    pub fn new(data: &Path, inspector: Inspector) -> Self {
+        Self { path: data.join(FILE), inspector, state: Mutex::default() }
+    }
+
+    pub fn facts(&self) -> DiskFacts {
+        let state = lock(&self.state);
+        let probe_wait = state.running_since.map(|since| since.elapsed()).unwrap_or_default();
+        DiskFacts { probe_wait, write: state.write.clone(), space: state.space }
+    }
+
+    /// Runs one probe after another, so a disk that hangs occupies only one thread. Returns when the process stops.
+    pub async fn run(&self) {
+        let mut file = None;
+        loop {
+            lock(&self.state).running_since = Some(Instant::now());
+            let path = self.path.clone();
+            let inspector = self.inspector.clone();
+            let probe = move || (write(file, &path), measure_space(&inspector));
+            let Ok((written, space)) = runtime::blocking(probe).await else { return };
+            let write = written.as_ref().map(drop).map_err(classify);
+            *lock(&self.state) = State { running_since: None, write: Some(write), space };
+            file = written.ok();
+            tokio::time::sleep(PROBE_INTERVAL).await;
+        }
+    }
+}
+
+/// Writes and syncs one byte, and returns the file for the next probe. Overwriting it needs no free space.
+fn write(file: Option<File>, path: &Path) -> io::Result<File> {
+    let file = file.map_or_else(|| create_unlinked(path), Ok)?;
+    file.write_all_at(&[0], 0)?;
+    file.sync_data()?;
+    Ok(file)
+}
+
+/// The file keeps no name, so that it is no part of the data directory.
+fn create_unlinked(path: &Path) -> io::Result<File> {
+    let file = File::create(path)?;
+    fs::remove_file(path)?;
+    Ok(file)
+}
+
+fn classify(error: &io::Error) -> WriteError {
+    match error.kind() {
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => WriteError::NoSpace,
+        _ => WriteError::Other(error.to_string()),
+    }
+}
+
+fn measure_space(inspector: &Inspector) -> Option<Space> {
+    let (usage, _) = inspector.health()?;
+    // The store reports this size if the operating system reports none.
+    (usage.disk_bytes != u64::MAX).then_some(Space {
+        disk_bytes: usage.disk_bytes,
+        free_bytes: usage.free_bytes,
+        needed_bytes: usage.needed_bytes,
+    })
+}

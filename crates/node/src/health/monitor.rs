@@ -1,0 +1,47 @@
+//! Keeps the health up to date, whether or not anybody asks for it.
+
+use std::convert::Infallible;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{sleep, timeout};
+
+use super::Health;
+use super::disk_probe::DiskProbe;
+use super::verdict::Facts;
+use crate::clients::api::ClientApi;
+use crate::server::NodeRequest;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// The interval while the node takes no requests. It is short, so that the health follows `/ready` closely after a start.
+const INTERVAL_UNTIL_SERVING: Duration = Duration::from_millis(50);
+/// A server task that takes longer counts as one that does not answer.
+const SERVER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Watches a running node with the data directory `data`, until its server task ends.
+pub(crate) async fn watch_node(api: Arc<ClientApi>, data: PathBuf) {
+    let probe = DiskProbe::new(&data, api.inspector.clone());
+    tokio::select! {
+        () = probe.run() => {}
+        () = update_regularly(&api, &probe) => {}
+    }
+}
+
+async fn update_regularly(api: &ClientApi, probe: &DiskProbe) {
+    loop {
+        let answer = timeout(SERVER_TIMEOUT, api.send_request(NodeRequest::Health)).await;
+        let Ok(node) = answer.ok().transpose() else { return };
+        let is_serving = node.as_ref().is_some_and(|node| node.not_serving.is_none());
+        api.health.update(&Facts::Running { node, disk: probe.facts() });
+        sleep(if is_serving { INTERVAL } else { INTERVAL_UNTIL_SERVING }).await;
+    }
+}
+
+/// Watches a node without an open store, whose `facts` do not change.
+pub(crate) async fn watch_without_store(health: &Health, facts: &Facts) -> Infallible {
+    loop {
+        health.update(facts);
+        sleep(INTERVAL).await;
+    }
+}

@@ -1,0 +1,234 @@
+//! Turns facts into the outcomes of checks. This module has all thresholds, and no side effects.
+
+use std::time::Duration;
+
+use super::Check;
+use crate::peers::clocks::ClockReport;
+
+/// A disk hangs if it has not completed a write for this long.
+const DISK_WAIT_MAX: Duration = Duration::from_secs(3);
+/// A disk is nearly full if less than its size divided by this is left for writes.
+const NEARLY_FULL_DIVISOR: u64 = 10;
+/// Clocks agree if they differ by at most this much, which is the unit of a time to live.
+const OFFSET_US_MAX: u64 = 1_000_000;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    Passed,
+    Failed(String),
+    /// The check could not be made, for this reason.
+    Unknown(&'static str),
+}
+
+impl Outcome {
+    pub fn is_failed(&self) -> bool {
+        matches!(self, Self::Failed(_))
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Facts {
+    /// The node opens its store.
+    Opening,
+    /// The store has failed or cannot be opened, for this reason.
+    Degraded(String),
+    /// `node` is `None` if the server task does not answer.
+    Running { node: Option<NodeFacts>, disk: DiskFacts },
+}
+
+/// What the server task knows.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct NodeFacts {
+    /// Why the node takes no client requests.
+    pub not_serving: Option<String>,
+    /// The number of nodes that a get or a put with the default quorums needs.
+    pub quorum: usize,
+    /// The other active members.
+    pub peers: Vec<PeerFacts>,
+    /// How long updates have waited without the store applying or syncing any.
+    pub store_wait: Duration,
+    /// The updates that the store has refused or failed since the previous facts.
+    pub store_failures: u64,
+    pub partitions_recovering: usize,
+    /// The comparisons with other homes that the node needs to get its missing data.
+    pub fetches: usize,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct PeerFacts {
+    pub name: String,
+    pub is_reachable: bool,
+    pub clock: Option<ClockReport>,
+}
+
+/// What the probe of the disk has found.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct DiskFacts {
+    /// How long the running probe has taken so far.
+    pub probe_wait: Duration,
+    /// The result of the last probe that has ended.
+    pub write: Option<Result<(), WriteError>>,
+    pub space: Option<Space>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum WriteError {
+    NoSpace,
+    Other(String),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Space {
+    pub disk_bytes: u64,
+    pub free_bytes: u64,
+    /// The store refuses writes with less free space.
+    pub needed_bytes: u64,
+}
+
+impl Space {
+    fn left_for_writes(self) -> u64 {
+        self.free_bytes.saturating_sub(self.needed_bytes)
+    }
+
+    fn is_nearly_full(self) -> bool {
+        self.left_for_writes() < self.disk_bytes / NEARLY_FULL_DIVISOR
+    }
+}
+
+pub(super) fn verdict(check: Check, facts: &Facts) -> Outcome {
+    let (node, disk) = match (facts, check) {
+        (Facts::Running { node, disk }, _) => (node.as_ref(), disk),
+        (Facts::Opening, Check::NotServing) => return Outcome::Failed("it opens its store".to_owned()),
+        (Facts::Degraded(why), Check::NotServing | Check::DiskFailing) => {
+            return Outcome::Failed(format!("degraded: {why}"));
+        }
+        _ => return Outcome::Unknown("the store is not open"),
+    };
+    let store_failures = node.map_or(0, |node| node.store_failures);
+    match (check, node) {
+        (Check::DiskHung, _) => disk_hung(disk, node),
+        (Check::DiskFailing, _) => disk_failing(disk, store_failures),
+        (Check::DiskFull, _) => disk_full(disk, store_failures),
+        (Check::DiskNearlyFull, _) => disk_nearly_full(disk),
+        (Check::NotServing, None) => Outcome::Failed(NO_ANSWER.to_owned()),
+        (_, None) => Outcome::Unknown(NO_ANSWER),
+        (Check::NotServing, Some(node)) => node.not_serving.clone().map_or(Outcome::Passed, Outcome::Failed),
+        (Check::NoQuorum, Some(node)) => no_quorum(node),
+        (Check::ClockOff, Some(node)) => clock_off(&node.peers),
+        (Check::CatchingUp, Some(node)) => catching_up(node),
+    }
+}
+
+const NO_ANSWER: &str = "the node's main task does not answer";
+const NOT_PROBED: Outcome = Outcome::Unknown("no probe of the disk has ended yet");
+const NO_SIZE: Outcome = Outcome::Unknown("the free space is not known");
+
+fn disk_hung(disk: &DiskFacts, node: Option<&NodeFacts>) -> Outcome {
+    // A store that refuses updates applies none, but does not hang.
+    let store_wait = node.filter(|node| node.store_failures == 0).map(|node| node.store_wait);
+    let wait = disk.probe_wait.max(store_wait.unwrap_or_default());
+    if wait >= DISK_WAIT_MAX {
+        Outcome::Failed(format!("a write has waited {} s for the disk", wait.as_secs()))
+    } else if disk.write.is_none() {
+        NOT_PROBED
+    } else {
+        Outcome::Passed
+    }
+}
+
+fn disk_failing(disk: &DiskFacts, store_failures: u64) -> Outcome {
+    match &disk.write {
+        Some(Err(WriteError::Other(error))) => Outcome::Failed(format!("a write has failed: {error}")),
+        _ if store_failures > 0 && !disk_full(disk, store_failures).is_failed() => {
+            Outcome::Failed("the store fails writes, although the disk has free space".to_owned())
+        }
+        Some(_) => Outcome::Passed,
+        None => NOT_PROBED,
+    }
+}
+
+fn disk_full(disk: &DiskFacts, store_failures: u64) -> Outcome {
+    if matches!(disk.write, Some(Err(WriteError::NoSpace))) {
+        return Outcome::Failed("the disk is full, or its quota is used up".to_owned());
+    }
+    let Some(space) = disk.space else { return NO_SIZE };
+    // At the limit, merges free some space for a moment many times a second, so one measurement can miss the shortage.
+    if space.left_for_writes() == 0 || (store_failures > 0 && space.is_nearly_full()) {
+        let free = mebibytes(space.free_bytes);
+        let needed = mebibytes(space.needed_bytes);
+        Outcome::Failed(format!("the disk is full, so writes are refused: {free} are free, {needed} needed"))
+    } else {
+        Outcome::Passed
+    }
+}
+
+fn disk_nearly_full(disk: &DiskFacts) -> Outcome {
+    let Some(space) = disk.space else { return NO_SIZE };
+    if space.is_nearly_full() {
+        let left = mebibytes(space.left_for_writes());
+        Outcome::Failed(format!("{left} of {} are left for writes", mebibytes(space.disk_bytes)))
+    } else {
+        Outcome::Passed
+    }
+}
+
+fn mebibytes(bytes: u64) -> String {
+    format!("{} MiB", bytes >> 20)
+}
+
+/// Any member counts, because fallbacks stand in for homes.
+fn no_quorum(node: &NodeFacts) -> Outcome {
+    if node.not_serving.is_some() {
+        return Outcome::Unknown("the node takes no requests");
+    }
+    let unreachable = node.peers.iter().filter(|peer| !peer.is_reachable);
+    let unreachable: Vec<&str> = unreachable.map(|peer| peer.name.as_str()).collect();
+    let reachable = 1 + node.peers.len() - unreachable.len();
+    if reachable >= node.quorum {
+        return Outcome::Passed;
+    }
+    Outcome::Failed(format!(
+        "requests need {} nodes, and it reaches {reachable}, including itself; no answer from {}",
+        node.quorum,
+        unreachable.join(", ")
+    ))
+}
+
+/// A clock is right if it agrees with more than half of the known clocks, including itself. So one wrong clock among three
+/// fails only its own node, and two clocks that disagree fail both.
+fn clock_off(peers: &[PeerFacts]) -> Outcome {
+    let clocks: Vec<_> = peers.iter().filter_map(|peer| Some((&peer.name, peer.clock?))).collect();
+    if clocks.is_empty() {
+        return Outcome::Unknown("no other member has told its time");
+    }
+    let differing = clocks.iter().filter(|(_, clock)| differs(*clock));
+    let differences: Vec<String> = differing.map(|(name, clock)| difference(name, *clock)).collect();
+    if 2 * differences.len() <= clocks.len() {
+        return Outcome::Passed;
+    }
+    Outcome::Failed(format!("its clock is {}; check NTP", differences.join(", ")))
+}
+
+/// A slow reply alone never makes this true.
+fn differs(clock: ClockReport) -> bool {
+    clock.offset_us.unsigned_abs().saturating_sub(clock.error_us) > OFFSET_US_MAX
+}
+
+fn difference(peer: &str, clock: ClockReport) -> String {
+    let seconds = Duration::from_micros(clock.offset_us.unsigned_abs()).as_secs_f64();
+    let direction = if clock.offset_us > 0 { "behind" } else { "ahead of" };
+    format!("{seconds:.1} s {direction} {peer}")
+}
+
+fn catching_up(node: &NodeFacts) -> Outcome {
+    if node.partitions_recovering > 0 {
+        Outcome::Failed(format!("it has lost data; partitions to recover: {}", node.partitions_recovering))
+    } else if node.fetches > 0 {
+        Outcome::Failed(format!("it fetches data from other homes; comparisons left: {}", node.fetches))
+    } else {
+        Outcome::Passed
+    }
+}
+
+#[cfg(test)]
+mod tests;

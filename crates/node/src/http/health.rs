@@ -1,0 +1,23 @@
+//! Shows the node's health over HTTP, with and without an open store.
+
+use http::StatusCode;
+
+use super::pages::{TEXT, render};
+use super::{Response, admin};
+use crate::health::HealthReport;
+
+/// Returns the response to `GET /health`. Its status is always 200, because supervisors restart a process that answers
+/// otherwise, and a restart cures none of the problems.
+pub(crate) fn liveness(health: &HealthReport) -> Response {
+    let mut text = String::new();
+    for check in health.failed() {
+        text += &format!("{}: {}\n", check.name, check.message.as_deref().unwrap_or_default());
+    }
+    render(StatusCode::OK, TEXT, if text.is_empty() { "ok\n".to_owned() } else { text })
+}
+
+/// Returns the response to `GET /health/checks`, whose status is for load balancers.
+pub(crate) fn checks(health: &HealthReport) -> Response {
+    let status = if health.takes_traffic() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+    admin::render(status, health)
+}

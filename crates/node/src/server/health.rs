@@ -1,0 +1,32 @@
+//! Gathers what the server task knows about the node's health.
+
+use cartwheel_core::id::NodeId;
+use cartwheel_core::{Key, Quorum};
+
+use super::Server;
+use crate::health::verdict::{NodeFacts, PeerFacts};
+
+impl Server {
+    pub(super) fn health_facts(&mut self) -> NodeFacts {
+        let store_failures = self.counters.take_new_storage_failures();
+        let status = self.node.status();
+        let silent = [status.suspected(), status.unheard()].concat();
+        let peer_facts = |node: NodeId| PeerFacts {
+            name: self.peers.name(node),
+            is_reachable: !silent.contains(&node),
+            clock: self.peers.get(node).and_then(|peer| peer.clock()),
+        };
+        let props = status.effective_props_of_type(Key::DEFAULT_TYPE);
+        let count = |quorum: Quorum| quorum.resolve(Quorum::Majority, props.n).unwrap_or(props.n);
+        let store_wait = status.storage_busy_since().map(|since| self.now.monotonic.since(since));
+        NodeFacts {
+            not_serving: (!status.serves()).then(|| self.report().why_not_serving()),
+            quorum: count(props.r).max(count(props.w)).into(),
+            peers: status.cluster().active().filter(|node| *node != status.node()).map(peer_facts).collect(),
+            store_wait: store_wait.unwrap_or_default(),
+            store_failures,
+            partitions_recovering: status.recovering(),
+            fetches: status.fetches(),
+        }
+    }
+}
