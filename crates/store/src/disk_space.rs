@@ -15,9 +15,6 @@ use std::time::{Duration, Instant};
 
 use crate::sync::lock;
 
-/// On a full disk, some space becomes free for a moment many times a second. So the log reports the end of a shortage
-/// only after this time.
-const SHORTAGE_END_DELAY: Duration = Duration::from_secs(10);
 /// A check that has found this many bytes more than the store needs is valid for [`AMPLE_SPAN`].
 const AMPLE_BYTES: u64 = 1 << 30;
 const AMPLE_SPAN: Duration = Duration::from_millis(100);
@@ -38,19 +35,12 @@ pub struct DiskSpace {
     disk_bytes: AtomicU64,
     /// The time of the last check before an update, and the free bytes that it has found.
     last_check: Mutex<Option<(Instant, u64)>>,
-    shortage: Mutex<Shortage>,
 }
 
 impl DiskSpace {
     pub fn new(dir: PathBuf) -> Self {
         let disk_bytes = AtomicU64::new(measure(&dir).map_or(u64::MAX, |disk| disk.total));
-        Self {
-            dir,
-            reserve: AtomicU64::new(0),
-            disk_bytes,
-            last_check: Mutex::default(),
-            shortage: Mutex::default(),
-        }
+        Self { dir, reserve: AtomicU64::new(0), disk_bytes, last_check: Mutex::default() }
     }
 
     pub fn keep_free(&self, bytes: u64) {
@@ -89,45 +79,13 @@ impl DiskSpace {
         let Some(DiskUsage { total, free }) = measure(&self.dir) else { return AllowedUpdates::Everything };
         *lock(&self.last_check) = Some((now, free));
         self.disk_bytes.store(total, Ordering::Relaxed);
-        if reserve == 0 {
-            return AllowedUpdates::Everything;
+        if reserve == 0 || free >= needed {
+            AllowedUpdates::Everything
+        } else if free >= (reserve / 2).saturating_add(pending_bytes) {
+            AllowedUpdates::Deletes
+        } else {
+            AllowedUpdates::Nothing
         }
-        let is_short = free < needed;
-        let dir = self.dir.display();
-        match lock(&self.shortage).note(is_short, now) {
-            Some(true) => {
-                tracing::error!(%dir, free, reserve, owed = pending_bytes, "the disk is full: writes are refused, and go to other nodes");
-            }
-            Some(false) => tracing::info!(%dir, free, "there is room on the disk again: writes are taken"),
-            None => {}
-        }
-        match is_short {
-            false => AllowedUpdates::Everything,
-            true if free >= (reserve / 2).saturating_add(pending_bytes) => AllowedUpdates::Deletes,
-            true => AllowedUpdates::Nothing,
-        }
-    }
-}
-
-/// Decides when the log reports a shortage, and its end.
-#[derive(Debug, Default)]
-struct Shortage {
-    is_reported: bool,
-    /// There has been enough free space again since this moment.
-    over_since: Option<Instant>,
-}
-
-impl Shortage {
-    /// Returns `Some(true)` if the log must report a shortage, and `Some(false)` if it must report the end of one.
-    fn note(&mut self, is_short: bool, now: Instant) -> Option<bool> {
-        if is_short {
-            self.over_since = None;
-            return (!std::mem::replace(&mut self.is_reported, true)).then_some(true);
-        }
-        let over_since = *self.over_since.get_or_insert(now);
-        let is_over = self.is_reported && now - over_since >= SHORTAGE_END_DELAY;
-        self.is_reported &= !is_over;
-        is_over.then_some(false)
     }
 }
 
@@ -152,20 +110,6 @@ fn measure(path: &Path) -> Option<DiskUsage> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_shortage_is_reported_once_until_it_has_ended_for_a_while() {
-        let (mut shortage, begin) = (Shortage::default(), Instant::now());
-        let mut note = |is_short, seconds| shortage.note(is_short, begin + Duration::from_secs(seconds));
-        assert_eq!([note(false, 0), note(true, 1), note(true, 2)], [None, Some(true), None]);
-        assert_eq!(
-            [note(false, 3), note(true, 4), note(false, 5)],
-            [None; 3],
-            "there was enough free space for a moment"
-        );
-        assert_eq!([note(false, 14), note(false, 15), note(false, 16)], [None, Some(false), None]);
-        assert_eq!(note(true, 17), Some(true));
-    }
 
     #[test]
     fn the_reserve_limits_the_allowed_updates() {
