@@ -16,13 +16,16 @@ impl Server {
             is_reachable: !silent.contains(&node),
             clock: self.peers.get(node).and_then(|peer| peer.clock()),
         };
+        let others = status.cluster().active().filter(|node| *node != status.node());
+        let mut peers: Vec<PeerFacts> = others.map(peer_facts).collect();
+        peers.sort_by(|one, other| one.name.cmp(&other.name));
         let props = status.effective_props_of_type(Key::DEFAULT_TYPE);
         let count = |quorum: Quorum| quorum.resolve(Quorum::Majority, props.n).unwrap_or(props.n);
         let store_wait = status.storage_busy_since().map(|since| self.now.monotonic.since(since));
         NodeFacts {
             not_serving: (!status.serves()).then(|| self.report().why_not_serving()),
             quorum: count(props.r).max(count(props.w)).into(),
-            peers: status.cluster().active().filter(|node| *node != status.node()).map(peer_facts).collect(),
+            peers,
             store_wait: store_wait.unwrap_or_default(),
             store_failures,
             partitions_recovering: status.recovering(),
