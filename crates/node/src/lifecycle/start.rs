@@ -185,15 +185,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     let address_of = |listener: &Option<TcpListener>| listener.as_ref().and_then(|it| it.local_addr().ok());
     let (https_address, pb_address) = (address_of(&https), address_of(&pb));
     let http_address = http.local_addr().unwrap_or(file.http);
-    let limiter = ConnectionLimiter::new(file.connections_max, file.connections_max as usize);
-    let port = |protocol, listener: Option<TcpListener>, tls| {
-        listener.map(|listener| ClientPort { protocol, listener, tls, limiter: Arc::clone(&limiter) })
-    };
-    let ports = [
-        port(Protocol::Http, Some(http), Transport::default()),
-        port(Protocol::Http, https, tls.clients.clone()),
-        port(Protocol::ProtocolBuffers, pb, tls.clients),
-    ];
+    let ports = client_ports(http, https, pb, tls.clients, file.connections_max);
     Ok(RunningNode {
         http: http_address,
         https: https_address,
@@ -206,6 +198,25 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
         server_stop,
         _watchers: watchers,
     })
+}
+
+/// The ports share one limit for their connections.
+fn client_ports(
+    http: TcpListener,
+    https: Option<TcpListener>,
+    pb: Option<TcpListener>,
+    tls: Transport,
+    connections_max: u32,
+) -> [Option<ClientPort>; 3] {
+    let limiter = ConnectionLimiter::new(connections_max, connections_max as usize);
+    let port = |protocol, listener: Option<TcpListener>, tls| {
+        listener.map(|listener| ClientPort { protocol, listener, tls, limiter: Arc::clone(&limiter) })
+    };
+    [
+        port(Protocol::Http, Some(http), Transport::default()),
+        port(Protocol::Http, https, tls.clone()),
+        port(Protocol::ProtocolBuffers, pb, tls),
+    ]
 }
 
 /// Starts the tasks that reload certificates and users when their files change.

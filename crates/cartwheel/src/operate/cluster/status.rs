@@ -50,7 +50,7 @@ impl ClusterStatus {
         for (name, health) in &self.health {
             match health {
                 MemberHealth::Unknown { error } => {
-                    lines.push(format!("health of {name} is unknown: {error}"))
+                    lines.push(format!("health of {name} is unknown: {error}"));
                 }
                 MemberHealth::Known(health) => lines.extend(health.failed().map(|check| {
                     format!("{} on {name}: {}", check.name, check.message.as_deref().unwrap_or_default())
