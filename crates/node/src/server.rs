@@ -144,6 +144,8 @@ pub(crate) struct Server {
     pub cached_reads: VecDeque<StorageCompletion>,
     pub stop_reason: Option<RunError>,
     pub has_logged_ready: bool,
+    /// Whether a message has arrived since the last health check.
+    pub has_heard_peer: bool,
     pub planted_bug: Option<PlantedBug>,
     pub security: SharedPolicy,
     pub data: PathBuf,
@@ -244,6 +246,7 @@ impl Server {
         match input {
             PeerInput::Caller { caller, ip } => self.peers.on_caller(&caller, ip),
             PeerInput::Message { from, message, bytes, priority } => {
+                self.has_heard_peer = true;
                 if priority == Priority::Background {
                     self.peers.on_background_request(from, &message);
                 }

@@ -45,6 +45,6 @@ pub use input::{
 };
 pub use key::{decode_key, encode_key, key_fits};
 pub use large_cache::LargeCache;
-pub use message::{decode_message, encode_message, put_message};
+pub use message::{decode_message, encode_message, put_message, put_message_head};
 pub use record::{bytes_after_siblings, decode_record, encode_record, encode_record_after};
 pub use split_message::{LargeValue, LengthSlot, SplitMessage, write_padded_varint};

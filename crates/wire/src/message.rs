@@ -1,10 +1,12 @@
 use bytes::{Bytes, BytesMut};
 use cartwheel_core::internal::Message;
 use prost::Message as _;
+use prost::encoding::{WireType, encode_key, encode_varint};
 
 use crate::error::{DecodeError, check_limit};
 use crate::limits::MESSAGE_BYTES_MAX;
-use crate::proto::Envelope;
+use crate::proto::envelope::Conversation;
+use crate::proto::{Envelope, VersionList, forward, forwarded_put, read_reply, replica, version};
 
 /// The caller adds the frame, with the length and the checksum.
 ///
@@ -18,6 +20,67 @@ pub fn encode_message(message: &Message) -> Bytes {
 pub fn put_message(out: &mut BytesMut, message: &Message) {
     // This cannot fail, because the buffer grows as needed.
     _ = Envelope::from(message).encode(out);
+}
+
+/// Appends an encoding of `message` to `out`, except for its end, which it returns.
+///
+/// The end is the last plain value of the message, if there is one. It is not copied, so the transfers to all peers and the flight
+/// recorder share the buffer in which the client's request arrived.
+pub fn put_message_head(out: &mut BytesMut, message: &Message) -> Bytes {
+    let mut envelope = Envelope::from(message);
+    let last = take_last_value(&mut envelope);
+    _ = envelope.encode(out);
+    let Some(LastValue { path, mut fields, tag, data }) = last else { return Bytes::new() };
+    // Protobuf merges a message that occurs twice. So the value completes the message that was written without it.
+    fields.extend(field_header(tag, data.len()));
+    for tag in path.iter().rev() {
+        fields.splice(..0, field_header(*tag, fields.len() + data.len()));
+    }
+    out.extend_from_slice(&fields);
+    data
+}
+
+/// A value with the innermost message around it.
+struct LastValue {
+    /// The numbers of the fields that lead from the envelope to that message.
+    path: &'static [u32],
+    /// The encoding of its other fields, unless they have stayed in the envelope.
+    fields: Vec<u8>,
+    tag: u32,
+    data: Bytes,
+}
+
+fn take_last_value(envelope: &mut Envelope) -> Option<LastValue> {
+    match envelope.conversation.as_mut()? {
+        Conversation::Replica(replica) => match replica.body.as_mut()? {
+            replica::Body::Write(write) => take_last_version(write.siblings.as_mut()?, &[1, 4, 2, 1]),
+            replica::Body::ReadReply(reply) => match reply.result.as_mut()? {
+                read_reply::Result::Siblings(versions) => take_last_version(versions, &[1, 3, 1, 1]),
+                read_reply::Result::Error(_) => None,
+            },
+            _ => None,
+        },
+        Conversation::Forward(message) => {
+            let forward::Body::Request(put) = message.body.as_mut()? else { return None };
+            let plain = put.value.take_if(|value| matches!(value, forwarded_put::Value::Data(_)));
+            let Some(forwarded_put::Value::Data(data)) = plain else { return None };
+            Some(LastValue { path: &[2, 2], fields: Vec::new(), tag: 8, data })
+        }
+        _ => None,
+    }
+}
+
+fn take_last_version(versions: &mut VersionList, path: &'static [u32]) -> Option<LastValue> {
+    let mut last = versions.items.pop_if(|last| matches!(last.value, Some(version::Value::Data(_))))?;
+    let Some(version::Value::Data(data)) = last.value.take() else { unreachable!("the value is plain") };
+    Some(LastValue { path, fields: last.encode_to_vec(), tag: 6, data })
+}
+
+fn field_header(tag: u32, length: usize) -> Vec<u8> {
+    let mut header = Vec::new();
+    encode_key(tag, WireType::LengthDelimited, &mut header);
+    encode_varint(length as u64, &mut header);
+    header
 }
 
 /// The values of the result are slices of `bytes`.

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use bytes::buf::Chain;
 use cartwheel_core::internal::{Charge, Message, QueuedValues};
 use cartwheel_wire::AmendmentWriter;
 
@@ -36,7 +37,7 @@ pub(super) struct Entry {
 /// A message of which only a part was sent.
 #[derive(Debug)]
 pub(super) struct Transfer {
-    pub rest: Bytes,
+    pub rest: Chain<Bytes, Bytes>,
     /// The slots for bases that the message fills at the receiver.
     pub slots: Vec<u64>,
 }

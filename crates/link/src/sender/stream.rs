@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use bytes::{BufMut, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use cartwheel_core::internal::{LinkMessage, Message};
 use cartwheel_core::time::Instant;
 use cartwheel_wire::limits::{MESSAGE_BYTES_MAX, OPS_IN_TRANSIT_MAX};
-use cartwheel_wire::{AmendmentWriter, put_message};
+use cartwheel_wire::{AmendmentWriter, put_message, put_message_head};
 
 use super::queue::{Queue, Transfer};
 use super::window::Window;
@@ -35,6 +35,14 @@ pub(super) struct Stream {
     probe_at: Instant,
     /// The time since which large messages have been moving without a report.
     pub unreported_since: Option<Instant>,
+}
+
+#[derive(Default)]
+struct Encoded {
+    /// The last bytes of the message, which were not appended. Only a message in chunks has any.
+    end: Bytes,
+    /// The slots for bases that the message fills at the receiver.
+    slots: Vec<u64>,
 }
 
 impl Stream {
@@ -122,30 +130,32 @@ impl Stream {
     fn put_chunk(&mut self, now: Instant, queue: &mut Queue, lane: Lane, out: &mut BytesMut) -> bool {
         if queue.lane(lane)[0].transfer.is_none() {
             let mut bytes = BytesMut::new();
-            let Some(slots) = self.encode_first(queue, lane, &mut bytes) else { return false };
+            let Some(Encoded { end, slots }) = self.encode_first(queue, lane, &mut bytes) else {
+                return false;
+            };
             let entry = queue.first_mut(lane).expect("the message has stayed in its lane");
-            entry.transfer = Some(Transfer { rest: bytes.freeze(), slots });
+            entry.transfer = Some(Transfer { rest: bytes.freeze().chain(end), slots });
         }
         let transfer = queue.first_mut(lane).and_then(|entry| entry.transfer.as_mut());
         let rest = &mut transfer.expect("the message has begun").rest;
         if let Some(window) = &mut self.window {
-            let chunk = rest.split_to(window.chunk_bytes(now).min(rest.len()));
+            let chunk_bytes = window.chunk_bytes(now).min(rest.remaining());
             let bytes = frame::put(out, Kind::Chunk, |out| {
                 out.put_u8(lane.number());
-                out.put_u32(rest.len() as u32);
-                out.put_slice(&chunk);
+                out.put_u32((rest.remaining() - chunk_bytes) as u32);
+                out.put(rest.take(chunk_bytes));
             });
             window.on_sent(now, bytes as u64);
         } else {
-            out.put_slice(&rest.split_to(BATCH_BYTES.min(rest.len())));
-            self.open_frame = Some(lane).filter(|_| !rest.is_empty());
+            out.put(rest.take(BATCH_BYTES));
+            self.open_frame = Some(lane).filter(|_| rest.has_remaining());
         }
-        rest.is_empty()
+        !rest.has_remaining()
     }
 
-    /// Appends the first message of `lane`, in a frame unless it is to be cut into chunks, and returns the slots that it fills. The
-    /// result is `None` if the message has left the lane instead, because only its encoding tells its size for certain.
-    fn encode_first(&mut self, queue: &mut Queue, lane: Lane, out: &mut BytesMut) -> Option<Vec<u64>> {
+    /// Appends the first message of `lane`, in a frame unless it is to be cut into chunks. The result is `None` if
+    /// the message has left the lane instead, because only its encoding tells its size for certain.
+    fn encode_first(&mut self, queue: &mut Queue, lane: Lane, out: &mut BytesMut) -> Option<Encoded> {
         let entry = &queue.lane(lane)[0];
         let mut amendments = self.amendments.as_mut().filter(|_| AmendmentWriter::amends(&entry.message));
         let is_amendment = amendments.is_some();
@@ -166,18 +176,21 @@ impl Stream {
             return None;
         }
         let start = out.len();
-        let mut slots = Vec::new();
+        let is_chunked = lane != Lane::SMALL && self.window.is_some();
+        let mut encoded = Encoded::default();
         let mut encode = |out: &mut BytesMut| match &mut amendments {
             Some(writer) => {
-                slots = writer.put_message(out, &entry.message, |slot| queue.lane_with_slot(slot).is_some())
+                let is_busy = |slot| queue.lane_with_slot(slot).is_some();
+                encoded.slots = writer.put_message(out, &entry.message, is_busy);
             }
+            None if is_chunked => encoded.end = put_message_head(out, &entry.message),
             None => put_message(out, &entry.message),
         };
-        let bytes = if lane == Lane::SMALL || self.window.is_none() {
-            frame::put(out, Kind::Whole, encode)
-        } else {
+        let bytes = if is_chunked {
             encode(out);
-            out.len() - start
+            out.len() - start + encoded.end.len()
+        } else {
+            frame::put(out, Kind::Whole, encode)
         };
         if bytes > MESSAGE_BYTES_MAX {
             // The receiver never gets the bases in this message.
@@ -188,7 +201,7 @@ impl Stream {
         } else if let Some(other) = larger_lane(bytes as u64).filter(|_| !is_amendment && lane.class() == 0) {
             queue.move_first(lane, other);
         } else {
-            return Some(slots);
+            return Some(encoded);
         }
         out.truncate(start);
         None

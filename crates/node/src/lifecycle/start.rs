@@ -435,6 +435,7 @@ fn server(
         cached_reads: VecDeque::new(),
         stop_reason: None,
         has_logged_ready: false,
+        has_heard_peer: false,
         planted_bug: settings.planted_bug,
         security,
         data: settings.file.data.clone(),

@@ -375,7 +375,7 @@ mod tests {
                 intent: Intent::Messages,
                 callee: Callee::Intended,
             };
-            assert_eq!(result, (Ok(AMENDMENTS_VERSION), Ok(caller)));
+            assert_eq!(result, (Ok(cartwheel_link::CHUNKS_VERSION), Ok(caller)));
         }
     }
 
@@ -392,7 +392,7 @@ mod tests {
         let mut reader = FrameReader::new(&answer[..], HELLO_BYTES_MAX);
         let version =
             credentials("shop", "n1").call("n2", Intent::Messages, &mut reader, &mut Vec::new()).await;
-        assert!(version.is_ok_and(|version| version < AMENDMENTS_VERSION));
+        assert!(version.is_ok_and(|version| version < cartwheel_link::AMENDMENTS_VERSION));
     }
 
     #[tokio::test]

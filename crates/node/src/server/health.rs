@@ -1,7 +1,10 @@
 //! Gathers what the server task knows about the node's health.
 
 use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::Message;
+use cartwheel_core::message::LivenessMessage;
 use cartwheel_core::{Key, Quorum};
+use cartwheel_link::Priority;
 
 use super::Server;
 use crate::health::verdict::{NodeFacts, PeerFacts};
@@ -9,11 +12,12 @@ use crate::health::verdict::{NodeFacts, PeerFacts};
 impl Server {
     pub(super) fn health_facts(&mut self) -> NodeFacts {
         let store_failures = self.counters.take_new_storage_failures();
+        self.ping_all_if_alone();
         let status = self.node.status();
         let silent = [status.suspected(), status.unheard()].concat();
         let peer_facts = |node: NodeId| PeerFacts {
             name: self.peers.name(node),
-            is_reachable: !silent.contains(&node),
+            is_reachable: !silent.contains(&node) && !self.peers.has_failed(node),
             clock: self.peers.get(node).and_then(|peer| peer.clock()),
         };
         let others = status.cluster().active().filter(|node| *node != status.node());
@@ -30,6 +34,16 @@ impl Server {
             store_failures,
             partitions_recovering: status.recovering(),
             fetches: status.fetches(),
+        }
+    }
+
+    /// The failure detector probes one member at a time, so an idle node of a large cluster would need long to find that it is cut off.
+    fn ping_all_if_alone(&mut self) {
+        if !std::mem::take(&mut self.has_heard_peer) && self.node.status().serves() {
+            let status = self.node.status();
+            for member in status.cluster().active() {
+                self.peers.send(member, Message::Liveness(LivenessMessage::Ping), Priority::Foreground);
+            }
         }
     }
 }

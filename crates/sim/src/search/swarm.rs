@@ -51,6 +51,7 @@ pub fn data_types(seed: u64) -> Scenario {
 pub fn large_data_types(seed: u64) -> Scenario {
     let mut scenario = draw(seed, Some(DATA_TYPES[1 + (seed % 2) as usize]));
     large_values::draw(&mut Streams::new(seed).of_swarm_subject(14), &mut scenario);
+    connections::draw(&mut Streams::new(seed).of_swarm_subject(23), &mut scenario);
     scenario.name = "large-data-types-swarm".into();
     scenario
 }

@@ -13,7 +13,7 @@ use cartwheel_core::message::ReplicaMessage;
 use self::message_role::Role;
 use self::outages::LinkOutages;
 pub(super) use self::pending_requests::PendingRequests;
-pub(super) use self::segments::RETRANSMISSION_NS;
+pub(super) use self::segments::{RETRANSMISSION_NS, Segment};
 use crate::explanation::trace::message_size;
 use crate::node_index::NodeIndex;
 use crate::scenario::{Latency, NetworkSpec, Probability, Sites};

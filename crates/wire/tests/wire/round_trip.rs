@@ -1,6 +1,6 @@
 //! Decoding must return exactly what was encoded.
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId, StoreId};
 use cartwheel_core::internal::{Change, Input, Message, StorageCompletion};
 use cartwheel_core::message::ReplicaMessage;
@@ -11,7 +11,7 @@ use cartwheel_core::{ClientOp, ClientRequest, Key, WriteOptions};
 use cartwheel_wire::{
     SplitMessage, decode_boot, decode_cluster, decode_config, decode_context, decode_input, decode_key,
     decode_message, decode_record, encode_boot, encode_cluster, encode_config, encode_context, encode_input,
-    encode_key, encode_message, encode_record, put_input,
+    encode_key, encode_message, encode_record, put_input, put_message_head,
 };
 
 use crate::arbitrary::{AnyBoot, AnyCluster, AnyConfig, AnyContext, AnyInput, AnyKey, AnyMessage, AnyRecord};
@@ -42,7 +42,9 @@ fn the_large_values_of_frequent_inputs_are_not_copied() {
     };
     let (siblings, ticket) = (Siblings::from_versions(vec![version]), Ticket(1));
     let reply = ReplicaMessage::ReadReply { op: OpId(1), result: Ok(siblings.clone()) };
-    let bytes = encode_message(&Message::Replica(reply));
+    let reply = Message::Replica(reply);
+    let bytes = encode_message(&reply);
+    assert_eq!(Value::Data(put_message_head(&mut BytesMut::new(), &reply)), value);
     let change = Change { siblings: siblings.clone(), dot: None, stamp: None, newly_owed: Vec::new() };
     let op = ClientOp::Put { context: Context::EMPTY, value, options: WriteOptions::default() };
     let key = Key::new(b"carts", b"alice");
@@ -65,6 +67,13 @@ fn the_large_values_of_frequent_inputs_are_not_copied() {
 cartwheel_laws::laws! {
     fn messages(message: AnyMessage) -> bool {
         decode_message(encode_message(&message.0)).as_ref() == Ok(&message.0)
+    }
+
+    fn messages_whose_last_value_is_not_copied(message: AnyMessage) -> bool {
+        let mut bytes = BytesMut::new();
+        let end = put_message_head(&mut bytes, &message.0);
+        bytes.extend_from_slice(&end);
+        decode_message(bytes.freeze()).as_ref() == Ok(&message.0)
     }
 
     fn records(record: AnyRecord) -> bool {

@@ -303,9 +303,7 @@ impl Simulator<'_> {
         connection
             .written
             .extend(sent.into_iter().filter(|tracked| !matches!(tracked.message, Message::Link(_))));
-        connection
-            .forward
-            .push(now_ns + segment.queued_ns + segment.transmission_ns + segment.latency_ns, bytes);
+        connection.forward.push(now_ns, segment, bytes);
         if segment.is_reset {
             self.close(link);
         }
@@ -357,9 +355,7 @@ impl Simulator<'_> {
         if !bytes.is_empty() {
             let segment = self.network.send_segment(now_ns, (to, from), bytes.len() as u64);
             link.oracle.on_latency(segment.queued_ns + segment.latency_ns);
-            connection
-                .backward
-                .push(now_ns + segment.queued_ns + segment.transmission_ns + segment.latency_ns, bytes);
+            connection.backward.push(now_ns, segment, bytes);
         }
     }
 

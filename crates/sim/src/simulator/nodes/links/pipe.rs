@@ -4,15 +4,18 @@ use std::collections::VecDeque;
 
 use bytes::BytesMut;
 
-use crate::simulator::network::RETRANSMISSION_NS;
+use crate::simulator::network::{RETRANSMISSION_NS, Segment};
 
+/// A write arrives in pieces, which have at least this size and are at least this far apart.
+const PACKET_BYTES: u64 = 1_448;
+const PIECE_NS: u64 = 1_000_000;
 /// The pause between two retransmissions doubles this often.
 const DOUBLINGS_MAX: u32 = 4;
 
 /// The bytes that are on their way. They arrive in the order in which they were written.
 #[derive(Debug, Default)]
 pub(super) struct Pipe {
-    /// Each write, with the earliest time of its arrival.
+    /// Each piece, with the earliest time of its arrival.
     segments: VecDeque<(u64, BytesMut)>,
     bytes: u64,
     retransmissions: u32,
@@ -23,9 +26,16 @@ impl Pipe {
         self.bytes
     }
 
-    pub fn push(&mut self, arrival_ns: u64, bytes: BytesMut) {
-        self.bytes += bytes.len() as u64;
-        self.segments.push_back((arrival_ns, bytes));
+    pub fn push(&mut self, now_ns: u64, segment: Segment, mut bytes: BytesMut) {
+        let total = bytes.len() as u64;
+        self.bytes += total;
+        let begins_ns = now_ns + segment.queued_ns + segment.latency_ns;
+        let pieces = (total / PACKET_BYTES).min(segment.transmission_ns / PIECE_NS).max(1);
+        for piece in 1..=pieces {
+            let length = bytes.len() / (pieces - piece + 1) as usize;
+            self.segments
+                .push_back((begins_ns + segment.transmission_ns * piece / pieces, bytes.split_to(length)));
+        }
     }
 
     pub fn next_arrival_ns(&self) -> Option<u64> {
