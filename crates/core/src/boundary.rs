@@ -81,7 +81,8 @@ pub enum AdminOp {
     SetMetadata { changes: Vec<(Vec<u8>, Option<MetadataValue>)> },
     /// A request to stage a higher N.
     StageN { n: u8 },
-    /// A request to take the current ring change back. The nodes that it has added leave again, or are removed if they are `dead`.
+    /// A request to take the current ring change back. Leaving homes stay.
+    /// The nodes that it has added leave again, or are removed if they are `dead`.
     Cancel { dead: Vec<NodeId> },
 }
 

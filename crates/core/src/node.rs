@@ -306,6 +306,11 @@ impl<'a> Status<'a> {
         self.node.machines.exchanges.keys_repaired
     }
 
+    /// Returns the number of records that this node has fetched and stored since its start, as a new home or after a loss.
+    pub fn records_fetched(&self) -> u64 {
+        self.node.machines.exchanges.records_fetched
+    }
+
     /// Returns the number of partitions that may contain records of other nodes.
     pub fn handoff_open(&self) -> usize {
         self.node.machines.handoff.open()

@@ -70,6 +70,8 @@ pub(crate) struct Exchanges {
     slow_repairs: BTreeMap<(Partition, NodeId), u32>,
     /// The number of differing keys that the exchanges have found since the start.
     pub keys_repaired: u64,
+    /// The number of records that the fetches have stored since the start.
+    pub records_fetched: u64,
 }
 
 #[derive(Debug)]
@@ -316,6 +318,8 @@ impl Exchanges {
         let Some(exchange) = self.exchange(op) else { return };
         exchange.repairs.merges_in_flight -= 1;
         exchange.is_incomplete |= result.is_err();
+        let is_fetched_record = exchange.purpose != Purpose::Compare && !exchange.has_awaited_sync;
+        self.records_fetched += u64::from(is_fetched_record && result.is_ok());
         self.continue_if_repaired(cx);
     }
 

@@ -1,9 +1,15 @@
 //! Takes a ring change back while the new homes still fetch their data. This module has no side effects.
+//!
+//! The status in a member's entry only goes forward. So a leave is taken back by an entry of the [`Metadata`](super::Metadata), which
+//! says that the member *stays*. [`Cluster::status`] combines the two.
 
 use alloc::vec::Vec;
 
 use super::cluster::Cluster;
+use super::feature::Feature;
+use super::history::STAYS_PREFIX;
 use super::member::MemberStatus;
+use super::metadata::MetadataValue;
 use super::plan::PlanError;
 use crate::id::NodeId;
 use crate::ring::Phase;
@@ -15,14 +21,16 @@ impl Cluster {
         self.ring.members().iter().copied().filter(is_new).collect()
     }
 
-    /// Returns to the old homes and the old N. The newcomers leave, and hand over what they hold. Those in `dead` are removed instead.
-    /// The status of a member only goes forward, so a change in which an old home departs cannot be taken back.
+    /// Returns to the old homes and the old N. Old homes that were leaving stay members. The newcomers leave, and hand over what they
+    /// hold. Those in `dead` are removed instead.
     pub fn cancel(&mut self, dead: &[NodeId]) -> Result<(), PlanError> {
         if self.ring.phase() != Some(Phase::Copying) {
             return Err(PlanError::NotCopying);
         }
-        let is_staying = |node: &&NodeId| self.status(**node) == Some(MemberStatus::Member);
-        if let Some(node) = self.ring.homes().iter().find(|node| !is_staying(node)) {
+        let departing = self.departing_homes();
+        // An earlier release would not know that a member stays, and would move its partitions away again.
+        let can_stay = |node: NodeId| self.is_active(node) && self.has_feature(Feature::CancelledLeaves);
+        if let Some(node) = departing.iter().find(|node| !can_stay(**node)) {
             return Err(PlanError::Departs(*node));
         }
         let newcomers = self.newcomers();
@@ -36,10 +44,52 @@ impl Cluster {
                 if dead.contains(&node) { MemberStatus::Removed } else { MemberStatus::Leaving },
             );
         }
+        for node in departing {
+            self.set_stay(node, Some(MetadataValue(Vec::new())));
+        }
         self.ring = self.ring.reversed();
         self.want_n(None);
         Ok(())
     }
+
+    /// Returns the old homes that leave or have gone. The gone ones come first.
+    fn departing_homes(&self) -> Vec<NodeId> {
+        let departs = |node: &NodeId| {
+            self.status(*node) != Some(MemberStatus::Member) && self.ring.homes().contains(node)
+        };
+        let mut homes: Vec<NodeId> = self.ring.members().iter().copied().filter(departs).collect();
+        homes.sort_by_key(|node| self.is_active(*node));
+        homes
+    }
+
+    /// Whether the last leave of `node` was cancelled.
+    pub(super) fn stays(&self, node: NodeId) -> bool {
+        self.metadata_of(&stay_entry(node)).is_some()
+    }
+
+    /// Whether a member is one only because its leave was cancelled.
+    pub(super) fn has_staying_member(&self) -> bool {
+        self.members.roster().leaving.iter().any(|node| self.stays(*node))
+    }
+
+    /// Lets `node` leave although an earlier leave was cancelled.
+    pub(super) fn end_stay(&mut self, node: NodeId) {
+        if self.stays(node) {
+            self.set_stay(node, None);
+        }
+    }
+
+    /// The writer is not recorded, so that the same act writes the same state on every node.
+    fn set_stay(&mut self, node: NodeId, value: Option<MetadataValue>) {
+        self.metadata.entry(stay_entry(node).into()).or_default().set(NodeId(0), value);
+    }
+}
+
+fn stay_entry(node: NodeId) -> [u8; 16] {
+    let mut name = [0; 16];
+    name[..8].copy_from_slice(&STAYS_PREFIX);
+    name[8..].copy_from_slice(&node.0.to_be_bytes());
+    name
 }
 
 #[cfg(test)]

@@ -126,8 +126,20 @@ impl Cluster {
         self.take_steps();
     }
 
+    /// Returns the status of `node`. A member whose leave was cancelled is a member again.
     pub fn status(&self, node: NodeId) -> Option<MemberStatus> {
-        self.members.roster().statuses.get(node).copied()
+        match self.members.roster().statuses.get(node)? {
+            MemberStatus::Leaving if self.stays(node) => Some(MemberStatus::Member),
+            status => Some(*status),
+        }
+    }
+
+    /// Returns the nodes whose status differs from that in `before`, which is an earlier state.
+    pub(super) fn statuses_changed_since(&self, before: &Self) -> BTreeMap<NodeId, MemberStatus> {
+        let with_new_entry = self.members.changed_since(&before.members).map(|(node, ..)| node);
+        let candidates = with_new_entry.chain(self.members.roster().leaving.iter().copied());
+        let statuses = candidates.filter_map(|node| Some((node, self.status(node)?)));
+        statuses.filter(|(node, status)| before.status(*node) != Some(*status)).collect()
     }
 
     /// Checks whether `node` has left or was removed. Other nodes ignore such a node forever.
@@ -164,7 +176,8 @@ impl Cluster {
 
     /// Returns the members that can own partitions, in the order of their IDs. Leaving members cannot.
     pub fn claimants(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.members.roster().claimants.iter().copied()
+        let leaving = &self.members.roster().leaving;
+        self.active().filter(|node| !leaving.contains(node) || self.stays(*node))
     }
 
     /// Checks whether every active member has saved this `version` of the ring, or a later one, and has finished all
@@ -262,13 +275,13 @@ impl Cluster {
     }
 
     /// Checks whether the set of homes differs from the members that can own partitions. This has two causes. A commit
-    /// during an ownership change only changes the list of members. If operators commit two changes at the same time,
+    /// during an ownership change chooses no homes. If operators commit two changes at the same time,
     /// the ring of one of them is lost, and with it perhaps a higher N.
     ///
     /// Members that have gone are replaced in any case. Leaving members stay homes as long as too few others remain.
     fn has_pending_change(&self) -> bool {
         let n = self.wanted_n();
-        if self.members.roster().claimants == self.ring.members() {
+        if self.claimants().eq(self.ring.members().iter().copied()) {
             return n > self.homes_per_key() && self.claimants().count() >= usize::from(n);
         }
         let has_gone_home =
@@ -308,9 +321,8 @@ impl Cluster {
     /// Returns the homes of all partitions according to the current shares of the members, with few changes to `before`.
     /// Both lists have the form of [`Ring::homes`].
     pub(super) fn claim_homes(&self, before: &[NodeId], flaw: Option<Flaw>) -> Vec<NodeId> {
-        let members = self.members.iter().filter(|(_, member)| member.status == MemberStatus::Member);
         let claimants: Vec<Claimant> =
-            members.map(|(node, member)| member.share.value.claimant(*node)).collect();
+            self.claimants().map(|node| self.members[&node].share.value.claimant(node)).collect();
         let n = if claimants.len() >= usize::from(self.wanted_n()) {
             self.wanted_n()
         } else {

@@ -19,11 +19,18 @@ pub enum Feature {
     RetainedTombstones,
     /// Members grant leases, data types have attempt entries, and a counter can remember more names for a while.
     Leases,
+    /// A member whose leave was cancelled stays.
+    CancelledLeaves,
 }
 
 impl Feature {
-    const ALL: [Self; 4] =
-        [Self::NumberedAttempts, Self::PackedContexts, Self::RetainedTombstones, Self::Leases];
+    const ALL: [Self; 5] = [
+        Self::NumberedAttempts,
+        Self::PackedContexts,
+        Self::RetainedTombstones,
+        Self::Leases,
+        Self::CancelledLeaves,
+    ];
 
     fn field(self) -> &'static str {
         match self {
@@ -31,6 +38,7 @@ impl Feature {
             Self::PackedContexts => "context=packed",
             Self::RetainedTombstones => "tombstones=retained",
             Self::Leases => "leases=granted",
+            Self::CancelledLeaves => "leaves=cancellable",
         }
     }
 }

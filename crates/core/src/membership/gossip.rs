@@ -231,10 +231,10 @@ impl Gossip {
             if known.is_some_and(|known| known.lost != member.lost) {
                 cx.env.marks.forget_earlier_boots(node);
             }
-            if known.is_none_or(|known| known.status != member.status) {
-                cx.event(Event::MemberChanged { node, status: member.status });
-                has_status_changed = true;
-            }
+        }
+        for (node, status) in now.statuses_changed_since(&before) {
+            cx.event(Event::MemberChanged { node, status });
+            has_status_changed = true;
         }
         for bucket in now.newly_last_write_wins(&before) {
             cx.event(Event::LastWriteWins { bucket });
@@ -525,8 +525,8 @@ impl Gossip {
                 cluster.members.update(me, |member| member.progress = progress);
             });
         }
-        let is_relieved =
-            member.status == MemberStatus::Leaving && !cx.env.cluster.ring.members().contains(&me);
+        let is_relieved = cx.env.cluster.status(me) == Some(MemberStatus::Leaving)
+            && !cx.env.cluster.ring.members().contains(&me);
         let is_done =
             cx.env.cluster.ring.phase().is_none() && member.progress.seen == version && work.is_drained;
         self.is_closing = is_relieved && (is_done || self.is_closing);

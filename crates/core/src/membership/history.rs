@@ -30,6 +30,8 @@ pub(super) const STAGED_N_ENTRY: &[u8] = b"cluster-staged-n";
 const HOMES_ENTRY_PREFIX: [u8; 8] = *b"cluster#";
 /// The ID of a store follows. These entries have values, which `boot_log.rs` reads and writes.
 pub(super) const BOOT_LOG_PREFIX: [u8; 8] = *b"cluster@";
+/// The ID of a member follows. These entries have values, which `cancel.rs` reads and writes.
+pub(super) const STAYS_PREFIX: [u8; 8] = *b"cluster=";
 
 impl Cluster {
     /// Returns the highest [fence](Self::fence) under which the members had agreed on a tombstone that is reaped by now.
@@ -162,4 +164,5 @@ pub(super) fn is_history(name: &[u8]) -> bool {
     .contains(&name)
         || name.starts_with(&HOMES_ENTRY_PREFIX)
         || name.starts_with(&BOOT_LOG_PREFIX)
+        || name.starts_with(&STAYS_PREFIX)
 }

@@ -22,6 +22,8 @@ const N: u8 = 2;
 enum Step {
     /// An operator stages a change of `node` on the node `at`, and commits it.
     Commit { at: u8, node: u8, change: u8 },
+    /// An operator on the node `at` cancels the change in progress.
+    Cancel { at: u8 },
     /// An operator on the node `at` sets the number of homes of a bucket's keys to one.
     SetReplicas { at: u8 },
     /// `to` receives the state of `from`.
@@ -36,7 +38,8 @@ impl Arbitrary for Step {
     fn arbitrary(g: &mut Gen) -> Self {
         let mut node = || u8::arbitrary(g) % NODES as u8;
         let (at, other) = (node(), node());
-        match u8::arbitrary(g) % 12 {
+        match u8::arbitrary(g) % 13 {
+            12 => Self::Cancel { at },
             11 => Self::Upgrade { at },
             10 => Self::SetReplicas { at },
             0..=2 => Self::Commit { at, node: other, change: u8::arbitrary(g) },
@@ -58,7 +61,7 @@ impl World {
         let ring = Ring::new(&founders, 8, N).unwrap();
         let mut founded = Cluster::founded(&founders, ring, N, &BTreeMap::new());
         for node in 1..=NODES {
-            founded.set_contact(NodeId(node), &Contact::default().published());
+            founded.set_contact(NodeId(node), &Contact::default().with_features().published());
         }
         Self((0..NODES).map(|_| founded.clone()).collect())
     }
@@ -98,6 +101,7 @@ impl World {
                     cluster.clear(node_id(at));
                 }
             }
+            Step::Cancel { at } => _ = self.0[usize::from(at)].cancel(&[]),
             Step::SetReplicas { at } => {
                 let bucket = Bucket { bucket_type: Key::DEFAULT_TYPE.to_vec(), name: b"b".to_vec() };
                 let props = Props { n_val: Some(1), ..Props::default() };
@@ -215,6 +219,7 @@ cartwheel_laws::laws! {
         steps.iter().all(|step| {
             world.step(&match *step {
                 Step::Commit { node, change, .. } => Step::Commit { at: 0, node, change },
+                Step::Cancel { .. } => Step::Cancel { at: 0 },
                 ref other => other.clone(),
             });
             let newest = &world.0[0];
@@ -253,6 +258,32 @@ cartwheel_laws::laws! {
             && has_ended
             && first.ring.phase().is_none()
             && (first.claimants().next().is_none() || first.ring.members().iter().all(is_kept))
+    }
+
+    /// Whatever has happened before, a cancel leaves the homes as they were, and a join leads to the homes that its plan shows.
+    fn a_leave_can_be_cancelled_or_given_another_node(steps: Vec<Step>, leaver: u8, is_cancelled: bool) -> bool {
+        let mut world = World::run(&steps);
+        world.gossip();
+        let old = world.0[0].ring.clone();
+        let leaver = old.members()[usize::from(leaver) % old.members().len()];
+        let at = leaver.0 as u8 - 1;
+        world.step(&Step::Commit { at, node: at, change: 2 });
+        let cluster = &mut world.0[usize::from(at)];
+        if cluster.ring.phase().is_none() {
+            return true;
+        }
+        let spare = cluster.remaining_nodes().find(|node| !cluster.is_active(*node));
+        let expected = match spare.filter(|_| !is_cancelled) {
+            Some(spare) => {
+                cluster.stage(leaver, spare, Change::Join(Share::default())).unwrap();
+                cluster.commit(leaver, None, None).unwrap().ring.base()
+            }
+            None => {
+                cluster.cancel(&[]).unwrap();
+                old
+            }
+        };
+        world.gossip() && world.0.iter().all(|cluster| cluster.ring.homes() == expected.homes())
     }
 
     fn no_status_and_no_ring_goes_back(steps: Vec<Step>) -> bool {
@@ -369,4 +400,47 @@ fn a_commit_fails_if_the_plan_has_changed() {
     assert_eq!(*cluster, staged, "nothing was changed");
     let shown = cluster.plan().unwrap();
     assert_eq!(cluster.commit(node_id(0), Some(&shown), None), Ok(shown));
+}
+
+#[test]
+fn a_member_whose_leave_was_cancelled_stays_until_it_is_to_leave_again() {
+    let mut world = World::new();
+    for _ in 0..2 {
+        world.commit(0, &[(2, Change::Leave)]);
+        world.step(&Step::Gossip { from: 0, to: 1 });
+        world.0[1].cancel(&[]).unwrap();
+        assert!(world.gossip());
+        assert!(world.0.iter().all(|cluster| cluster.status(node_id(2)) == Some(MemberStatus::Member)));
+        assert_eq!(world.0[0].ring.members(), [1, 2, 3].map(NodeId));
+    }
+    world.commit(0, &[(2, Change::Leave)]);
+    assert!(world.gossip());
+    assert_eq!(world.0[0].ring.members(), [1, 2].map(NodeId));
+}
+
+#[test]
+fn no_member_stays_in_a_cluster_with_a_release_that_would_let_it_leave() {
+    let mut world = World::new();
+    world.commit(0, &[(2, Change::Leave)]);
+    let cluster = &mut world.0[0];
+    let mut mixed = cluster.clone();
+    mixed.set_contact(node_id(1), &Contact::default().published());
+    assert_eq!(mixed.cancel(&[]), Err(PlanError::Departs(node_id(2))));
+
+    cluster.cancel(&[]).unwrap();
+    cluster.set_contact(node_id(3), &Contact::default().published());
+    let joined = cluster.stage(node_id(0), node_id(3), Change::Join(Share::default()));
+    assert_eq!(joined, Err(PlanError::OldRelease(node_id(3))));
+}
+
+#[test]
+fn a_join_does_not_wait_for_the_removal_that_is_copying() {
+    let mut world = World::new();
+    world.commit(0, &[(2, Change::Remove)]);
+    assert_eq!(world.0[0].cancel(&[]), Err(PlanError::Departs(node_id(2))));
+    world.commit(0, &[(3, Change::Join(Share::default()))]);
+    assert_eq!(world.0[0].ring.phase(), Some(Phase::Switching));
+    assert_eq!(world.0[0].ring.next_homes(), Some(World::new().0[0].ring.homes()));
+    assert!(world.gossip());
+    assert_eq!(world.0[0].ring.members(), [1, 2, 4].map(NodeId));
 }

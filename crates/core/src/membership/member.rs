@@ -13,6 +13,7 @@ use crate::ring::{Claimant, Partition, RingVersion};
 /// Each field only moves forward in its own order, so copies can be merged in any order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Member {
+    /// This remains `Leaving` after a cancelled leave. [`Cluster::status`](super::Cluster::status) has the status in force.
     pub status: MemberStatus,
     /// The member itself writes this register.
     pub contact: Register<Contact>,
@@ -26,7 +27,7 @@ pub struct Member {
     pub lost: Register<bool>,
 }
 
-/// A status only moves forward: a node that has left or was removed never returns under the same ID.
+/// A status only moves forward, unless a leave is cancelled: a node that has left or was removed never returns under the same ID.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum MemberStatus {
     /// The node has announced itself, and waits for an operator to let it join.

@@ -9,12 +9,13 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use super::cluster::Cluster;
+use super::feature::Feature;
 use super::member::{MemberStatus, Share};
 use super::metadata::MetadataError;
 use crate::bucket::{PropsError, TypeError};
 use crate::flaw::Flaw;
 use crate::id::NodeId;
-use crate::ring::{Moves, Ring};
+use crate::ring::{Moves, Phase, Ring};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Change {
@@ -35,6 +36,10 @@ impl Change {
     /// progress, because that may wait for the dead member itself.
     pub fn is_forced(&self) -> bool {
         matches!(self, Self::Remove | Self::Replace { departure: Departure::Dead, .. })
+    }
+
+    fn adds_member(&self) -> bool {
+        matches!(self, Self::Join(_) | Self::Replace { .. })
     }
 }
 
@@ -69,7 +74,8 @@ pub enum PlanError {
     TooFewMembers { left: usize, n: u8 },
     /// No changes are staged, and the owners already match the shares of the members.
     NothingToDo,
-    /// An ownership change is in progress. Until it is over, only dead members can be removed or replaced.
+    /// An ownership change is in progress. Until it is over, only dead members can be removed or replaced. While it copies data,
+    /// nodes can also be added.
     Moving,
     /// The release of this node is too old for the ring that the change would create. (Dead members can be removed or
     /// replaced at any time, if the new node has a later release.)
@@ -91,7 +97,7 @@ pub enum PlanError {
     N { asked: u8, now: u8, n_max: u8 },
     /// Only a change whose new homes still fetch their data can be cancelled.
     NotCopying,
-    /// A change cannot be cancelled, because this home leaves or has gone.
+    /// A change cannot be cancelled, because this home has gone, or leaves while a member runs an earlier release.
     Departs(NodeId),
 }
 
@@ -159,8 +165,11 @@ impl Cluster {
 
     fn check_new_node(&self, node: NodeId) -> Result<(), PlanError> {
         self.check_status(node, |status| status == MemberStatus::Joining, "joining")?;
-        let reads_homes = self.n == 1 || self.members[&node].contact.value.reads_homes();
-        if reads_homes { Ok(()) } else { Err(PlanError::OldRelease(node)) }
+        let contact = &self.members[&node].contact.value;
+        let reads_homes = self.n == 1 || contact.reads_homes();
+        let knows_members =
+            !self.has_staying_member() || contact.features().contains(Feature::CancelledLeaves);
+        if reads_homes && knows_members { Ok(()) } else { Err(PlanError::OldRelease(node)) }
     }
 
     fn check_status(
@@ -181,12 +190,14 @@ impl Cluster {
     /// Partitions cannot start to move while another ownership change is in progress, or while a member has an old
     /// release. Then only forced changes are applied. Joins are applied together with them, because otherwise too few
     /// members might remain. In this case, only the list of members changes. The partitions move later (see
-    /// `next_ring`).
+    /// `next_ring`). That is also so if the changes [restart](Self::is_restarted_by) the one in progress.
     fn apply_staged(&self, flaw: Option<Flaw>) -> Result<(Self, Plan), PlanError> {
         let mut changes = self.staged.value.clone();
-        let obstacle = match self.ring.phase() {
-            Some(_) => Some(PlanError::Moving),
-            None => self.with_changes(&changes)?.member_with_old_release().map(PlanError::OldRelease),
+        let is_restart = self.is_restarted_by(&changes);
+        let obstacle = if self.ring.phase().is_some() && !is_restart {
+            Some(PlanError::Moving)
+        } else {
+            self.with_changes(&changes)?.member_with_old_release().map(PlanError::OldRelease)
         };
         if let Some(obstacle) = &obstacle {
             if !changes.values().any(Change::is_forced) {
@@ -203,6 +214,11 @@ impl Cluster {
         }
         if raised.is_some() {
             changed.want_n(raised);
+        }
+        if is_restart {
+            changed.ring = self.ring.reversed();
+            let ring = changed.change_after_the_present_one();
+            return Ok((changed, Plan::new(changes, ring)));
         }
         let base = self.ring.base();
         let mut homes = base.homes_of_all(self.homes_per_key());
@@ -225,8 +241,24 @@ impl Cluster {
         if obstacle.is_none() {
             changed.ring = self.ring.moving_to(homes);
         }
-        let (before, after) = (ring.owners().to_vec(), ring.base_owners().to_vec());
-        Ok((changed, Plan { changes, before, after, ring }))
+        Ok((changed, Plan::new(changes, ring)))
+    }
+
+    /// Whether a commit of `changes` takes the ring change in progress back, so that it begins anew with more members. The change may
+    /// be stuck because its new homes have no space, so a new member cannot wait for its end.
+    ///
+    /// A commit that declares a member dead lets the change go on, because the new homes may have the last copies.
+    pub fn is_restarted_by(&self, changes: &BTreeMap<NodeId, Change>) -> bool {
+        self.ring.phase() == Some(Phase::Copying)
+            && changes.values().any(Change::adds_member)
+            && !changes.values().any(Change::is_forced)
+    }
+
+    /// Returns the ring change that the members begin by themselves when the present one has ended.
+    fn change_after_the_present_one(&self) -> Ring {
+        let settled = Self { ring: self.ring.base(), ..self.clone() };
+        let homes = settled.ring.homes_of_all(settled.homes_per_key());
+        settled.ring.moving_to(settled.claim_homes(&homes, None))
     }
 
     /// A change that waits for a dead member must be able to end without it, even if N then stays lower than operators want.
@@ -271,6 +303,9 @@ impl Cluster {
 
     /// Changes the status of `node`, but never back to an earlier one.
     pub(super) fn set_status(&mut self, node: NodeId, status: MemberStatus) {
+        if status == MemberStatus::Leaving {
+            self.end_stay(node);
+        }
         self.members.update(node, |member| member.status = member.status.max(status));
     }
 }
@@ -280,6 +315,10 @@ fn check_share(share: &Share) -> Result<(), PlanError> {
 }
 
 impl Plan {
+    fn new(changes: BTreeMap<NodeId, Change>, ring: Ring) -> Self {
+        Self { changes, before: ring.owners().to_vec(), after: ring.base_owners().to_vec(), ring }
+    }
+
     /// Returns the N before and after the commit, if it changes.
     pub fn raised_n(&self) -> Option<[u8; 2]> {
         Some(self.ring.n_of_sets()).filter(|[before, after]| before < after)
@@ -293,8 +332,8 @@ impl Plan {
 
 impl PlanError {
     /// The text of [`PlanError::Departs`] after the name of the node.
-    pub const DEPARTS: &'static str = "leaves or has gone, and that cannot be taken back; start the nodes that the change waits for, \
-        or remove them";
+    pub const DEPARTS: &'static str = "has gone, or leaves while a member runs an earlier release, and that cannot be taken back; \
+        start the nodes that the change waits for, or remove them, or join another node if space is short";
 
     /// The text of [`PlanError::OldRelease`] after the name of the node.
     pub const OLD_RELEASE: &'static str = "runs an earlier release, which cannot read the ring of this one; upgrade it \
@@ -314,7 +353,7 @@ impl fmt::Display for PlanError {
             Self::Moving => {
                 write!(
                     f,
-                    "a change of owners is under way; allowed until it is over: cancelling it, and removing or replacing the dead"
+                    "a change of owners is under way; allowed until it is over: removing or replacing the dead, and while it copies data, cancelling it or adding a node"
                 )
             }
             Self::OldRelease(node) => write!(f, "{node} {}", Self::OLD_RELEASE),

@@ -167,7 +167,7 @@ impl View {
         let (suspected, down) = (status.suspected(), status.down());
         let member = |(name, member): (&NodeId, &Member)| MemberView {
             node: name.to_string(),
-            status: member.status.to_string(),
+            status: status.cluster().status(*name).unwrap_or(member.status).to_string(),
             liveness: match () {
                 () if down.contains(name) => "down",
                 () if suspected.contains(name) => "suspect",

@@ -66,6 +66,7 @@ fn draw(seed: u64, data_type: Option<TypeSpec>) -> Scenario {
     service::draw_read_rule(&mut streams.of_swarm_subject(1), &mut scenario);
     service::draw(&mut streams.of_swarm_subject(2), &mut scenario);
     upheaval::draw(&mut streams.of_swarm_subject(12), &mut scenario);
+    plans::draw_way_out(&mut streams.of_swarm_subject(50), &mut scenario);
     plans::draw_lone_founder(&mut streams.of_swarm_subject(8), &mut scenario);
     old_copies::draw_outgrown_copy(&mut streams.of_swarm_subject(40), &mut scenario);
     workload::draw_conditions(&mut streams.of_swarm_subject(7), &mut scenario);

@@ -12,7 +12,8 @@ pub(crate) struct Roster {
     pub statuses: NodeMap<MemberStatus>,
     pub remaining: Vec<NodeId>,
     pub active: Vec<NodeId>,
-    pub claimants: Vec<NodeId>,
+    /// The members whose entries say so, even if the leave was cancelled.
+    pub leaving: Vec<NodeId>,
 }
 
 impl Roster {
@@ -28,7 +29,7 @@ impl Roster {
         Self {
             remaining: list(|status| !status.is_gone()),
             active: list(MemberStatus::is_active),
-            claimants: list(|status| status == MemberStatus::Member),
+            leaving: list(|status| status == MemberStatus::Leaving),
             statuses,
         }
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use cartwheel_check::ViolationKind;
 use cartwheel_core::id::{CallId, NodeId};
-use cartwheel_core::membership::Cluster;
+use cartwheel_core::membership::{Cluster, MemberStatus};
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
 
 use super::findings::found;
@@ -64,8 +64,13 @@ impl OperatorActOracle {
         let lacks_props = saved.props.iter().any(|(bucket, props)| last.props.get(bucket) < Some(props));
         let lacks_type =
             saved.types.iter().any(|(name, it)| last.types.get(name).map(|it| &it.props) < Some(&it.props));
+        let may_stay = |node: NodeId| {
+            let has_begun_to_leave =
+                last.members.get(&node).is_some_and(|it| it.status == MemberStatus::Leaving);
+            self.was_cancel_tried && has_begun_to_leave && saved.is_active(node)
+        };
         let lacks_status =
-            saved.members.iter().any(|(node, member)| last.status(*node) < Some(member.status));
+            saved.members.keys().any(|node| last.status(*node) < saved.status(*node) && !may_stay(*node));
         let lacks_homes =
             usize::from(last.homes_per_get()) < usize::from(saved.wanted_n()).min(last.active().count());
         let acts = [
@@ -80,7 +85,6 @@ impl OperatorActOracle {
 
 #[cfg(test)]
 mod tests {
-    use cartwheel_core::membership::MemberStatus;
     use cartwheel_core::ring::Ring;
 
     use super::*;
@@ -92,6 +96,16 @@ mod tests {
         after.members.update(NodeId(2), |it| it.status = MemberStatus::Member);
         let oracle = OperatorActOracle::default();
         assert_eq!(oracle.find_lost_act(&before, &after), None);
+        assert_eq!(oracle.find_lost_act(&after, &before), Some("a change of members"));
+    }
+
+    #[test]
+    fn a_cancel_does_not_excuse_a_leave_that_has_vanished() {
+        let mut before = Cluster::new_node(&Ring::new(&[NodeId(1)], 8, 1).unwrap(), 1);
+        before.members.update(NodeId(2), |it| it.status = MemberStatus::Member);
+        let mut after = before.clone();
+        after.members.update(NodeId(2), |it| it.status = MemberStatus::Leaving);
+        let oracle = OperatorActOracle { was_cancel_tried: true, ..OperatorActOracle::default() };
         assert_eq!(oracle.find_lost_act(&after, &before), Some("a change of members"));
     }
 }

@@ -1,4 +1,4 @@
-//! Draws clusters that raise N, and operators who cancel changes.
+//! Draws clusters that raise N, and operators who cancel changes or add a node to them.
 
 use cartwheel_core::Quorum;
 
@@ -39,6 +39,44 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     if kind > 1 {
         let at = Span::from_ns(at.ns() + stream.between(0, 600) * 1_000_000);
         fault.push(Fault::Cancel { at, dead: Vec::new() });
+    }
+    // These changes move the keys once more.
+    drawn.settle = Span::from_ns(2 * drawn.settle.max(settle(&drawn.cluster)).ns());
+    if drawn.check().is_ok() {
+        *scenario = drawn;
+    }
+}
+
+/// A member leaves. While its data moves, an operator cancels that or adds a node.
+pub(super) fn draw_way_out(stream: &mut Stream, scenario: &mut Scenario) {
+    let cluster = &scenario.cluster;
+    let has_spare_member = cluster.nodes > u32::from(cluster.n) && cluster.nodes <= 12;
+    let has_other_plan = scenario.all_faults().any(|fault| {
+        matches!(
+            fault,
+            Fault::Leave { .. } | Fault::Remove { .. } | Fault::Replace { .. } | Fault::RaiseN { .. }
+        )
+    });
+    if stream.below(6) != 0
+        || !has_spare_member
+        || has_other_plan
+        || cluster.old_ring
+        || has_rollback(scenario)
+    {
+        return;
+    }
+    let mut drawn = scenario.clone();
+    let Scenario { cluster, fault, duration, .. } = &mut drawn;
+    hurry(cluster);
+    let leaves_at_ms = stream.between(500, duration.ns() / 2_000_000);
+    let node = stream.between(1, cluster.nodes.into()) as u32;
+    fault.push(Fault::Leave { at: Span::from_ms(leaves_at_ms), node });
+    let at = Span::from_ms(leaves_at_ms + stream.between(0, 600));
+    if stream.below(2) == 0 {
+        fault.push(Fault::Cancel { at, dead: Vec::new() });
+    } else {
+        cluster.spares += 1;
+        fault.push(Fault::Join { at, node: cluster.nodes + cluster.spares });
     }
     // These changes move the keys once more.
     drawn.settle = Span::from_ns(2 * drawn.settle.max(settle(&drawn.cluster)).ns());

@@ -273,7 +273,10 @@ impl MembershipTask {
     }
 
     fn is_done_in(&self, cluster: &Cluster) -> bool {
-        let at_least = |node: NodeId, status: MemberStatus| cluster.status(node) >= Some(status);
+        // A leave that was cancelled is done too, and the member's entry still shows it.
+        let at_least = |node: NodeId, status: MemberStatus| {
+            cluster.members.get(&node).is_some_and(|member| member.status >= status)
+        };
         let node = self.node.id();
         match &self.change {
             Change::Join(_) => at_least(node, MemberStatus::Member),
