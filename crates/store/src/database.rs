@@ -56,6 +56,9 @@ use crate::disk_space::{AllowedUpdates, DiskSpace};
 use crate::file_system::{copy_file, sync_directory};
 use crate::sync::lock;
 
+/// For a batch that takes less space, the check before its updates is enough, which saves a system call.
+const SMALL_BATCH_BYTES: u64 = 256 << 10;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Keyspace {
@@ -240,6 +243,11 @@ impl Database {
         let mut journal = lock(&self.shared.journal);
         let active = self.shared.active();
         let last_links = batch.link(|key, amendment| active.read().links_for(key, amendment))?;
+        if !self.has_room_for(&batch) {
+            drop(journal);
+            self.shared.reclaim_space();
+            return Err(EngineError::NoRoom);
+        }
         let sequence = journal.write(|payload| batch.encode(payload))?;
         self.shared.removals.add(batch.removals(sequence).collect());
         let records = batch.changes().iter().filter(|change| change.keyspace == Keyspace::Records);
@@ -260,6 +268,14 @@ impl Database {
         lock(&self.shared.garbage).iter_mut().for_each(|garbage| garbage.free(added));
         self.shared.slow_down(added as u64);
         Ok(())
+    }
+
+    /// Whether `batch` leaves as much of the reserve as it must. One value with its index entries can be larger than the reserve.
+    fn has_room_for(&self, batch: &Batch) -> bool {
+        let Some(needs) = batch.needs else { return true };
+        let bytes = batch.disk_bytes();
+        bytes < SMALL_BATCH_BYTES
+            || self.disk_space().allowed_updates(self.shared.pending_bytes() + bytes) >= needs
     }
 
     /// Makes the last batch of the previous process durable, if that was not possible at the start because the disk was full.

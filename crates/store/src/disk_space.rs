@@ -67,6 +67,11 @@ impl DiskSpace {
         !has_less_than((self.reserve() / 2).saturating_add(bytes), &self.dir)
     }
 
+    /// Whether a running flush or merge must stop. It began with enough space, but another program may have taken that since.
+    pub fn is_exhausted(&self) -> bool {
+        has_less_than(self.reserve() / 4, &self.dir)
+    }
+
     pub fn free_bytes(&self) -> u64 {
         measure(&self.dir).map_or(0, |disk| disk.free)
     }

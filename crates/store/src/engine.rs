@@ -45,6 +45,7 @@ use crate::cluster_file;
 use crate::database::{
     Batch, Builder, Database, EngineError, Gaps, KEYSPACES, KeyRange, Keyspace, Slice, Snapshot, StoredValue,
 };
+use crate::disk_space::AllowedUpdates;
 use crate::error::OpenError;
 use crate::fault::Faults;
 use crate::file_system::{TEMPORARY, parent_of, remove_directory, sync_directory, with_suffix};
@@ -104,6 +105,12 @@ pub struct RecordChange {
 impl RecordChange {
     pub fn is_needed(&self) -> bool {
         self.is_damaged || self.before != self.now
+    }
+
+    fn adds_values(&self) -> bool {
+        let value_bytes =
+            |record: &Option<Record>| record.as_ref().map_or(0, |record| record.siblings.value_bytes());
+        value_bytes(&self.now) > value_bytes(&self.before)
     }
 
     /// Estimates the bytes that a delete, a reaping, a handoff or a far smaller value has freed. Ordinary merges keep up with other writes.
@@ -400,6 +407,8 @@ impl Engine {
         let commits = self.commits() + 1;
         batch.insert(Keyspace::Meta, COMMITS, commits.to_be_bytes());
         batch.insert(Keyspace::Meta, INDEX_MARKER, self.indexing.marker(commits));
+        let adds_values = changes.values().any(RecordChange::adds_values);
+        batch.needs = Some(if adds_values { AllowedUpdates::Everything } else { AllowedUpdates::Deletes });
         self.faults.commit()?;
         self.db.commit(batch)?;
         self.db.note_freed(changes.values().map(RecordChange::freed_bytes).sum());

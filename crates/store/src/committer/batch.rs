@@ -10,6 +10,10 @@ use crate::database::EngineError;
 use crate::engine::{Engine, RecordChange, RecordChanges};
 use crate::record::encode_with_checksum;
 
+/// A key is written to several keyspaces, and to the indexes of their tables. It counts this many times for the size of a batch, so
+/// that a batch of deletes with long keys still fits on a full disk.
+const KEY_WEIGHT: u64 = 16;
+
 /// Updates that are committed together. A later update of a key sees the effect of an earlier one in `records`.
 pub struct Batch<'a> {
     engine: &'a Engine,
@@ -38,7 +42,7 @@ impl<'a> Batch<'a> {
                 let before = if is_damaged { None } else { stored? };
                 let now = before.clone();
                 let record = RecordChange { key: key.clone(), before, is_damaged, now, encoded: None };
-                self.record_bytes += bytes(&record);
+                self.record_bytes += bytes(&record) + KEY_WEIGHT * disk_key.len() as u64;
                 entry.insert(record)
             }
         };

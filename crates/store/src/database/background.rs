@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 use cartwheel_journal::Journal;
 
 use super::files::Directory;
-use super::lsm::TableSpan;
+use super::lsm::{MERGED_TABLES_MAX, TableSpan};
 use super::memory::{Garbage, Generation};
 use super::{DatabaseState, EngineError, KEYSPACES, Keyspace};
 use crate::sync::lock;
@@ -151,7 +151,11 @@ pub struct BackgroundThreads {
 impl BackgroundThreads {
     pub fn start(shared: &Arc<DatabaseState>) -> Result<Self, EngineError> {
         let database = Arc::downgrade(shared);
-        shared.slack.set_check(move || database.upgrade().is_some_and(|database| database.has_slack()));
+        shared.slack.set_time_check(move || database.upgrade().is_some_and(|database| database.has_slack()));
+        let database = Arc::downgrade(shared);
+        shared.slack.set_space_check(move || {
+            database.upgrade().is_none_or(|database| !database.disk_space.is_exhausted())
+        });
         let mut upkeep = Self { shared: Arc::clone(shared), threads: Vec::new() };
         let jobs = [
             ("store-flush", DatabaseState::flush_all as fn(&DatabaseState)),
@@ -192,8 +196,18 @@ impl DatabaseState {
     /// Returns the number of bytes that must still be written for data that the store already has. What is in memory is
     /// written twice: a flush writes it to new tables, and the next merge writes these again.
     pub fn pending_bytes(&self) -> u64 {
-        let in_memory: usize = self.view().generations.iter().map(|generation| generation.read().bytes).sum();
-        2 * in_memory as u64 + self.tasks.merge_bytes.load(Ordering::Relaxed)
+        let flushed: u64 =
+            self.view().generations.iter().map(|generation| generation.read().table_bytes()).sum();
+        2 * flushed + self.tasks.merge_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Estimates the size to which the data can grow before the store refuses updates, if it has `bytes` for all its files.
+    pub fn capacity_bytes(&self, bytes: u64) -> u64 {
+        let Limits { memory_bytes, table_bytes, .. } = self.limits();
+        let bytes = bytes.saturating_sub(self.disk_space.reserve());
+        let merge_bytes = self.tasks.merge_bytes.load(Ordering::Relaxed).max(MERGED_TABLES_MAX * table_bytes);
+        // A generation needs its journal and two times its tables. A small store needs at most as much for all its data, and its merge.
+        bytes.saturating_sub(3 * memory_bytes + merge_bytes).max(bytes / 5)
     }
 
     /// Returns true if the store refuses updates because there is too little free space, or will do so soon. On a small
@@ -412,7 +426,7 @@ impl DatabaseState {
         let last = frozen.as_ref().map_or(0, |oldest| oldest.read().sequence);
         if let Some(oldest) = frozen {
             self.removals.secure(last, 0)?;
-            if !self.disk_space.has_free(oldest.read().bytes as u64) {
+            if !self.disk_space.has_free(oldest.read().table_bytes()) {
                 return Err(EngineError::NoRoom);
             }
             for keyspace in KEYSPACES {

@@ -18,9 +18,10 @@ use bytes::{Bytes, BytesMut};
 use cartwheel_core::internal::Record;
 
 use super::links::Links;
-use super::lsm::KEY_BYTES_MAX;
+use super::lsm::{KEY_BYTES_MAX, index_bytes};
 use super::removals::Removal;
 use super::{Database, EngineError, KEYSPACES, Keyspace, Slice};
+use crate::disk_space::AllowedUpdates;
 use crate::record::encode_with_checksum;
 
 const HEAD_BYTES: usize = 8;
@@ -44,6 +45,8 @@ pub struct Batch {
     links: Vec<Links>,
     /// The encoded size of the changes.
     bytes: usize,
+    /// The commit fails unless the disk allows these updates with the batch on it. `None`: the batch may use the whole reserve.
+    pub needs: Option<AllowedUpdates>,
 }
 
 impl Batch {
@@ -105,6 +108,14 @@ impl Batch {
 
     pub fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// Estimates the space that the changes take: in the journal, in the tables of their flush, and in those of the next merge.
+    pub fn disk_bytes(&self) -> u64 {
+        let in_index = |Change { key, value, .. }: &Change| {
+            index_bytes(key.len(), value.as_ref().map_or(0, |value| value.len()))
+        };
+        (3 * self.bytes + 2 * self.changes.iter().map(in_index).sum::<usize>()) as u64
     }
 
     pub fn removals(&self, sequence: u64) -> impl Iterator<Item = Removal> {

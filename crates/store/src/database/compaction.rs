@@ -81,6 +81,12 @@ impl DatabaseState {
         let has_earlier_value = self.trees[Keyspace::Records as usize].earlier_values();
         let is_needed =
             |Removal { sequence, key }: &Removal| *sequence > retired || has_earlier_value(key, *sequence);
+        let kept_bytes = || self.removals.entries().filter(is_needed).map(|removal| removal.bytes()).sum();
+        if !self.disk_space.has_free(self.removals.header().file_bytes)
+            && !self.disk_space.has_free(kept_bytes())
+        {
+            return Err(EngineError::NoRoom);
+        }
         self.removals.rewrite(u64::MAX, |old| old.filter(is_needed).map(Ok).chain(lost.into_iter().flatten()))
     }
 }

@@ -16,6 +16,10 @@ pub struct DiskUsage {
     pub needed_bytes: u64,
     /// The size of the tables and the journal.
     pub store_bytes: u64,
+    /// The size of the tables, and of the writes that are not in tables yet.
+    pub data_bytes: u64,
+    /// The store refuses writes when its data has about this size.
+    pub capacity_bytes: u64,
     /// The size of the values that were deleted since the last compaction.
     pub deleted_bytes: u64,
     /// The number of flushes whose tables are not merged yet.
@@ -32,11 +36,15 @@ impl Database {
         let shared = &self.shared;
         let (compaction_begun, compaction_ended) = shared.compactions();
         let tables: u64 = shared.view().tables.iter().map(|tables| tables.bytes).sum();
+        let store_bytes = tables + size_of_files(self.path());
+        let free_bytes = shared.disk_space.free_bytes();
         DiskUsage {
             disk_bytes: shared.disk_space.disk_bytes(),
-            free_bytes: shared.disk_space.free_bytes(),
+            free_bytes,
             needed_bytes: self.free_min() / 2,
-            store_bytes: tables + size_of_files(self.path()),
+            store_bytes,
+            data_bytes: shared.store_bytes(),
+            capacity_bytes: shared.capacity_bytes(store_bytes.saturating_add(free_bytes)),
             deleted_bytes: shared.removals.freed_bytes.load(Ordering::Relaxed),
             unmerged_flushes: shared.runs() as u64,
             merges: shared.tasks.merges.load(Ordering::Relaxed),

@@ -8,6 +8,7 @@
 //!   checksum. It takes a tree without `current` for a new one, deletes what the list does not name, and refuses unknown files.
 //! - **Changes.** Each one writes the next list under one lock, even without tables. A second attempt overwrites the same list. A
 //!   table has its file while it is written, under a number from one counter. A replaced table stays until no reader holds it.
+//! - **Sizes.** All of them count only the blocks of entries, after compression. The metadata is the last section of a table.
 //! - **Reads.** Runs come newest first, and a table returns the last change before a batch, even a removal. The library's own
 //!   ranges hide removals, and panic at long bounds. The cache refuses large blocks, and by default an index is one block.
 //! - **Damage.** A table can be opened alone. A damaged block hides no other block, and a scan needs neither the index nor the end
@@ -31,10 +32,10 @@ mod tree;
 pub use lsm_tree::Slice;
 use lsm_tree::{InternalValue, SeqNo, ValueType};
 
-pub use self::merge::Merge;
+pub use self::merge::{MERGED_TABLES_MAX, Merge};
 pub use self::pacing::Slack;
 pub use self::read_only::{CheckedTree, DamagedTree};
-pub use self::table::Table;
+pub use self::table::{Table, index_bytes};
 pub use self::tables::{KeyRange, Tables, is_empty};
 pub use self::tree::{Caches, TableSpan, Tree};
 use super::EngineError;

@@ -36,6 +36,8 @@ pub struct Maps {
     last_links: LastLinks,
     /// The approximate memory of all entries.
     pub bytes: usize,
+    /// The space that the entries will take in the indexes of tables.
+    index_bytes: usize,
     /// The sequence number of the last batch.
     pub sequence: u64,
 }
@@ -62,7 +64,7 @@ impl Generation {
     /// Creates an empty generation, for the writes after the batch `sequence`. It has room for as many keys as this one.
     pub fn successor(&self, sequence: u64) -> Self {
         let keyspaces = self.read().keyspaces.each_ref().map(|map| Map::with_capacity(map.len() * 9 / 8));
-        Self(RwLock::new(Maps { last_links: LastLinks::default(), keyspaces, bytes: 0, sequence }))
+        Self(RwLock::new(Maps { keyspaces, sequence, ..Maps::default() }))
     }
 
     pub fn into_garbage(self) -> Garbage {
@@ -115,6 +117,11 @@ impl Garbage {
 }
 
 impl Maps {
+    /// Estimates the space that a flush of all entries takes.
+    pub fn table_bytes(&self) -> u64 {
+        (self.bytes + self.index_bytes) as u64
+    }
+
     /// Applies a whole batch. `last_snapshot` is the newest sequence number that a snapshot sees. `None`: there are no
     /// snapshots.
     pub fn apply(
@@ -159,7 +166,10 @@ impl Maps {
         // The keys of a batch share their memory, so a key takes space even if the map already has it.
         self.bytes += key.len() + version.bytes();
         match self.keyspaces[keyspace as usize].entry(key) {
-            Entry::Vacant(entry) => drop(entry.insert(Versions { latest: version, earlier: Vec::new() })),
+            Entry::Vacant(entry) => {
+                self.index_bytes += lsm::index_bytes(entry.key().len(), version.bytes());
+                entry.insert(Versions { latest: version, earlier: Vec::new() });
+            }
             Entry::Occupied(mut entry) => self.bytes -= entry.get_mut().replace(version, last_snapshot),
         }
     }

@@ -14,7 +14,7 @@ impl DatabaseState {
         self.merge_in_pieces(tree)?;
         let levels = tree.level_bytes();
         let is_done = levels.iter().filter(|bytes| **bytes > 0).count() < 2;
-        if is_done || !self.disk_space.has_free(levels.iter().sum()) {
+        if is_done || !self.disk_space.has_free(tree.bytes()) {
             return Ok(());
         }
         self.run_merge(tree, Merge::Whole { table_bytes: self.limits().table_bytes }).map(drop)
@@ -45,7 +45,7 @@ impl DatabaseState {
         // The tables of a single flush are narrow already.
         let is_divided = filled.is_empty() && tree.snapshot().runs < 2;
         // Without space for the merge, each attempt would only add the new tables below, and fill the disk with them.
-        if is_divided || !self.disk_space.has_free(bytes.max(self.merge_bytes(tree))) {
+        if is_divided || !self.disk_space.has_free(tree.upper_bytes().max(self.merge_bytes(tree))) {
             return Ok(());
         }
         for pair in filled.windows(2) {

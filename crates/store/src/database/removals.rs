@@ -38,6 +38,11 @@ impl Removal {
         is_removal.then(|| Self { sequence, key: key.clone() })
     }
 
+    /// Returns the size of the entry in the file.
+    pub fn bytes(&self) -> u64 {
+        self.key.len() as u64 + 14
+    }
+
     fn encode(&self) -> Vec<u8> {
         let length = u16::try_from(self.key.len()).expect("batches have no longer keys");
         with_checksum([&self.sequence.to_le_bytes()[..], &length.to_le_bytes(), &self.key].concat())
@@ -62,7 +67,7 @@ pub struct Header {
     pub fence: u64,
     /// The bytes that were deleted, and that may still take space.
     pub freed_bytes: u64,
-    file_bytes: u64,
+    pub file_bytes: u64,
 }
 
 impl Header {
@@ -139,8 +144,7 @@ impl Removals {
         let has_header = found.is_ok_and(|found| found == Some(*header));
         drop(header);
         let entries = read_entries(&self.path, file_bytes);
-        has_header
-            && entries.map(|removal| removal.key.len() as u64 + 14).sum::<u64>() + HEADER_BYTES == file_bytes
+        has_header && entries.map(|removal| removal.bytes()).sum::<u64>() + HEADER_BYTES == file_bytes
     }
 
     /// Returns the entries of the file, up to the first that cannot be read.
@@ -227,6 +231,14 @@ fn write_temporary(
 ) -> Result<File, EngineError> {
     let file = open_for_writing(&with_suffix(path, TEMPORARY))?;
     file.set_len(0)?;
+    // The file may have filled the disk.
+    write_entries(file, removals).inspect_err(|_| drop(fs::remove_file(with_suffix(path, TEMPORARY))))
+}
+
+fn write_entries(
+    file: File,
+    removals: impl Iterator<Item = Result<Removal, EngineError>>,
+) -> Result<File, EngineError> {
     let mut writer = BufWriter::new(file);
     writer.write_all(&[0; HEADER_BYTES as usize])?;
     for removal in removals {

@@ -73,6 +73,8 @@ impl DatabaseState {
             false => Ok(()),
         };
         match done {
+            // The log of removals is pruned when merges have freed enough space.
+            Err(EngineError::NoRoom) if !compacts => Ok(()),
             Err(error) if !error.is_damage() => {
                 tracing::warn!(%error, "the space of deleted values cannot be freed now");
                 Ok(())

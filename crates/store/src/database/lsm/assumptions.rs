@@ -282,7 +282,7 @@ fn a_table_that_overlaps_too_many_others_is_never_merged() {
         let (_dir, tree) = new_tree();
         (0..count).for_each(|key| add(&tree, [key.to_be_bytes()], 1, Some(b"")));
         move_down(&tree, 6);
-        let table_bytes = tree.bytes() / count;
+        let table_bytes = tree.level_bytes()[6] / count;
         add(&tree, (0..count).map(u64::to_be_bytes), 2, None);
         move_down(&tree, 5);
         tree.merge(Merge::Downward { table_bytes }).expect("merged");

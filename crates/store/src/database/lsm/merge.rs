@@ -1,6 +1,7 @@
 //! Makes `lsm-tree` run the merges that the store needs. The library has no strategy for most of them, so they are extreme
 //! settings of its usual one.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -8,7 +9,7 @@ use lsm_tree::AbstractTree;
 use lsm_tree::compaction::{Leveled, PullDown};
 
 use super::pacing::ReplacedTables;
-use super::{DROP_OLD_VERSIONS, EngineError, Slice, TableSpan, Tree};
+use super::{DROP_OLD_VERSIONS, EngineError, Slice, TableSpan, Tree, table};
 use crate::sync::lock;
 
 /// `lsm-tree` merges tables with at most this many tables of the next level.
@@ -65,23 +66,33 @@ impl Tree {
             .then(|| ReplacedTables::open(replaced.map(|table| table.path.as_path()))))
     }
 
-    /// The first level has the tables of the flushes that are not merged yet.
+    /// Returns the size of the entries in each level, by which `lsm-tree` chooses its merges. The first level has the tables of the
+    /// flushes that are not merged yet.
     pub fn level_bytes(&self) -> Vec<u64> {
         self.inner.current_version().iter_levels().map(|level| level.size()).collect()
     }
 
+    /// Returns the space that the tables above the last level take on the disk.
+    pub fn upper_bytes(&self) -> u64 {
+        self.table_sizes().iter().rev().skip(1).flatten().map(|table| table.disk_bytes).sum()
+    }
+
     /// Returns the maximum number of bytes that the next merge writes. This merge combines either all new
     /// tables with the whole first level below them, or a few tables of one level with the overlapping tables of the
-    /// next one. The latter have at most the size of [`MERGED_TABLES_MAX`] tables.
+    /// next one. The latter have at most the entries of [`MERGED_TABLES_MAX`] tables.
     pub fn merge_bytes(&self, table_bytes: u64, flushes: u8) -> u64 {
-        let mut levels = self.level_bytes().into_iter();
-        let new = levels.next().unwrap_or(0);
-        let first = levels.find(|size| *size > 0).unwrap_or(0);
-        let below: u64 = first + levels.sum::<u64>();
+        let levels = self.table_sizes();
+        let new: u64 = levels[0].iter().map(|table| table.disk_bytes).sum();
+        let first = levels[1..].iter().find(|level| !level.is_empty()).cloned().unwrap_or_default();
         // Usually, the first level has at most `flushes` tables.
-        (new + first.min(2 * u64::from(flushes) * table_bytes))
-            .max(MERGED_TABLES_MAX * table_bytes)
-            .min(new + below)
+        let of_new_tables = new + disk_bytes_max(first, 2 * u64::from(flushes) * table_bytes);
+        of_new_tables.max(disk_bytes_max(levels.concat(), MERGED_TABLES_MAX * table_bytes))
+    }
+
+    fn table_sizes(&self) -> Vec<Vec<TableSize>> {
+        let version = self.inner.current_version();
+        let levels = version.iter_levels();
+        levels.map(|level| level.iter().flat_map(|run| run.iter()).map(TableSize::of).collect()).collect()
     }
 
     /// `lsm-tree` only divides a level again if it merges new tables into it. So this adds a table for each part, with the
@@ -91,4 +102,33 @@ impl Tree {
         let deletes = (0..PARTS).map(|part| Ok((Slice::from([part << 2 | 2]), sequence, None)));
         self.add(TableSpan::Narrow, deletes).map(|()| Merge::Division { bytes })
     }
+}
+
+#[derive(Clone, Copy)]
+struct TableSize {
+    entry_bytes: u64,
+    disk_bytes: u64,
+}
+
+impl TableSize {
+    fn of(table: &lsm_tree::Table) -> Self {
+        Self { entry_bytes: table.metadata.file_size.max(1), disk_bytes: table::disk_bytes(table) }
+    }
+
+    fn disk_bytes_of(self, entry_bytes: u64) -> u64 {
+        let bytes = u128::from(self.disk_bytes) * u128::from(entry_bytes) / u128::from(self.entry_bytes);
+        u64::try_from(bytes).unwrap_or(u64::MAX)
+    }
+}
+
+/// Returns the most space that any of `tables` take together, if their entries have at most `entry_bytes`.
+fn disk_bytes_max(mut tables: Vec<TableSize>, mut entry_bytes: u64) -> u64 {
+    tables.sort_by_cached_key(|table| Reverse(table.disk_bytes_of(1 << 20)));
+    let mut disk_bytes = 0;
+    for table in tables {
+        let taken = table.entry_bytes.min(entry_bytes);
+        entry_bytes -= taken;
+        disk_bytes += table.disk_bytes_of(taken);
+    }
+    disk_bytes
 }

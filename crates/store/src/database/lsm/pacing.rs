@@ -31,20 +31,34 @@ const REPLACED_TABLES_MAX: usize = 64;
 /// The maximum time that a merge waits until readers have released the tables that it has replaced.
 const READERS_WAIT: Duration = Duration::from_millis(100);
 
-/// Tells whether flushes and merges have time to pause. The trees are opened before their database, which therefore sets the
-/// check afterwards. Until then, nothing pauses.
+/// Tells whether flushes and merges have time to pause, and space to go on. The trees are opened before their database, which
+/// therefore sets the checks afterwards. Until then, nothing pauses or stops.
 #[derive(Clone, Default)]
-pub struct Slack(Arc<AssertUnwindSafe<OnceLock<SlackCheck>>>);
+pub struct Slack(Arc<AssertUnwindSafe<SlackChecks>>);
+
+#[derive(Default)]
+struct SlackChecks {
+    time: OnceLock<SlackCheck>,
+    space: OnceLock<SlackCheck>,
+}
 
 type SlackCheck = Box<dyn Fn() -> bool + Send + Sync>;
 
 impl Slack {
-    pub fn set_check(&self, check: impl Fn() -> bool + Send + Sync + 'static) {
-        self.0.get_or_init(|| Box::new(check));
+    pub fn set_time_check(&self, check: impl Fn() -> bool + Send + Sync + 'static) {
+        self.0.time.get_or_init(|| Box::new(check));
     }
 
-    pub fn exists(&self) -> bool {
-        self.0.get().is_some_and(|check| check())
+    pub fn set_space_check(&self, check: impl Fn() -> bool + Send + Sync + 'static) {
+        self.0.space.get_or_init(|| Box::new(check));
+    }
+
+    pub fn has_time(&self) -> bool {
+        self.0.time.get().is_some_and(|check| check())
+    }
+
+    fn has_space(&self) -> bool {
+        self.0.space.get().is_none_or(|check| check())
     }
 }
 
@@ -84,7 +98,10 @@ impl Pacer {
             return Ok(());
         }
         self.sync_new_tables()?;
-        if self.slack.exists() {
+        if !self.slack.has_space() {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        if self.slack.has_time() {
             thread::sleep((PAUSE_FACTOR * began.elapsed()).min(PAUSE_MAX));
         }
         (self.unsynced_bytes, self.step_began) = (0, None);
@@ -170,7 +187,7 @@ fn shrink_if_deleted(file: &File, deadline: Instant) -> io::Result<()> {
 mod tests {
     use super::*;
     use crate::database::lsm::tests::{WHOLE, new_tree};
-    use crate::database::lsm::{Caches, Slice, TableSpan};
+    use crate::database::lsm::{Caches, EngineError, Slice, TableSpan};
 
     #[test]
     fn only_tables_without_a_name_are_shrunk() {
@@ -211,7 +228,7 @@ mod tests {
         let caches = Caches::default();
         let tree = caches.create(dir.path()).expect("a tree");
         let (asked, questions) = std::sync::mpsc::channel();
-        caches.slack.set_check(move || asked.send(()).is_ok());
+        caches.slack.set_time_check(move || asked.send(()).is_ok());
         for sequence in 1..=2 {
             let value = Slice::from(vec![7; SYNC_STEP_BYTES / 2]);
             let entries = (0..6).map(|key| Ok((Slice::from([key]), sequence, Some(value.clone()))));
@@ -220,6 +237,23 @@ mod tests {
         }
         tree.merge(WHOLE).expect("merged");
         assert_eq!(questions.try_iter().count(), 3);
+    }
+
+    #[test]
+    fn flushes_and_merges_stop_when_the_space_runs_out() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let caches = Caches::default();
+        let tree = caches.create(dir.path()).expect("a tree");
+        let flush = |sequence| {
+            let entry = (Slice::from("key"), sequence, Some(Slice::from(vec![7; SYNC_STEP_BYTES])));
+            tree.add(TableSpan::Any, std::iter::once(Ok(entry)))
+        };
+        assert!(flush(1).is_ok() && flush(2).is_ok());
+        caches.slack.set_space_check(|| false);
+
+        assert!(matches!(flush(3), Err(EngineError::NoRoom)));
+        assert!(matches!(tree.merge(WHOLE), Err(EngineError::NoRoom)));
+        assert_eq!(tree.last_sequence(), Some(2));
     }
 
     #[test]

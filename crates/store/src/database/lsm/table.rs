@@ -13,6 +13,10 @@ use super::{EngineError, Entry, from_internal};
 use crate::file_system::{DIRECT_IO, is_unreadable};
 
 pub const FOLDER: &str = "tables";
+/// The size at which `lsm-tree` ends a block of entries, and the unit in which file systems allocate space.
+const BLOCK_BYTES: u64 = 4 << 10;
+/// The list of sections at the end of a table is smaller than this.
+const TRAILER_BYTES: u64 = 512;
 
 /// The file stays on the disk as long as this value exists.
 pub struct Table(pub(super) lsm_tree::Table);
@@ -49,6 +53,20 @@ impl Table {
     pub fn check(&self, goes_on: impl FnMut(u64) -> bool) -> Result<(), EngineError> {
         check_file(self.path(), self.0.checksum(), goes_on)
     }
+}
+
+/// Returns the space that `table` takes on the disk. The size that `lsm-tree` reports covers only the blocks of entries. With long
+/// keys, the indexes are twice as large as these, and far larger if the keys compress well.
+pub fn disk_bytes(table: &lsm_tree::Table) -> u64 {
+    let last_section = table.regions.metadata;
+    (*last_section.offset() + u64::from(last_section.size()) + TRAILER_BYTES).next_multiple_of(BLOCK_BYTES)
+}
+
+/// Estimates the space that an entry takes in a table, beyond its key and value. The last key of a block is repeated in up to two
+/// levels of the index, and the first and last keys of a table at its end.
+pub fn index_bytes(key_bytes: usize, value_bytes: usize) -> usize {
+    let block_bytes = BLOCK_BYTES as usize;
+    3 * key_bytes * (key_bytes + value_bytes).min(block_bytes) / block_bytes
 }
 
 pub fn path(tree: &Path, number: u64) -> PathBuf {

@@ -142,3 +142,36 @@ fn a_table_that_cannot_be_opened_is_a_gap() {
 fn a_table_without_its_end_keeps_its_first_blocks() {
     assert_eq!(read_after(|bytes| bytes[45_000..].fill(0)), (KEYS_PER_TABLE + 10, 1));
 }
+
+fn bytes_of_files(tree: &Tree) -> u64 {
+    tree.tables().iter().map(|table| fs::metadata(table.path()).expect("a table").len()).sum()
+}
+
+#[test]
+fn the_size_of_a_tree_and_of_its_next_merge_covers_the_files_for_keys_of_any_length() {
+    for key_bytes in [8, 500, 3_000, 8_000, KEY_BYTES_MAX] {
+        let (_dir, tree) = new_tree();
+        let keys = (0..40).map(|first| [vec![first], vec![7; key_bytes - 1]].concat());
+        add(&tree, keys.clone(), 1, Some(b"v"));
+        let estimate = 40 * (key_bytes + index_bytes(key_bytes, 1)) as u64 + 4_096;
+        assert!(bytes_of_files(&tree) <= estimate, "keys of {key_bytes} bytes");
+        add(&tree, keys, 2, Some(b"w"));
+        let expected = tree.merge_bytes(1 << 20, 4);
+        tree.merge(WHOLE).expect("merged");
+        let files = bytes_of_files(&tree);
+        assert!(files <= expected, "keys of {key_bytes} bytes");
+        assert!((files..files + 8_192).contains(&tree.bytes()), "keys of {key_bytes} bytes");
+        assert_eq!(tree.merge_bytes(1 << 20, 4), tree.bytes());
+    }
+}
+
+#[test]
+fn a_merge_does_not_undo_the_compression_of_older_tables() {
+    let (_dir, tree) = new_tree();
+    add(&tree, (0..100).map(|key| [key]), 1, Some(&[0; 100_000]));
+    tree.merge(WHOLE).expect("merged");
+    (2..6).for_each(|batch| add(&tree, [[0], [99]], batch, Some(b"v")));
+    let expected = tree.merge_bytes(1 << 20, 4);
+    assert!(tree.merge(Merge::Usual { table_bytes: 1 << 20, flushes: 4 }).expect("no error").is_some());
+    assert!(bytes_of_files(&tree) <= expected, "{} of {expected} bytes", bytes_of_files(&tree));
+}

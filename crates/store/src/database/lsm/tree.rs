@@ -102,17 +102,14 @@ fn hide_stray_files(folder: &Path) -> Result<(), EngineError> {
 }
 
 /// Returns the settings that fjall uses, because the tables can come from fjall. But indexes and filters are always divided into
-/// small blocks. The cache refuses large ones, so each lookup would read them again.
+/// small blocks. The cache refuses large ones, so each lookup would read them again. And every merge compresses: one that
+/// wrote compressed tables again without compression could need hundreds of times their space.
 fn config(path: &Path) -> Config {
     let rate = BloomConstructionPolicy::FalsePositiveRate(0.0001);
     let per_key = BloomConstructionPolicy::BitsPerKey(10.0);
     Config::new(path, SequenceNumberCounter::default(), SequenceNumberCounter::default())
         .data_block_restart_interval_policy(RestartIntervalPolicy::new([10, 16]))
-        .data_block_compression_policy(CompressionPolicy::new([
-            CompressionType::None,
-            CompressionType::None,
-            CompressionType::Lz4,
-        ]))
+        .data_block_compression_policy(CompressionPolicy::new([CompressionType::None, CompressionType::Lz4]))
         .index_block_partitioning_policy(PinningPolicy::all(true))
         .filter_block_partitioning_policy(PinningPolicy::all(true))
         .filter_policy(FilterPolicy::new([FilterPolicyEntry::Bloom(rate), FilterPolicyEntry::Bloom(per_key)]))
@@ -155,8 +152,9 @@ impl Tree {
         self.inner.current_version().iter_tables().cloned().map(Table).collect()
     }
 
+    /// Returns the space that the tables take on the disk.
     pub fn bytes(&self) -> u64 {
-        self.inner.disk_space()
+        self.inner.current_version().iter_tables().map(table::disk_bytes).sum()
     }
 
     /// Returns the last batch that the tables have.
