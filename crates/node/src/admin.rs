@@ -1,5 +1,6 @@
 //! Defines what operators can ask of a node, and the reports that they get. `http` has the routes.
 
+pub mod capacity;
 pub(crate) mod cluster;
 pub mod data;
 pub(crate) mod disk;

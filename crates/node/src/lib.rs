@@ -28,6 +28,7 @@ mod server;
 mod sync;
 mod tls;
 
+pub use admin::capacity;
 pub use admin::cluster::{
     AdminAnswer, AdminError, BalanceReport, CancelRequest, ChangeKind, ChangeReport, ClusterReport,
     CommitRequest, MemberReport, MoveReport, PlanReport, RaiseRequest, RingReport, TransferReport,

@@ -472,6 +472,7 @@ impl Server {
             anti_entropy_idle: status.anti_entropy_idle(),
             keys_repaired: status.keys_repaired(),
             fetches: status.fetches(),
+            records_fetched: Some(status.records_fetched()),
             recovering: status.recovering(),
             trees_missing: self.store.trees_missing(),
             handoff_open: status.handoff_open(),

@@ -3,6 +3,7 @@
 mod backup;
 mod ok_to_stop;
 pub mod show;
+mod space;
 mod transfers;
 mod upkeep;
 
@@ -83,15 +84,15 @@ enum Command {
         #[command(flatten)]
         share: Share,
     },
-    /// Show the staged changes, and which partitions they would move.
+    /// Show the staged changes, how much they would move, and whether the data fits on the disks.
     Plan,
-    /// Commit the staged changes. This shows the plan first, and commits exactly this plan.
+    /// Commit the staged changes. This shows the plan first, and commits exactly this plan, unless the data will not fit.
     Commit {
         /// Commit only if the current plan has this id, which `plan` prints.
         #[arg(long, value_name = "PLAN")]
         plan: Option<String>,
-        /// Commit even if a node that the change needs cannot be reached. The change then waits for that node. While n is
-        /// being raised, this also allows the removal of a partition's last home.
+        /// Commit even if a node that the change needs cannot be reached, or if the data will not fit. The change then waits for
+        /// that node, or for space. While n is being raised, this also allows the removal of a partition's last home.
         #[arg(long)]
         force: bool,
     },
@@ -100,7 +101,7 @@ enum Command {
         /// The new n. The cluster needs at least this many members, together with the staged joins.
         n: u8,
     },
-    /// Take back the change that is copying data. The nodes that it adds leave again, and n stays as it was.
+    /// Take back the change that is copying data. The nodes that it adds leave again, leaving members stay, and n stays as it was.
     Cancel {
         /// A node that the change adds, and that will not run again. It is removed with whatever it holds.
         #[arg(long, value_name = "NAME")]
@@ -108,7 +109,7 @@ enum Command {
     },
     /// Discard the staged changes.
     Clear,
-    /// Show the data transfers between nodes.
+    /// Show the data transfers between nodes: their size and rate, the time left, and what they wait for.
     Transfers {
         /// Continue until all transfers have finished.
         #[arg(long)]

@@ -12,6 +12,7 @@ use cartwheel_core::ring::{Partition, Phase};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::admin::capacity::{Holding, SpaceReport};
 use crate::peers::contact::Addresses;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,6 +86,9 @@ pub struct MemberReport {
     pub recovering: bool,
     /// The progress of this member as a new home that fetches partitions, in the current ring change.
     pub transfers: TransferReport,
+    /// The partitions of which the member is a home, in the course of the current ring change. Earlier releases do not report them.
+    #[serde(default)]
+    pub holding: Option<Holding>,
 }
 
 /// Counts the partitions that new homes have to fetch, and those that they have fetched.
@@ -144,6 +148,12 @@ pub struct PlanReport {
     /// The N after the commit, if that is higher than before.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub n: Option<u8>,
+    /// Whether the ring change in progress begins anew with these changes.
+    #[serde(default)]
+    pub restarts: bool,
+    /// The space that the change takes on each node. The list is empty in the reports of earlier releases.
+    #[serde(default)]
+    pub space: Vec<SpaceReport>,
 }
 
 /// A partition that changes its owner.
@@ -171,7 +181,7 @@ pub struct CommitRequest {
     /// is `None`, the node commits whatever is staged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<String>,
-    /// The change is committed even if it has to wait for a node that cannot be reached.
+    /// The change is committed even if it has to wait for a node that cannot be reached, or if the data will not fit.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
 }
@@ -261,8 +271,12 @@ impl ClusterReport {
         let names = Names(cluster);
         let ring = &cluster.ring;
         let transfers = transfers(cluster);
-        let mut members: Vec<MemberReport> =
-            cluster.members.keys().map(|node| member(cluster, *node, seen(node), &transfers)).collect();
+        let holdings = Holding::of_all(cluster, ring);
+        let report = |node: &NodeId| {
+            let holding = holdings.get(node).copied().unwrap_or_default();
+            member(cluster, *node, seen(node), &transfers, holding)
+        };
+        let mut members: Vec<MemberReport> = cluster.members.keys().map(report).collect();
         members.sort_by(|a, b| a.name.cmp(&b.name));
         let (all, done) = cluster.transfers();
         let homes =
@@ -316,6 +330,7 @@ fn member(
     node: NodeId,
     seen: &str,
     transfers: &BTreeMap<NodeId, TransferReport>,
+    holding: Holding,
 ) -> MemberReport {
     let member = &cluster.members[&node];
     let addresses = Addresses::parse(&member.contact.value.address);
@@ -326,7 +341,7 @@ fn member(
         peer: addresses.as_ref().map(|it| it.peer.to_string()),
         http: addresses.as_ref().and_then(|it| it.http.clone()).map(String::from),
         https: addresses.and_then(|it| it.https).map(String::from),
-        status: member.status.to_string(),
+        status: cluster.status(node).unwrap_or(member.status).to_string(),
         weight: member.share.value.weight,
         zone: member.share.value.zone.clone(),
         seen: seen.to_owned(),
@@ -335,6 +350,7 @@ fn member(
         knows_ring: member.progress.seen == cluster.ring.version(),
         recovering: member.lost.value && member.status.is_active(),
         transfers: transfers.get(&node).copied().unwrap_or_default(),
+        holding: Some(holding),
     }
 }
 
@@ -520,6 +536,8 @@ impl PlanReport {
             copies: fetches.values().sum(),
             abandoned: cluster.abandoned_partitions(plan),
             n: plan.raised_n().map(|[_, after]| after),
+            restarts: cluster.is_restarted_by(&plan.changes),
+            space: SpaceReport::unmeasured(cluster, plan),
         }
     }
 }

@@ -20,6 +20,12 @@ pub struct DiskReport {
     pub needed_bytes: u64,
     /// The size of the tables and the journal.
     pub store_bytes: u64,
+    /// The size of the data, without the journal. Earlier releases do not report it.
+    #[serde(default)]
+    pub data_bytes: Option<u64>,
+    /// The node refuses writes when its data has about this size. Earlier releases do not report it.
+    #[serde(default)]
+    pub capacity_bytes: Option<u64>,
     /// The size of the values that were deleted since the last compaction.
     pub deleted_bytes: u64,
     /// The flushes whose tables are not merged yet. Writes slow down with more than ten.
@@ -72,6 +78,8 @@ impl DiskReport {
             free_bytes: usage.free_bytes,
             needed_bytes: usage.needed_bytes,
             store_bytes: usage.store_bytes,
+            data_bytes: Some(usage.data_bytes),
+            capacity_bytes: Some(usage.capacity_bytes),
             deleted_bytes: usage.deleted_bytes,
             unmerged_flushes: usage.unmerged_flushes,
             merges: usage.merges,

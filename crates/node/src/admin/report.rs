@@ -48,6 +48,9 @@ pub struct Report {
     pub keys_repaired: u64,
     /// The exchanges that the node still needs to fetch its missing data.
     pub fetches: usize,
+    /// The records that these exchanges have stored since the start. Earlier releases do not report them.
+    #[serde(default)]
+    pub records_fetched: Option<u64>,
     /// Partitions that the node has not recovered yet after it lost its disk.
     pub recovering: usize,
     /// Partitions whose hash trees are still being built after the start. Other homes cannot compare them with this

@@ -95,17 +95,15 @@ impl ClientApi {
         match (head.method.as_str(), path) {
             ("GET", "status") => json(&self.full_report().await?),
             ("GET", "cluster") => json(&self.send_request(NodeRequest::Cluster).await?),
-            ("GET", "cluster/plan") => json(&self.change(AdminOp::Plan).await?),
+            ("GET", "cluster/plan") => json(&self.change_plan(AdminOp::Plan).await?),
             ("POST", "cluster/stage") => {
-                json(&self.change(OperatorOp::Stage(parse(bodies, head, body).await?)).await?)
+                json(&self.change_plan(OperatorOp::Stage(parse(bodies, head, body).await?)).await?)
             }
             ("POST", "cluster/clear") => json(&self.change(AdminOp::Clear).await?),
-            ("POST", "cluster/commit") => {
-                json(&self.change(OperatorOp::Commit(parse(bodies, head, body).await?)).await?)
-            }
+            ("POST", "cluster/commit") => json(&self.commit(parse(bodies, head, body).await?).await?),
             ("POST", "cluster/raise-n") => {
                 let RaiseRequest { n } = parse(bodies, head, body).await?;
-                json(&self.change(AdminOp::StageN { n }).await?)
+                json(&self.change_plan(AdminOp::StageN { n }).await?)
             }
             ("POST", "cluster/cancel") => {
                 json(&self.change(OperatorOp::Cancel(parse(bodies, head, body).await?)).await?)
@@ -252,7 +250,7 @@ pub(super) fn status_of(refused: &AdminError) -> StatusCode {
         "invalid" | "invalid_props" | "default_type" => StatusCode::BAD_REQUEST,
         "not_found" | "unknown_node" | "undefined" => StatusCode::NOT_FOUND,
         "already_active" | "not_active" | "status" | "too_few_members" | "nothing_to_do" | "changed"
-        | "exists" | "stopped" | "not_cancellable" => StatusCode::CONFLICT,
+        | "exists" | "stopped" | "not_cancellable" | "no_room" => StatusCode::CONFLICT,
         "not_kept" | "storage_failed" => StatusCode::INTERNAL_SERVER_ERROR,
         _ => StatusCode::SERVICE_UNAVAILABLE,
     }

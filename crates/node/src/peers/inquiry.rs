@@ -73,6 +73,7 @@ pub(crate) struct Directory {
     pub names: BTreeMap<NodeId, String>,
     /// This node has no link to itself, nor to a member whose address it does not know.
     pub members: Vec<(NodeId, Option<Arc<Peer>>)>,
+    pub joining: Vec<(NodeId, Option<Arc<Peer>>)>,
     pub credentials: Arc<Credentials>,
 }
 

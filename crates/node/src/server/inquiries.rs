@@ -13,10 +13,12 @@ impl Server {
         let status = self.node.status();
         let members = &status.cluster().members;
         let names = members.iter().map(|(node, member)| (*node, member.contact.value.name.clone()));
+        let joining = status.cluster().remaining_nodes().filter(|node| !status.cluster().is_active(*node));
         Directory {
             me: status.node(),
             names: names.filter(|(_, name)| !name.is_empty()).collect(),
             members: status.cluster().active().map(|node| (node, self.peers.get(node))).collect(),
+            joining: joining.map(|node| (node, self.peers.get(node))).collect(),
             credentials: self.peers.credentials(),
         }
     }

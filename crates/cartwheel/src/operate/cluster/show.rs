@@ -3,12 +3,12 @@ use cartwheel_node::{
     TransferReport,
 };
 
+use super::space;
 use crate::common::output::quoted;
 use crate::common::survey::{NodeSurvey, Survey};
 use crate::common::table::Table;
 
 const OWNERS_PER_LINE: usize = 8;
-const MOVES_MAX: usize = 64;
 
 pub fn status(cluster: &ClusterReport) -> String {
     let mut table = Table::new(["node", "status", "seen", "owns", "weight", "zone", "peer", "http"]);
@@ -34,7 +34,7 @@ pub fn status(cluster: &ClusterReport) -> String {
     }));
     if !cluster.staged.is_empty() {
         lines.push(staged_changes(&cluster.staged));
-        lines.push("to see which partitions would move: cartwheel cluster plan".to_owned());
+        lines.push("to see what would move: cartwheel cluster plan".to_owned());
     }
     lines.join("\n")
 }
@@ -101,10 +101,9 @@ pub fn plan(plan: &PlanReport, alive_but_removed: &[String]) -> String {
         plan.moves.len(),
         plan.copies
     ));
-    let moves = plan.moves.iter().take(MOVES_MAX);
-    lines.extend(moves.map(|it| format!("  partition {}: {} -> {}", it.partition, it.from, it.to)));
-    if plan.moves.len() > MOVES_MAX {
-        lines.push(format!("  and {} more (--json lists all)", plan.moves.len() - MOVES_MAX));
+    lines.extend(space::of_plan(&plan.space));
+    if plan.restarts {
+        lines.push("the change in progress begins anew with these nodes".to_owned());
     }
     lines.extend(alive_but_removed.iter().map(|name| {
         format!(

@@ -1,20 +1,26 @@
 //! `cartwheel cluster transfers` shows the data transfers between nodes. With `--watch`, it continues until all of them have
 //! finished.
 
+mod progress;
+
 use std::process::ExitCode;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cartwheel_node::MemberReport;
+use cartwheel_node::capacity::{Fit, SpaceReport};
 use indicatif::{MultiProgress, ProgressBar};
 use serde::Serialize;
 
-use super::show;
+use self::progress::{Progress, Rates};
+use super::{show, space};
 use crate::common::client::Client;
 use crate::common::output::{print_progress, print_result, progress_bar};
-use crate::common::survey::{Survey, survey};
+use crate::common::survey::{NodeSurvey, Survey, survey};
 use crate::common::table::Table;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Without `--watch`, the rates are measured over this time.
+const SAMPLE_TIME: Duration = Duration::from_secs(1);
 /// The members notice within this many polls that a node has stopped.
 const DOUBTFUL_POLLS_MAX: u32 = 30;
 
@@ -34,6 +40,8 @@ struct NodeTransfers {
     background_rate: Option<u32>,
     silent: Option<String>,
     is_idle: bool,
+    #[serde(flatten)]
+    progress: Progress,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -48,13 +56,17 @@ struct Transfers {
 }
 
 impl Transfers {
-    fn from_survey(survey: &Survey) -> Self {
+    fn from_survey(survey: &Survey, rates: &Rates) -> Self {
         let cluster = &survey.cluster;
-        let node_transfers = |node: &crate::common::survey::NodeSurvey| {
+        let space = progress::space(survey);
+        let node_transfers = |node: &NodeSurvey| {
             let member = cluster.members.iter().find(|member| member.name == node.name);
             let transfers = member.map(|member| member.transfers).unwrap_or_default();
             let report = node.report.as_ref();
+            let own_space = space.iter().find(|space| space.node == node.name);
+            let progress = own_space.map(|space| Progress::new(space, rates.bytes_per_second(&node.name)));
             NodeTransfers {
+                progress: progress.unwrap_or_default(),
                 node: node.name.clone(),
                 status: member.map(|member| member.status.clone()).unwrap_or_default(),
                 fetched: transfers.done,
@@ -72,12 +84,16 @@ impl Transfers {
             }
         };
         let nodes: Vec<_> = survey.nodes.iter().map(node_transfers).collect();
+        let mut waits = waits_for(survey, &nodes);
+        if !waits.is_empty() {
+            waits.extend(lack_of_space(survey, &space));
+        }
         Self {
             phase: cluster.ring.phase.clone(),
             epoch: cluster.ring.epoch,
             all: cluster.transfers.all,
             done: cluster.transfers.done,
-            waits_for: waits_for(survey, &nodes),
+            waits_for: waits,
             nodes,
         }
     }
@@ -89,6 +105,10 @@ impl Transfers {
     fn unasked(&self) -> impl Iterator<Item = (&String, &String)> {
         let members = self.nodes.iter().filter(|node| node.status != "joining");
         members.filter_map(|node| Some((&node.node, node.silent.as_ref()?)))
+    }
+
+    fn progress(&self) -> Progress {
+        Progress::total(&Vec::from_iter(self.nodes.iter().map(|node| node.progress)))
     }
 
     fn handoff_open(&self) -> usize {
@@ -124,6 +144,28 @@ fn waits_for(survey: &Survey, nodes: &[NodeTransfers]) -> Vec<String> {
     members.filter_map(wait).collect()
 }
 
+/// Names the disks that are full or will be, and then the ways out.
+fn lack_of_space(survey: &Survey, space: &[SpaceReport]) -> Vec<String> {
+    let lack = |node: &NodeSurvey| {
+        let disk = node.report.as_ref()?.disk?;
+        if disk.free_bytes < disk.needed_bytes {
+            return Some(format!("the disk of {} is full, so it refuses writes", node.name));
+        }
+        space
+            .iter()
+            .find(|space| space.node == node.name && space.fit() == Fit::TooLarge)
+            .and_then(space::warning)
+    };
+    let mut lines: Vec<String> = survey.nodes.iter().filter_map(lack).collect();
+    if !lines.is_empty() && survey.cluster.ring.phase == "copying" {
+        lines.push(
+            "more space: enlarge these disks, `join` another node and `commit`, or `cancel` the change"
+                .to_owned(),
+        );
+    }
+    lines
+}
+
 pub async fn run(client: &Client, watch: bool, json: bool) -> Result<ExitCode, String> {
     if watch {
         let last = wait_until_finished(client).await?;
@@ -134,12 +176,25 @@ pub async fn run(client: &Client, watch: bool, json: bool) -> Result<ExitCode, S
             format!("all transfers have finished; epoch {}{}", last.epoch, String::from_iter(unasked))
         });
     }
-    let survey = survey(client).await?;
-    print_result(json, &Transfers::from_survey(&survey), |transfers| {
+    let mut rates = Rates::default();
+    let mut survey = sample(client, &mut rates).await?;
+    if survey.nodes.iter().flat_map(|node| &node.report).any(|report| report.fetches > 0) {
+        tokio::time::sleep(SAMPLE_TIME).await;
+        survey = sample(client, &mut rates).await?;
+    }
+    print_result(json, &Transfers::from_survey(&survey, &rates), |transfers| {
         let mut shown = format!("{}\n{}", show::headline(&survey.cluster), table(transfers));
         shown.extend(transfers.waits_for.iter().map(|it| format!("\nwaiting: {it}")));
         show::with_unreachable_nodes(shown, &survey.nodes)
     })
+}
+
+async fn sample(client: &Client, rates: &mut Rates) -> Result<Survey, String> {
+    // The nodes that answer at all do so at once, however long the survey waits for the others.
+    let asked_at = Instant::now();
+    let survey = survey(client).await?;
+    rates.note(&survey, asked_at);
+    Ok(survey)
 }
 
 fn table(transfers: &Transfers) -> Table {
@@ -151,12 +206,29 @@ fn table(transfers: &Transfers) -> Table {
         "to scan",
         "records given",
         "records/s at most",
+        "bytes fetched",
+        "bytes left",
+        "rate",
+        "time left",
     ]);
     for node in transfers.nodes.iter().filter(|node| node.silent.is_none()) {
         let fetched = format!("{}/{}", node.fetched, node.to_fetch);
         let rate = node.background_rate.map_or("-".into(), |rate| rate.to_string());
+        let [bytes_fetched, bytes_left, byte_rate, time_left] = node.progress.cells();
         let NodeTransfers { node, status, fetches, handoff_open, records_given, .. } = node;
-        table.row(&[node, status, &fetched, fetches, handoff_open, records_given, &rate]);
+        table.row(&[
+            node,
+            status,
+            &fetched,
+            fetches,
+            handoff_open,
+            records_given,
+            &rate,
+            &bytes_fetched,
+            &bytes_left,
+            &byte_rate,
+            &time_left,
+        ]);
     }
     table
 }
@@ -164,16 +236,23 @@ fn table(transfers: &Transfers) -> Table {
 async fn wait_until_finished(client: &Client) -> Result<Transfers, String> {
     let bars = ProgressBars::new();
     let (mut last_printed, mut doubtful_polls) = (None, 0);
+    let mut rates = Rates::default();
     loop {
-        let now = Transfers::from_survey(&survey(client).await?);
+        let survey = sample(client, &mut rates).await?;
+        let now = Transfers::from_survey(&survey, &rates);
         bars.show(&now);
-        if bars.all.is_hidden() && last_printed.as_ref() != Some(&now) {
-            let (Transfers { phase, epoch, all, done, .. }, open) = (&now, now.handoff_open());
-            let waits: String = now.waits_for.iter().map(|it| format!("; {it}")).collect();
+        // The estimates differ in each poll, so they alone are no reason for another line.
+        let waits = waits_for(&survey, &now.nodes);
+        let state = Some((now.epoch, now.done, now.handoff_open(), waits, now.waits_for.len()));
+        if bars.all.is_hidden() && last_printed != state {
+            let Transfers { phase, epoch, all, done, .. } = &now;
+            let open = now.handoff_open();
+            let sentences = now.progress().sentence().into_iter().chain(now.waits_for.iter().cloned());
+            let details: String = sentences.map(|sentence| format!("; {sentence}")).collect();
             print_progress(&format!(
-                "epoch {epoch}, {phase}: {done}/{all} transfers, {open} partitions to scan{waits}"
+                "epoch {epoch}, {phase}: {done}/{all} transfers, {open} partitions to scan{details}"
             ));
-            last_printed = Some(now.clone());
+            last_printed = state;
         }
         doubtful_polls = if now.is_finished() { doubtful_polls + 1 } else { 0 };
         if now.is_finished() && (now.unasked().next().is_none() || doubtful_polls > DOUBTFUL_POLLS_MAX) {
@@ -208,7 +287,8 @@ impl ProgressBars {
         } else {
             self.fetches_bar.set_position(self.fetches_bar.length().unwrap_or(0));
         }
-        self.fetches_bar.set_message(format!("epoch {}, {}", now.epoch, now.phase));
+        let left = now.progress().sentence().map(|sentence| format!("; {sentence}")).unwrap_or_default();
+        self.fetches_bar.set_message(format!("epoch {}, {}{left}", now.epoch, now.phase));
         let pending = now.handoff_open() as u64;
         let total = self.handoff_bar.length().unwrap_or(0).max(pending);
         self.handoff_bar.set_message(now.waits_for.join("\n"));

@@ -1,0 +1,158 @@
+//! Estimates how many bytes each node has yet to fetch, and how long that takes.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::{Duration, Instant};
+
+use cartwheel_node::capacity::{SpaceReport, estimate};
+use indicatif::HumanDuration;
+use serde::Serialize;
+
+use crate::common::survey::{NodeSurvey, Survey};
+use crate::operate::cluster::space::{UNKNOWN, bytes};
+
+/// A rate is the average over this time.
+const WINDOW: Duration = Duration::from_secs(15);
+
+/// `None` stands for a figure that is not known.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Progress {
+    pub bytes_fetched: Option<u64>,
+    pub bytes_left: Option<u64>,
+    pub bytes_per_second: Option<u64>,
+    pub seconds_left: Option<u64>,
+}
+
+impl Progress {
+    pub fn new(space: &SpaceReport, bytes_per_second: Option<u64>) -> Self {
+        let is_complete = space.holding.peak <= space.holding.now && !space.recovering;
+        let bytes_left =
+            if is_complete { Some(0) } else { space.estimate.map(|estimate| estimate.growth_bytes) };
+        let seconds_left = match (bytes_left, bytes_per_second) {
+            (Some(0), _) => Some(0),
+            (Some(left), Some(rate @ 1..)) => Some(left.div_ceil(rate)),
+            _ => None,
+        };
+        let bytes_fetched = space.estimate.map(|estimate| space.holding.fetched * estimate.partition_bytes);
+        Self { bytes_fetched, bytes_left, bytes_per_second, seconds_left }
+    }
+
+    /// Returns the progress of nodes that fetch at the same time.
+    pub fn total(nodes: &[Self]) -> Self {
+        let fetching = || nodes.iter().filter(|node| node.bytes_left != Some(0));
+        let seconds: Option<Vec<u64>> = nodes.iter().map(|node| node.seconds_left).collect();
+        Self {
+            bytes_fetched: nodes.iter().map(|node| node.bytes_fetched).sum(),
+            bytes_left: nodes.iter().map(|node| node.bytes_left).sum(),
+            bytes_per_second: fetching().map(|node| node.bytes_per_second).sum(),
+            seconds_left: seconds.map(|seconds| seconds.into_iter().max().unwrap_or(0)),
+        }
+    }
+
+    /// Returns the bytes that are fetched and left, the rate, and the time left.
+    pub fn cells(self) -> [String; 4] {
+        let (rate, time) = if self.bytes_left == Some(0) {
+            (Some("-".to_owned()), Some("-".to_owned()))
+        } else {
+            let rate = self.bytes_per_second.map(|rate| format!("{}/s", bytes(Some(rate))));
+            (rate, self.seconds_left.map(|seconds| HumanDuration(Duration::from_secs(seconds)).to_string()))
+        };
+        let [rate, time] = [rate, time].map(|cell| cell.unwrap_or_else(|| UNKNOWN.to_owned()));
+        [bytes(self.bytes_fetched), bytes(self.bytes_left), rate, time]
+    }
+
+    /// Returns `None` if nothing is left to fetch.
+    pub fn sentence(self) -> Option<String> {
+        let [_, left, rate, time] = self.cells();
+        (self.bytes_left != Some(0)).then(|| format!("to fetch: {left}, rate: {rate}, time left: {time}"))
+    }
+}
+
+/// Returns the space that the present ring change takes on each node. It is empty if the asked node runs an earlier release.
+pub fn space(survey: &Survey) -> Vec<SpaceReport> {
+    let report = |node: &NodeSurvey| {
+        let member = survey.cluster.members.iter().find(|member| member.name == node.name)?;
+        let mut space = SpaceReport::new(node.name.clone(), member.holding?);
+        space.recovering = member.recovering;
+        space.set_disk(
+            node.silent.clone().map_or(Ok(node.report.as_ref().and_then(|report| report.disk)), Err),
+        );
+        Some(space)
+    };
+    let mut reports: Vec<SpaceReport> = survey.nodes.iter().filter_map(report).collect();
+    estimate(&mut reports);
+    reports
+}
+
+/// Measures how fast the nodes fetch, from successive surveys.
+#[derive(Default)]
+pub struct Rates {
+    /// The numbers of records that each node had fetched, oldest first.
+    samples: BTreeMap<String, VecDeque<(Instant, u64)>>,
+    /// The average space that a record takes, over all nodes.
+    record_bytes: Option<u64>,
+}
+
+impl Rates {
+    pub fn note(&mut self, survey: &Survey, now: Instant) {
+        let mut bytes = 0;
+        let mut records = 0;
+        for node in &survey.nodes {
+            let report = node.report.as_ref();
+            self.note_count(&node.name, report.and_then(|report| report.records_fetched), now);
+            let disk = report.and_then(|report| report.disk);
+            if let Some((data_bytes, count)) =
+                disk.and_then(|disk| Some((disk.data_bytes?, disk.keys? + disk.tombstones?)))
+            {
+                bytes += data_bytes;
+                records += count;
+            }
+        }
+        self.record_bytes = bytes.checked_div(records);
+    }
+
+    fn note_count(&mut self, node: &str, count: Option<u64>, now: Instant) {
+        let samples = self.samples.entry(node.to_owned()).or_default();
+        // The count begins at 0 after a restart.
+        samples.retain(|(at, earlier)| now - *at <= WINDOW && Some(*earlier) <= count);
+        samples.extend(count.map(|count| (now, count)));
+    }
+
+    pub fn bytes_per_second(&self, node: &str) -> Option<u64> {
+        let samples = self.samples.get(node)?;
+        let (began, first) = samples.front()?;
+        let (ended, last) = samples.back()?;
+        let millis = u64::try_from((*ended - *began).as_millis()).ok()?;
+        ((last - first) * self.record_bytes? * 1_000).checked_div(millis)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_node::capacity::{Estimate, Holding};
+
+    use super::*;
+
+    #[test]
+    fn a_rate_needs_two_recent_counts_since_the_last_restart() {
+        let mut rates = Rates { record_bytes: Some(100), ..Rates::default() };
+        let start = Instant::now();
+        let mut rate = |second, count| {
+            rates.note_count("n1", count, start + Duration::from_secs(second));
+            rates.bytes_per_second("n1")
+        };
+        assert_eq!([rate(0, Some(50)), rate(2, Some(70))], [None, Some(1_000)]);
+        assert_eq!(rate(17, Some(70)), Some(0));
+        assert_eq!([rate(18, Some(5)), rate(19, Some(6)), rate(20, None)], [None, Some(100), None]);
+    }
+
+    #[test]
+    fn the_slowest_node_decides_the_time_left_and_a_stuck_one_makes_it_unknown() {
+        let mut space = SpaceReport::new("n1".into(), Holding { now: 3, fetched: 1, peak: 5, after: 5 });
+        space.estimate =
+            Some(Estimate { partition_bytes: 500, growth_bytes: 1_000, peak_bytes: 0, after_bytes: 0 });
+        let [fast, slow, stuck] = [100, 10, 0].map(|rate| Progress::new(&space, Some(rate)));
+        assert_eq!(fast.cells(), ["500 B", "1000 B", "100 B/s", "10 seconds"]);
+        assert_eq!(Progress::total(&[fast, slow]).seconds_left, Some(100));
+        assert_eq!(Progress::total(&[fast, stuck]).seconds_left, None);
+    }
+}

@@ -1,0 +1,85 @@
+//! Asks the nodes of a plan for their space, and refuses a commit that will not fit.
+
+use cartwheel_core::AdminOp;
+use serde::Deserialize;
+
+use super::{Fit, SpaceReport, estimate};
+use crate::admin::cluster::{AdminAnswer, AdminError, CommitRequest, PlanReport};
+use crate::admin::disk::DiskReport;
+use crate::clients::api::ClientApi;
+use crate::peers::inquiry::{Content, Question};
+use crate::server::{NodeRequest, OperatorOp};
+
+/// The part of a node's summary that is needed here, so that the rest may differ between releases.
+#[derive(Deserialize)]
+struct Summary {
+    status: Status,
+}
+
+#[derive(Deserialize)]
+struct Status {
+    disk: Option<DiskReport>,
+}
+
+impl ClientApi {
+    /// Runs an operation that returns a plan, and adds the sizes to it.
+    pub(crate) async fn change_plan(&self, op: impl Into<OperatorOp>) -> Result<AdminAnswer, AdminError> {
+        let mut answer = self.change(op).await?;
+        if let Some(plan) = &mut answer.plan {
+            self.measure(&mut plan.space).await?;
+        }
+        Ok(answer)
+    }
+
+    /// Commits the staged changes, unless they are known not to fit and the request does not force them.
+    pub(crate) async fn commit(&self, request: CommitRequest) -> Result<AdminAnswer, AdminError> {
+        // Without a plan, or with another one, the commit itself gives the reason for the refusal.
+        let planned = self.change_plan(AdminOp::Plan).await.ok().and_then(|answer| answer.plan);
+        let planned = planned.filter(|plan| request.plan.as_ref().is_none_or(|shown| *shown == plan.plan));
+        if !request.force {
+            planned.as_ref().map_or(Ok(()), check_fit)?;
+        }
+        let mut answer = self.change(OperatorOp::Commit(request)).await?;
+        if let (Some(committed), Some(planned)) = (&mut answer.plan, planned)
+            && committed.plan == planned.plan
+        {
+            *committed = planned;
+        }
+        Ok(answer)
+    }
+
+    async fn measure(&self, reports: &mut [SpaceReport]) -> Result<(), AdminError> {
+        let mut directory = self.send_request(NodeRequest::Directory).await?;
+        let mut nodes = std::mem::take(&mut directory.members);
+        nodes.append(&mut directory.joining);
+        nodes.retain(|(node, _)| reports.iter().any(|report| report.node == directory.name(*node)));
+        directory.members = nodes;
+        for (node, content) in self.survey(&directory, Question::summary()).await {
+            let name = directory.name(node);
+            if let Some(report) = reports.iter_mut().find(|report| report.node == name) {
+                report.set_disk(disk_in(content));
+            }
+        }
+        estimate(reports);
+        Ok(())
+    }
+}
+
+fn disk_in(content: Content) -> Result<Option<DiskReport>, String> {
+    let summary: Summary = serde_json::from_slice(&content?).map_err(|error| error.to_string())?;
+    Ok(summary.status.disk)
+}
+
+fn check_fit(plan: &PlanReport) -> Result<(), AdminError> {
+    let too_small = plan.space.iter().filter(|report| report.fit() == Fit::TooLarge);
+    let names: Vec<&str> = too_small.map(|report| report.node.as_str()).collect();
+    if names.is_empty() {
+        return Ok(());
+    }
+    let message = format!(
+        "the data will not fit on the disks of {}; stage more nodes or other weights, or free space, or `clear` the plan; with \
+         `cluster commit --force`, the change begins and stops when these disks are full",
+        names.join(", ")
+    );
+    Err(AdminError::new("no_room", message))
+}
