@@ -134,6 +134,11 @@ impl Node {
         self.dir.join("data")
     }
 
+    /// Returns the path by which other processes reach `path` if the node has mounts of its own.
+    pub fn path_in_its_namespace(&self, path: &Path) -> PathBuf {
+        format!("/proc/{}/root{}", self.pid().as_raw_nonzero(), path.display()).into()
+    }
+
     /// Waits until the node answers.
     pub fn start(&mut self) {
         self.spawn();

@@ -18,6 +18,7 @@ mod export;
 mod filled_gets;
 mod flight;
 mod formats;
+mod full_disks;
 mod growing;
 mod http;
 mod http_golden;

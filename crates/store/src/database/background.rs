@@ -206,8 +206,9 @@ impl DatabaseState {
         let Limits { memory_bytes, table_bytes, .. } = self.limits();
         let bytes = bytes.saturating_sub(self.disk_space.reserve());
         let merge_bytes = self.tasks.merge_bytes.load(Ordering::Relaxed).max(MERGED_TABLES_MAX * table_bytes);
-        // A generation needs its journal and two times its tables. A small store needs at most as much for all its data, and its merge.
-        bytes.saturating_sub(3 * memory_bytes + merge_bytes).max(bytes / 5)
+        // Recent writes take two files of the journal, and count twice as pending. For a small store, none of these parts is larger than
+        // its data.
+        bytes.saturating_sub(4 * memory_bytes + merge_bytes).max(bytes / 5)
     }
 
     /// Returns true if the store refuses updates because there is too little free space, or will do so soon. On a small

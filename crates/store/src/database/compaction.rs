@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use super::lsm::Merge;
 use super::opening::removals_in_tables;
 use super::removals::Removal;
-use super::{DatabaseState, EngineError, Keyspace};
+use super::{DatabaseState, EngineError, KEYSPACES, Keyspace};
 use crate::sync::lock;
 
 /// Fewer deleted bytes are never worth a compaction.
@@ -18,6 +18,13 @@ const DELAYS: [(u64, Duration); 2] = [(4, Duration::from_mins(1)), (50, Duration
 /// Larger keyspaces are merged in pieces, because new tables cannot be merged in the meantime.
 const WHOLE_MERGE_BYTES_MAX: u64 = 3 << 30;
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Room {
+    Enough,
+    /// The store has lately refused updates.
+    Lacking,
+}
+
 /// Decides when a compaction is due.
 #[derive(Default)]
 pub struct Schedule {
@@ -28,7 +35,7 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    pub fn is_due(&mut self, now: Instant, freed_bytes: u64, store_bytes: u64) -> bool {
+    pub fn is_due(&mut self, now: Instant, freed_bytes: u64, store_bytes: u64, room: Room) -> bool {
         let unchanged = self.last_change.filter(|(bytes, _)| *bytes == freed_bytes);
         let (_, changed_at) = *self.last_change.insert(unchanged.unwrap_or((freed_bytes, now)));
         let mut is_due = false;
@@ -37,7 +44,10 @@ impl Schedule {
                 (freed_bytes >= FREED_BYTES_MIN.max(store_bytes / share)).then(|| reached.unwrap_or(now));
             is_due |= reached.is_some_and(|at| now - at >= delay);
         }
-        is_due || (self.reached[0].is_some() && now - changed_at >= QUIET)
+        let [large_share, small_share] = self.reached;
+        // A full disk cannot wait for a quiet moment, nor for a larger share.
+        let needs_space = room == Room::Lacking && small_share.is_some_and(|at| now - at >= QUIET);
+        is_due || needs_space || (large_share.is_some() && now - changed_at >= QUIET)
     }
 }
 
@@ -54,12 +64,15 @@ impl DatabaseState {
         let freed = self.removals.freed_bytes.load(Ordering::Relaxed);
         let before = self.store_bytes();
         self.empty_journal()?;
-        for tree in &self.trees {
+        for (keyspace, tree) in KEYSPACES.into_iter().zip(&self.trees) {
             let bytes = tree.bytes();
             if self.is_closing() {
                 return Ok(());
             } else if bytes > WHOLE_MERGE_BYTES_MAX || !self.disk_space.has_free(2 * bytes) {
                 self.merge_in_pieces(tree)?;
+                if keyspace == Keyspace::Records {
+                    self.drain_upper_levels(tree)?;
+                }
             } else if bytes > 0 {
                 self.run_merge(tree, Merge::Whole { table_bytes: self.limits().table_bytes })?;
             }
@@ -97,9 +110,14 @@ mod tests {
 
     /// Returns the second in which a compaction of a store of 1 GB is due. `freed` gives the deleted bytes in each second.
     fn due_at(freed: impl Fn(u64) -> u64) -> Option<u64> {
+        due_if(Room::Enough, freed)
+    }
+
+    fn due_if(room: Room, freed: impl Fn(u64) -> u64) -> Option<u64> {
         let (mut schedule, start) = (Schedule::default(), Instant::now());
-        (0..100_000)
-            .find(|second| schedule.is_due(start + Duration::from_secs(*second), freed(*second), 1 << 30))
+        (0..100_000).find(|second| {
+            schedule.is_due(start + Duration::from_secs(*second), freed(*second), 1 << 30, room)
+        })
     }
 
     #[test]
@@ -108,5 +126,11 @@ mod tests {
         assert_eq!(due_at(|second| (1 << 28) + second), Some(60), "deletes go on");
         assert_eq!(due_at(|_| 1 << 25), Some(24 * 3_600));
         assert_eq!(due_at(|_| 1 << 20), None);
+    }
+
+    #[test]
+    fn a_full_disk_is_compacted_for_a_small_share_too() {
+        assert_eq!(due_if(Room::Lacking, |second| (1 << 25) + second), Some(10));
+        assert_eq!(due_if(Room::Lacking, |_| 1 << 20), None);
     }
 }

@@ -35,7 +35,8 @@ impl Database {
     pub fn usage(&self) -> DiskUsage {
         let shared = &self.shared;
         let (compaction_begun, compaction_ended) = shared.compactions();
-        let tables: u64 = shared.view().tables.iter().map(|tables| tables.bytes).sum();
+        // The files include the tables that flushes and merges are writing.
+        let tables: u64 = shared.trees.iter().map(|tree| size_of_files(&tree.table_folder())).sum();
         let store_bytes = tables + size_of_files(self.path());
         let free_bytes = shared.disk_space.free_bytes();
         DiskUsage {

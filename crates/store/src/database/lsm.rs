@@ -15,6 +15,7 @@
 //!   of the file. A table that is cut short gives an I/O error. A single table can be written under a given number.
 //! - **Merges.** They keep the numbers of batches, drop removals only in the last level, and show each value to a filter. A table
 //!   that overlaps more than 50 others stays where it is. Two levels can be joined, and invented deletes divide a level.
+//!   A limit of zero new tables makes the library empty all levels but the last.
 
 #[cfg(test)]
 mod assumptions;

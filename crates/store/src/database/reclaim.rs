@@ -35,28 +35,52 @@ impl DatabaseState {
         }
     }
 
-    /// Merges everything above the last level into one level with narrow tables, if there is enough free space.
-    fn divide_upper_levels(&self, tree: &Tree) -> Result<(), EngineError> {
-        let levels = tree.level_bytes();
-        let upper = &levels[..levels.len() - 1];
-        let bytes: u64 = upper.iter().sum();
-        let filled: Vec<u8> =
-            (1..).zip(&upper[1..]).filter(|(_, bytes)| **bytes > 0).map(|(level, _)| level).collect();
-        // The tables of a single flush are narrow already.
-        let is_divided = filled.is_empty() && tree.snapshot().runs < 2;
-        // Without space for the merge, each attempt would only add the new tables below, and fill the disk with them.
-        if is_divided || !self.disk_space.has_free(tree.upper_bytes().max(self.merge_bytes(tree))) {
+    /// Merges even the last few deletes into the last level. They can hide most of the store, but each of them may cost a merge.
+    pub fn drain_upper_levels(&self, tree: &Tree) -> Result<(), EngineError> {
+        if tree.upper_bytes() == 0 {
             return Ok(());
         }
-        for pair in filled.windows(2) {
+        self.divide_with(tree, Tree::prepare_fine_division)?;
+        let table_bytes = tree.drain_table_bytes(self.limits().table_bytes);
+        self.merge_with(tree, Merge::Drain { table_bytes })
+    }
+
+    fn divide_upper_levels(&self, tree: &Tree) -> Result<(), EngineError> {
+        // The tables of a single flush are narrow already.
+        if middle_levels(tree).is_empty() && tree.snapshot().runs < 2 {
+            return Ok(());
+        }
+        self.divide_with(tree, Tree::prepare_division)
+    }
+
+    /// Merges everything above the last level into one level with narrow tables, if there is enough free space.
+    fn divide_with(
+        &self,
+        tree: &Tree,
+        prepare: fn(&Tree, u64) -> Result<Merge, EngineError>,
+    ) -> Result<(), EngineError> {
+        // Without space for the merge, each attempt would only add the new tables below, and fill the disk with them.
+        if !self.disk_space.has_free(tree.upper_bytes().max(self.merge_bytes(tree))) {
+            return Ok(());
+        }
+        for pair in middle_levels(tree).windows(2) {
             self.run_merge(tree, Merge::Join { upper: pair[0], lower: pair[1] })?;
         }
-        self.merge_once(tree, tree.prepare_division(bytes)?).map(drop)
+        let bytes = tree.level_bytes().iter().rev().skip(1).sum();
+        self.merge_once(tree, prepare(tree, bytes)?).map(drop)
     }
+}
+
+/// Returns the levels with tables, except for the first and the last level.
+fn middle_levels(tree: &Tree) -> Vec<u8> {
+    let levels = tree.level_bytes();
+    let middle = (1..).zip(&levels[1..levels.len() - 1]);
+    middle.filter(|(_, bytes)| **bytes > 0).map(|(level, _)| level).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use super::Merge;
     use crate::database::{Batch, Keyspace};
     use crate::testing::{memory_directory, new_database};
 
@@ -86,6 +110,36 @@ mod tests {
         for n in 0..KEYS {
             let found = db.get(Keyspace::Records, &mix(n)).expect("readable").expect("found");
             assert_eq!(*found, value(n, if n % 4 < 3 { 10 } else { 512 }));
+        }
+    }
+
+    #[test]
+    fn a_few_deletes_free_their_values_without_a_merge_of_all_tables() {
+        const TABLE_BYTES: u64 = 1 << 13;
+        for (keys, value_bytes) in [(200, TABLE_BYTES), (20, 30 * TABLE_BYTES)] {
+            let (_dir, db) = new_database(memory_directory());
+            let mix = |n: u64| n.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes();
+            let value =
+                |n: u64| -> Vec<u8> { (n << 20..(n << 20) + value_bytes / 8).flat_map(mix).collect() };
+            let mut batch = Batch::default();
+            (0..keys).for_each(|n| batch.insert(Keyspace::Records, &mix(n)[..], value(n)));
+            db.write(batch).expect("written");
+            db.flush();
+            let tree = &db.shared.trees[Keyspace::Records as usize];
+            db.shared.run_merge(tree, Merge::Whole { table_bytes: TABLE_BYTES }).expect("merged");
+            let before = tree.bytes();
+            db.set_memory_max(TABLE_BYTES);
+            let mut batch = Batch::default();
+            (0..keys).step_by(2).for_each(|n| batch.remove(Keyspace::Records, &mix(n)[..]));
+            db.write(batch).expect("written");
+            db.flush();
+
+            db.shared.drain_upper_levels(tree).expect("merged");
+            assert!(tree.bytes() < before * 6 / 10, "{} of {before} bytes are left", tree.bytes());
+            for n in 0..keys {
+                let found = db.get(Keyspace::Records, &mix(n)).expect("readable");
+                assert_eq!(found.map(|found| found.to_vec()), (n % 2 == 1).then(|| value(n)));
+            }
         }
     }
 }

@@ -5,15 +5,22 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::{Limits, RETRY_PAUSE, State};
-use crate::database::compaction::Schedule;
+use crate::database::compaction::{Room, Schedule};
 use crate::database::lsm::{Merge, Tree};
 use crate::database::{DatabaseState, EngineError};
 use crate::sync::lock;
 
 /// The thread that merges looks this often whether a compaction is due.
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
+/// The disk counts as full for this time after a refused update.
+const REFUSAL_SPAN: Duration = Duration::from_mins(1);
 
 impl DatabaseState {
+    fn room(&self) -> Room {
+        let last_reclaim = lock(&self.tasks.state).last_reclaim;
+        if last_reclaim.is_some_and(|at| at.elapsed() < REFUSAL_SPAN) { Room::Lacking } else { Room::Enough }
+    }
+
     /// Waits for work, and returns whether it includes a compaction. `None`: the database is closed.
     fn await_merges(&self, schedule: &mut Schedule) -> Option<bool> {
         loop {
@@ -21,6 +28,7 @@ impl DatabaseState {
                 Instant::now(),
                 self.removals.freed_bytes.load(Ordering::Relaxed),
                 self.store_bytes(),
+                self.room(),
             ) {
                 *schedule = Schedule::default();
                 self.request_compaction();

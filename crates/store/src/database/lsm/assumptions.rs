@@ -291,6 +291,21 @@ fn a_table_that_overlaps_too_many_others_is_never_merged() {
 }
 
 #[test]
+fn only_a_drain_merges_the_last_table_above_the_last_level() {
+    let (_dir, tree) = new_tree();
+    add(&tree, [[1], [2]], 1, BLOCK);
+    move_down(&tree, 6);
+    add(&tree, [[1]], 2, None);
+    move_down(&tree, 5);
+    let table_bytes = 1 << 20;
+    assert!(tree.merge(Merge::Downward { table_bytes }).expect("no error").is_none());
+    tree.merge(Merge::Drain { table_bytes }).expect("merged");
+    assert_eq!(tree.upper_bytes(), 0);
+    assert!(tree.merge(Merge::Drain { table_bytes }).expect("no error").is_none());
+    assert_eq!(summary(tables(&tree.inner)[0].iter()), [(2, 1, true)]);
+}
+
+#[test]
 fn a_level_is_divided_only_together_with_invented_deletes() {
     let (_dir, tree) = new_tree();
     add(&tree, [[0, 0], [255, 0]], 1, BLOCK);

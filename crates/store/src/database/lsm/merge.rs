@@ -16,6 +16,11 @@ use crate::sync::lock;
 pub const MERGED_TABLES_MAX: u64 = 50;
 /// A division makes about this many tables.
 pub const PARTS: u8 = 64;
+/// A part of a division can overlap this many tables of the last level, however large they are.
+const OVERLAPPED_TABLES: u64 = 4;
+/// This many keys of this length fill a block.
+const FILLING_KEYS: u8 = 16;
+const FILLING_KEY_BYTES: usize = 256;
 
 #[derive(Clone, Copy)]
 pub enum Merge {
@@ -23,6 +28,8 @@ pub enum Merge {
     Usual { table_bytes: u64, flushes: u8 },
     /// The library chooses a merge as long as there is more than one table above the last level.
     Downward { table_bytes: u64 },
+    /// The library chooses a merge as long as there is any table above the last level.
+    Drain { table_bytes: u64 },
     /// All tables go into the last level at once.
     Whole { table_bytes: u64 },
     /// All tables of two levels go into the lower one.
@@ -38,6 +45,7 @@ impl Merge {
         let strategy = match self {
             Self::Usual { table_bytes, flushes } => leveled(table_bytes, flushes),
             Self::Downward { table_bytes } => leveled(table_bytes, 1).with_level_ratio_policy(vec![0.0]),
+            Self::Drain { table_bytes } => leveled(table_bytes, 0),
             Self::Whole { table_bytes } => return tree.major_compact(table_bytes, DROP_OLD_VERSIONS),
             Self::Join { upper, lower } => {
                 return tree.compact(Arc::new(PullDown(upper, lower)), DROP_OLD_VERSIONS);
@@ -86,7 +94,16 @@ impl Tree {
         let first = levels[1..].iter().find(|level| !level.is_empty()).cloned().unwrap_or_default();
         // Usually, the first level has at most `flushes` tables.
         let of_new_tables = new + disk_bytes_max(first, 2 * u64::from(flushes) * table_bytes);
-        of_new_tables.max(disk_bytes_max(levels.concat(), MERGED_TABLES_MAX * table_bytes))
+        of_new_tables
+            .max(disk_bytes_max(levels.concat(), MERGED_TABLES_MAX * self.drain_table_bytes(table_bytes)))
+    }
+
+    /// Returns the size of tables for [`Merge::Drain`]. A table has at least one value, so it can be far larger than `table_bytes`,
+    /// and the library would refuse to merge a few such tables.
+    pub fn drain_table_bytes(&self, table_bytes: u64) -> u64 {
+        let last_level = self.table_sizes().pop().unwrap_or_default();
+        let largest = last_level.iter().map(|table| table.entry_bytes).max().unwrap_or(0);
+        table_bytes.max((OVERLAPPED_TABLES * largest).div_ceil(MERGED_TABLES_MAX))
     }
 
     fn table_sizes(&self) -> Vec<Vec<TableSize>> {
@@ -98,9 +115,25 @@ impl Tree {
     /// `lsm-tree` only divides a level again if it merges new tables into it. So this adds a table for each part, with the
     /// delete of a key that never exists, because all keys are longer.
     pub fn prepare_division(&self, bytes: u64) -> Result<Merge, EngineError> {
+        self.add_deletes((0..PARTS).map(|part| vec![part << 2 | 2]))?;
+        Ok(Merge::Division { bytes })
+    }
+
+    /// Prepares a division that also separates a few small entries. A table can only end with a block, so the deletes of each part fill
+    /// one. Their keys never exist, because all keys of that length contain a zero.
+    pub fn prepare_fine_division(&self, bytes: u64) -> Result<Merge, EngineError> {
+        let key = |part: u8, number: u8| {
+            [&[part << 2 | 2], &[u8::MAX; FILLING_KEY_BYTES - 2][..], &[number]].concat()
+        };
+        self.add_deletes(
+            (0..PARTS).flat_map(|part| (1..=FILLING_KEYS).map(move |number| key(part, number))),
+        )?;
+        Ok(Merge::Division { bytes })
+    }
+
+    fn add_deletes(&self, keys: impl Iterator<Item = Vec<u8>>) -> Result<(), EngineError> {
         let sequence = self.last_sequence().unwrap_or(0);
-        let deletes = (0..PARTS).map(|part| Ok((Slice::from([part << 2 | 2]), sequence, None)));
-        self.add(TableSpan::Narrow, deletes).map(|()| Merge::Division { bytes })
+        self.add(TableSpan::Narrow, keys.map(|key| Ok((Slice::from(key), sequence, None))))
     }
 }
 

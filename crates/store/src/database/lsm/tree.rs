@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::{fs, io};
 
@@ -146,6 +146,10 @@ pub struct Tree {
 impl Tree {
     pub(super) fn path(&self) -> &Path {
         &self.inner.tree_config().path
+    }
+
+    pub fn table_folder(&self) -> PathBuf {
+        self.path().join(table::FOLDER)
     }
 
     pub fn tables(&self) -> Vec<Table> {

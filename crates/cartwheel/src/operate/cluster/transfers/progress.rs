@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
-use cartwheel_node::capacity::{SpaceReport, estimate};
+use cartwheel_node::capacity::{Fit, SpaceReport, estimate};
 use indicatif::HumanDuration;
 use serde::Serialize;
 
@@ -29,7 +29,7 @@ impl Progress {
             if is_complete { Some(0) } else { space.estimate.map(|estimate| estimate.growth_bytes) };
         let seconds_left = match (bytes_left, bytes_per_second) {
             (Some(0), _) => Some(0),
-            (Some(left), Some(rate @ 1..)) => Some(left.div_ceil(rate)),
+            (Some(left), Some(rate @ 1..)) if space.fit() != Fit::TooLarge => Some(left.div_ceil(rate)),
             _ => None,
         };
         let bytes_fetched = space.estimate.map(|estimate| space.holding.fetched * estimate.partition_bytes);
