@@ -84,15 +84,18 @@ impl Committer {
         if batch.has_changes() {
             match self.engine.db.allowed_updates() {
                 AllowedUpdates::Everything => {}
-                AllowedUpdates::Deletes => {
-                    batch = Batch::new(&engine);
-                    let apply_delete = |queued: &QueuedUpdate| match queued.update.value_bytes() {
-                        0 => queued.apply(&mut batch),
-                        _ => failed_update(queued.ticket),
-                    };
-                    applied = updates.iter().map(apply_delete).collect();
-                }
                 AllowedUpdates::Nothing => return self.refuse(&updates),
+                allowed => {
+                    batch = Batch::new(&engine);
+                    let apply_if_allowed = |queued: &QueuedUpdate| {
+                        if AllowedUpdates::needed_by(&queued.update) <= allowed {
+                            queued.apply(&mut batch)
+                        } else {
+                            failed_update(queued.ticket)
+                        }
+                    };
+                    applied = updates.iter().map(apply_if_allowed).collect();
+                }
             }
         }
         let changed = batch.has_changes();

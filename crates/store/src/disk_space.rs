@@ -6,12 +6,15 @@
 //! start needs to raise the boot number.
 //!
 //! Half of the reserve is for everything that frees space: deletes, other updates without values, and the merges that
-//! drop old values. Otherwise, a disk that is full of the store's own data would stay full.
+//! drop old values. Otherwise, a disk that is full of the store's own data would stay full. A tombstone can be larger than the
+//! value that it replaces, so the last quarter of that half is not for deletes. It lets the store reap them.
 
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
+
+use cartwheel_core::internal::Update;
 
 use crate::sync::lock;
 
@@ -25,6 +28,8 @@ const AMPLE_SPAN: Duration = Duration::from_millis(100);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AllowedUpdates {
     Nothing,
+    /// Updates that create no tombstones and no values.
+    Removals,
     /// Updates without values.
     Deletes,
     Everything,
@@ -106,10 +111,31 @@ impl DiskSpace {
             Some(false) => tracing::info!(%dir, free, "there is room on the disk again: writes are taken"),
             None => {}
         }
-        match is_short {
-            false => AllowedUpdates::Everything,
-            true if free >= (reserve / 2).saturating_add(pending_bytes) => AllowedUpdates::Deletes,
-            true => AllowedUpdates::Nothing,
+        AllowedUpdates::with(free.saturating_sub(pending_bytes), reserve)
+    }
+}
+
+impl AllowedUpdates {
+    fn with(spare_bytes: u64, reserve: u64) -> Self {
+        if spare_bytes >= reserve {
+            Self::Everything
+        } else if spare_bytes >= reserve / 8 * 5 {
+            Self::Deletes
+        } else if spare_bytes >= reserve / 2 {
+            Self::Removals
+        } else {
+            Self::Nothing
+        }
+    }
+
+    /// Returns the least that the disk must allow for `update`.
+    pub fn needed_by(update: &Update) -> Self {
+        match update {
+            Update::Drop { .. } | Update::Settle { .. } | Update::Stamp { .. } | Update::Confirm => {
+                Self::Removals
+            }
+            _ if update.value_bytes() == 0 => Self::Deletes,
+            _ => Self::Everything,
         }
     }
 }
@@ -170,6 +196,14 @@ mod tests {
         );
         assert_eq!([note(false, 14), note(false, 15), note(false, 16)], [None, Some(false), None]);
         assert_eq!(note(true, 17), Some(true));
+    }
+
+    #[test]
+    fn tombstones_can_be_reaped_after_they_have_taken_their_share_of_the_reserve() {
+        use AllowedUpdates::{Deletes, Everything, Nothing, Removals};
+        let allowed =
+            [800, 799, 500, 499, 400, 399].map(|spare_bytes| AllowedUpdates::with(spare_bytes, 800));
+        assert_eq!(allowed, [Everything, Deletes, Deletes, Removals, Removals, Nothing]);
     }
 
     #[test]

@@ -408,7 +408,7 @@ impl Engine {
         batch.insert(Keyspace::Meta, COMMITS, commits.to_be_bytes());
         batch.insert(Keyspace::Meta, INDEX_MARKER, self.indexing.marker(commits));
         let adds_values = changes.values().any(RecordChange::adds_values);
-        batch.needs = Some(if adds_values { AllowedUpdates::Everything } else { AllowedUpdates::Deletes });
+        batch.needs = Some(if adds_values { AllowedUpdates::Everything } else { AllowedUpdates::Removals });
         self.faults.commit()?;
         self.db.commit(batch)?;
         self.db.note_freed(changes.values().map(RecordChange::freed_bytes).sum());

@@ -50,7 +50,10 @@ impl PlacementOracle {
             self.first_imbalance = imbalance(&cluster.ring.homes_of_all(snapshot.n));
         }
         let (is_copying, imbalance) = (cluster.ring.phase() == Some(Phase::Copying), imbalance(homes));
-        // A cancel returns to homes that were chosen for earlier shares.
+        // A cancel returns to homes that were chosen for earlier shares, or that the scenario has defined.
+        if is_copying {
+            self.layouts.insert(cluster.ring.homes().to_vec());
+        }
         let is_new = self.layouts.insert(homes.to_vec());
         let is_uneven = (is_new || is_copying)
             && imbalance > self.first_imbalance.max(IMBALANCE_MAX)
