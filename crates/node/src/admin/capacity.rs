@@ -27,6 +27,8 @@ pub struct Holding {
     pub now: u64,
     /// Those of them that it has fetched in the change in progress.
     pub fetched: u64,
+    /// The partitions that it has yet to fetch in that change. It may hold parts of them.
+    pub fetching: u64,
     /// The old and the new partitions together.
     pub peak: u64,
     pub after: u64,
@@ -48,6 +50,7 @@ impl Holding {
                 let holding = holdings.entry(node).or_default();
                 holding.now += u64::from(!is_new || has_fetched);
                 holding.fetched += u64::from(has_fetched);
+                holding.fetching += u64::from(is_new && !has_fetched);
             }
             let placement = ring.partition_placement(partition, n);
             let new_homes = placement.joint.as_ref().filter(|_| ring.phase() == Some(Phase::Copying));
@@ -90,8 +93,9 @@ pub struct DiskSpace {
 pub struct Estimate {
     /// The size of a partition.
     pub partition_bytes: u64,
-    /// The size that the data has yet to grow by.
+    /// The size of what the node has yet to fetch.
     pub growth_bytes: u64,
+    /// The space that it needs for its old and new partitions together.
     pub peak_bytes: u64,
     pub after_bytes: u64,
 }
@@ -152,14 +156,22 @@ impl SpaceReport {
         self.disk.filter(|_| !self.recovering)?.data_bytes.checked_div(self.holding.now)
     }
 
+    /// Whether the node's data consists of whole partitions, none of which belongs to a change that may be taken back.
+    fn is_at_rest(&self) -> bool {
+        !self.recovering && self.holding.fetched + self.holding.fetching == 0
+    }
+
     fn estimate(&self, partition_bytes: u64) -> Estimate {
         let Holding { now, peak, after, .. } = self.holding;
-        let typical_bytes = now * partition_bytes;
-        let data_bytes = self.disk.map_or(typical_bytes, |disk| disk.data_bytes);
-        let complete_bytes = if self.recovering { data_bytes.max(typical_bytes) } else { data_bytes };
-        let peak_bytes = complete_bytes + peak.saturating_sub(now) * partition_bytes;
+        let data_bytes = self.disk.map_or(now * partition_bytes, |disk| disk.data_bytes);
+        let growth_bytes = if self.recovering {
+            (peak * partition_bytes).saturating_sub(data_bytes)
+        } else {
+            peak.saturating_sub(now) * partition_bytes
+        };
+        let peak_bytes = if self.is_at_rest() { data_bytes + growth_bytes } else { peak * partition_bytes };
         let after_bytes = (after * partition_bytes).min(peak_bytes);
-        Estimate { partition_bytes, growth_bytes: peak_bytes - data_bytes, peak_bytes, after_bytes }
+        Estimate { partition_bytes, growth_bytes, peak_bytes, after_bytes }
     }
 }
 
@@ -179,7 +191,11 @@ impl DiskSpace {
 /// Gives each of `reports` its estimate, if any of them tells the size of a partition.
 pub fn estimate(reports: &mut [SpaceReport]) {
     // The median is right even if some members have missed writes, or hold records of other nodes.
-    let mut sizes: Vec<u64> = reports.iter().filter_map(SpaceReport::partition_bytes).collect();
+    let at_rest = reports.iter().filter(|report| report.is_at_rest());
+    let mut sizes: Vec<u64> = at_rest.filter_map(SpaceReport::partition_bytes).collect();
+    if sizes.is_empty() {
+        sizes.extend(reports.iter().filter_map(SpaceReport::partition_bytes));
+    }
     sizes.sort_unstable();
     let partition_bytes = sizes.get(sizes.len() / 2).copied();
     for report in reports {

@@ -536,7 +536,9 @@ impl PlanReport {
             copies: fetches.values().sum(),
             abandoned: cluster.abandoned_partitions(plan),
             n: plan.raised_n().map(|[_, after]| after),
-            restarts: cluster.is_restarted_by(&plan.changes),
+            // After a commit, the change in progress is that of the plan itself.
+            restarts: cluster.is_restarted_by(&plan.changes)
+                && plan.ring.next_homes() != cluster.ring.next_homes(),
             space: SpaceReport::unmeasured(cluster, plan),
         }
     }

@@ -79,6 +79,8 @@ pub struct Tasks {
     changed: Condvar,
     /// The number of bytes that the largest of the next merges may write.
     merge_bytes: AtomicU64,
+    /// The same without the merges of new tables, whose size follows the load.
+    level_merge_bytes: AtomicU64,
     /// A thread holds this lock while it gives the view new tables.
     publishing: Mutex<()>,
     /// The number of merges since the database was opened.
@@ -205,7 +207,8 @@ impl DatabaseState {
     pub fn capacity_bytes(&self, bytes: u64) -> u64 {
         let Limits { memory_bytes, table_bytes, .. } = self.limits();
         let bytes = bytes.saturating_sub(self.disk_space.reserve());
-        let merge_bytes = self.tasks.merge_bytes.load(Ordering::Relaxed).max(MERGED_TABLES_MAX * table_bytes);
+        let merge_bytes =
+            self.tasks.level_merge_bytes.load(Ordering::Relaxed).max(MERGED_TABLES_MAX * table_bytes);
         // Recent writes take two files of the journal, and count twice as pending. For a small store, none of these parts is larger than
         // its data.
         bytes.saturating_sub(4 * memory_bytes + merge_bytes).max(bytes / 5)

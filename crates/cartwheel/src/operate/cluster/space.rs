@@ -12,7 +12,7 @@ pub fn of_plan(reports: &[SpaceReport]) -> Vec<String> {
     if reports.is_empty() {
         return vec!["whether the data fits is unknown: this node runs an earlier release".to_owned()];
     }
-    let mut table = Table::new(["node", "data", "at most", "then", "capacity", "free"]);
+    let mut table = Table::new(["node", "data", "needs", "then", "capacity", "free"]);
     for SpaceReport { node, disk, estimate, .. } in reports {
         table.row(&[
             node,
@@ -32,7 +32,7 @@ pub fn warning(report: &SpaceReport) -> Option<String> {
     let node = &report.node;
     let peak = bytes(report.estimate.map(|estimate| estimate.peak_bytes));
     let capacity = bytes(report.disk.map(|disk| disk.capacity_bytes));
-    let sizes = format!("it will hold about {peak}, and has space for {capacity}");
+    let sizes = format!("it needs about {peak}, and has space for {capacity}");
     match report.fit() {
         Fit::Fits => None,
         Fit::NearlyFull => Some(format!("the disk of {node} will be nearly full: {sizes}")),

@@ -73,6 +73,18 @@ fn a_node_that_has_lost_its_disk_needs_space_for_its_old_partitions_too() {
 }
 
 #[test]
+fn parts_of_partitions_on_a_full_disk_do_not_count_twice() {
+    let all_bytes = PARTITIONS * PARTITION_BYTES;
+    let mut reports = measured(2, all_bytes);
+    for report in &mut reports[..3] {
+        report.holding.fetching = report.holding.peak - report.holding.now;
+        report.set_disk(Ok(Some(disk(all_bytes - 1, all_bytes))));
+    }
+    estimate(&mut reports);
+    assert_eq!(reports[0].estimate.expect("an estimate").peak_bytes, all_bytes);
+}
+
+#[test]
 fn a_fetched_partition_counts_as_held() {
     let mut cluster = cluster(1);
     cluster.commit(NodeId(1), None, None).expect("committed");
@@ -87,6 +99,6 @@ fn a_fetched_partition_counts_as_held() {
         member.progress.received.insert(partition);
     });
     let own = before[&NodeId(1)];
-    let expected = Holding { now: own.now + 1, fetched: 1, ..own };
+    let expected = Holding { now: own.now + 1, fetched: 1, fetching: own.fetching - 1, ..own };
     assert_eq!(Holding::of_all(&cluster, &cluster.ring)[&NodeId(1)], expected);
 }

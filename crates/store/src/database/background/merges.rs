@@ -150,6 +150,9 @@ impl DatabaseState {
     pub(super) fn update_merge_bytes(&self) {
         let largest = self.trees.iter().map(|tree| self.merge_bytes(tree)).max();
         self.tasks.merge_bytes.store(largest.unwrap_or(0), Ordering::Relaxed);
+        let table_bytes = self.limits().table_bytes;
+        let largest = self.trees.iter().map(|tree| tree.level_merge_bytes(table_bytes)).max();
+        self.tasks.level_merge_bytes.store(largest.unwrap_or(0), Ordering::Relaxed);
     }
 
     pub fn merge_bytes(&self, tree: &Tree) -> u64 {

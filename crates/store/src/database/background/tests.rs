@@ -126,7 +126,7 @@ fn pauses_end_before_the_writer_would_have_to_wait() {
 #[test]
 fn a_database_has_slack_until_its_disk_is_nearly_full() {
     let (_dir, db) = new_database(directory());
-    assert!(db.shared.slack.exists() || db.shared.is_room_scarce());
+    assert!(db.shared.slack.has_time() || db.shared.is_room_scarce());
     db.disk_space().keep_free(u64::MAX / 2);
-    assert!(!db.shared.slack.exists());
+    assert!(!db.shared.slack.has_time());
 }

@@ -94,8 +94,12 @@ impl Tree {
         let first = levels[1..].iter().find(|level| !level.is_empty()).cloned().unwrap_or_default();
         // Usually, the first level has at most `flushes` tables.
         let of_new_tables = new + disk_bytes_max(first, 2 * u64::from(flushes) * table_bytes);
-        of_new_tables
-            .max(disk_bytes_max(levels.concat(), MERGED_TABLES_MAX * self.drain_table_bytes(table_bytes)))
+        of_new_tables.max(self.level_merge_bytes(table_bytes))
+    }
+
+    /// Returns the maximum number of bytes that a merge of one level with the next one writes.
+    pub fn level_merge_bytes(&self, table_bytes: u64) -> u64 {
+        disk_bytes_max(self.table_sizes().concat(), MERGED_TABLES_MAX * self.drain_table_bytes(table_bytes))
     }
 
     /// Returns the size of tables for [`Merge::Drain`]. A table has at least one value, so it can be far larger than `table_bytes`,

@@ -147,7 +147,8 @@ mod tests {
 
     #[test]
     fn the_slowest_node_decides_the_time_left_and_a_stuck_one_makes_it_unknown() {
-        let mut space = SpaceReport::new("n1".into(), Holding { now: 3, fetched: 1, peak: 5, after: 5 });
+        let mut space =
+            SpaceReport::new("n1".into(), Holding { now: 3, fetched: 1, fetching: 2, peak: 5, after: 5 });
         space.estimate =
             Some(Estimate { partition_bytes: 500, growth_bytes: 1_000, peak_bytes: 0, after_bytes: 0 });
         let [fast, slow, stuck] = [100, 10, 0].map(|rate| Progress::new(&space, Some(rate)));
