@@ -115,7 +115,8 @@ impl World {
             }
             Step::CatchUp { at } => self.catch_up(at),
             Step::Upgrade { at } => {
-                self.0[usize::from(at)].set_contact(node_id(at), &Contact::default().published());
+                self.0[usize::from(at)]
+                    .set_contact(node_id(at), &Contact::default().with_features().published());
             }
         }
     }

@@ -20,29 +20,23 @@ impl DatabaseState {
         self.run_merge(tree, Merge::Whole { table_bytes: self.limits().table_bytes }).map(drop)
     }
 
-    /// Divides and merges the upper levels until this changes nothing. Each time, the remaining tables are smaller, and so
-    /// are their parts.
+    /// Merges the upper levels into the last one, but may leave one small table.
     pub fn merge_in_pieces(&self, tree: &Tree) -> Result<(), EngineError> {
-        let mut before = u64::MAX;
-        loop {
-            let upper: u64 = tree.level_bytes().iter().rev().skip(1).sum();
-            if upper == 0 || upper >= before {
-                return Ok(());
-            }
-            before = upper;
+        repeat_while_upper_levels_shrink(tree, || {
             self.divide_upper_levels(tree)?;
-            self.merge_with(tree, Merge::Downward { table_bytes: self.limits().table_bytes })?;
-        }
+            self.merge_with(tree, Merge::Downward { table_bytes: self.limits().table_bytes })
+        })
     }
 
     /// Merges even the last few deletes into the last level. They can hide most of the store, but each of them may cost a merge.
     pub fn drain_upper_levels(&self, tree: &Tree) -> Result<(), EngineError> {
-        if tree.upper_bytes() == 0 {
-            return Ok(());
-        }
-        self.divide_with(tree, Tree::prepare_fine_division)?;
-        let table_bytes = tree.drain_table_bytes(self.limits().table_bytes);
-        self.merge_with(tree, Merge::Drain { table_bytes })
+        repeat_while_upper_levels_shrink(tree, || {
+            self.divide_with(tree, Tree::prepare_fine_division)?;
+            self.merge_with(
+                tree,
+                Merge::Drain { table_bytes: tree.drain_table_bytes(self.limits().table_bytes) },
+            )
+        })
     }
 
     fn divide_upper_levels(&self, tree: &Tree) -> Result<(), EngineError> {
@@ -71,6 +65,22 @@ impl DatabaseState {
     }
 }
 
+/// After each `round` of division and merges, the remaining tables are smaller, and so are their parts in the next one.
+fn repeat_while_upper_levels_shrink(
+    tree: &Tree,
+    round: impl Fn() -> Result<(), EngineError>,
+) -> Result<(), EngineError> {
+    let mut before = u64::MAX;
+    loop {
+        let upper: u64 = tree.level_bytes().iter().rev().skip(1).sum();
+        if upper == 0 || upper >= before {
+            return Ok(());
+        }
+        before = upper;
+        round()?;
+    }
+}
+
 /// Returns the levels with tables, except for the first and the last level.
 fn middle_levels(tree: &Tree) -> Vec<u8> {
     let levels = tree.level_bytes();
@@ -80,7 +90,7 @@ fn middle_levels(tree: &Tree) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
-    use super::Merge;
+    use crate::database::lsm::{Merge, Table};
     use crate::database::{Batch, Keyspace};
     use crate::testing::{memory_directory, new_database};
 
@@ -127,7 +137,6 @@ mod tests {
             db.flush();
             let tree = &db.shared.trees[Keyspace::Records as usize];
             db.shared.run_merge(tree, Merge::Whole { table_bytes: TABLE_BYTES }).expect("merged");
-            let before = tree.bytes();
             db.set_memory_max(TABLE_BYTES);
             let mut batch = Batch::default();
             (0..keys).step_by(2).for_each(|n| batch.remove(Keyspace::Records, &mix(n)[..]));
@@ -135,7 +144,8 @@ mod tests {
             db.flush();
 
             db.shared.drain_upper_levels(tree).expect("merged");
-            assert!(tree.bytes() < before * 6 / 10, "{} of {before} bytes are left", tree.bytes());
+            let values: u64 = tree.tables().iter().map(Table::value_count).sum();
+            assert!(values <= keys / 2 + keys / 20, "{values} of {keys} values are left");
             for n in 0..keys {
                 let found = db.get(Keyspace::Records, &mix(n)).expect("readable");
                 assert_eq!(found.map(|found| found.to_vec()), (n % 2 == 1).then(|| value(n)));

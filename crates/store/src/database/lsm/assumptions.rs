@@ -311,7 +311,9 @@ fn a_level_is_divided_only_together_with_invented_deletes() {
     add(&tree, [[0, 0], [255, 0]], 1, BLOCK);
     move_down(&tree, 6);
     add(&tree, (0..=255).map(|first| [first, 0]), 2, BLOCK);
-    move_down(&tree, 5);
+    move_down(&tree, 4);
+    // The parts are compressed, so their size must follow from that of compressed tables.
+    tree.merge(Merge::Join { upper: 4, lower: 5 }).expect("merged");
     let bytes = tree.level_bytes()[5];
     assert!(tree.merge(Merge::Division { bytes }).expect("no error").is_none());
     tree.merge(tree.prepare_division(bytes).expect("written")).expect("merged");
