@@ -6,12 +6,15 @@
 //! start needs to raise the boot number.
 //!
 //! Half of the reserve is for everything that frees space: deletes, other updates without values, and the merges that
-//! drop old values. Otherwise, a disk that is full of the store's own data would stay full.
+//! drop old values. Otherwise, a disk that is full of the store's own data would stay full. A tombstone can be larger than the
+//! value that it replaces, so the last quarter of that half is not for deletes. It lets the store reap them.
 
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
+
+use cartwheel_core::internal::Update;
 
 use crate::sync::lock;
 
@@ -22,6 +25,8 @@ const AMPLE_SPAN: Duration = Duration::from_millis(100);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AllowedUpdates {
     Nothing,
+    /// Updates that create no tombstones and no values.
+    Removals,
     /// Updates without values.
     Deletes,
     Everything,
@@ -57,6 +62,11 @@ impl DiskSpace {
         !has_less_than((self.reserve() / 2).saturating_add(bytes), &self.dir)
     }
 
+    /// Whether a running flush or merge must stop. It began with enough space, but another program may have taken that since.
+    pub fn is_exhausted(&self) -> bool {
+        has_less_than(self.reserve() / 4, &self.dir)
+    }
+
     pub fn free_bytes(&self) -> u64 {
         measure(&self.dir).map_or(0, |disk| disk.free)
     }
@@ -79,12 +89,31 @@ impl DiskSpace {
         let Some(DiskUsage { total, free }) = measure(&self.dir) else { return AllowedUpdates::Everything };
         *lock(&self.last_check) = Some((now, free));
         self.disk_bytes.store(total, Ordering::Relaxed);
-        if reserve == 0 || free >= needed {
-            AllowedUpdates::Everything
-        } else if free >= (reserve / 2).saturating_add(pending_bytes) {
-            AllowedUpdates::Deletes
+        AllowedUpdates::with(free.saturating_sub(pending_bytes), reserve)
+    }
+}
+
+impl AllowedUpdates {
+    fn with(spare_bytes: u64, reserve: u64) -> Self {
+        if spare_bytes >= reserve {
+            Self::Everything
+        } else if spare_bytes >= reserve / 8 * 5 {
+            Self::Deletes
+        } else if spare_bytes >= reserve / 2 {
+            Self::Removals
         } else {
-            AllowedUpdates::Nothing
+            Self::Nothing
+        }
+    }
+
+    /// Returns the least that the disk must allow for `update`.
+    pub fn needed_by(update: &Update) -> Self {
+        match update {
+            Update::Drop { .. } | Update::Settle { .. } | Update::Stamp { .. } | Update::Confirm => {
+                Self::Removals
+            }
+            _ if update.value_bytes() == 0 => Self::Deletes,
+            _ => Self::Everything,
         }
     }
 }
@@ -110,6 +139,14 @@ fn measure(path: &Path) -> Option<DiskUsage> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn tombstones_can_be_reaped_after_they_have_taken_their_share_of_the_reserve() {
+        use AllowedUpdates::{Deletes, Everything, Nothing, Removals};
+        let allowed =
+            [800, 799, 500, 499, 400, 399].map(|spare_bytes| AllowedUpdates::with(spare_bytes, 800));
+        assert_eq!(allowed, [Everything, Deletes, Deletes, Removals, Removals, Nothing]);
+    }
 
     #[test]
     fn the_reserve_limits_the_allowed_updates() {

@@ -19,6 +19,7 @@ mod fake_clock;
 mod filled_gets;
 mod flight;
 mod formats;
+mod full_disks;
 mod growing;
 mod health;
 mod http;

@@ -14,49 +14,83 @@ impl DatabaseState {
         self.merge_in_pieces(tree)?;
         let levels = tree.level_bytes();
         let is_done = levels.iter().filter(|bytes| **bytes > 0).count() < 2;
-        if is_done || !self.disk_space.has_free(levels.iter().sum()) {
+        if is_done || !self.disk_space.has_free(tree.bytes()) {
             return Ok(());
         }
         self.run_merge(tree, Merge::Whole { table_bytes: self.limits().table_bytes }).map(drop)
     }
 
-    /// Divides and merges the upper levels until this changes nothing. Each time, the remaining tables are smaller, and so
-    /// are their parts.
+    /// Merges the upper levels into the last one, but may leave one small table.
     pub fn merge_in_pieces(&self, tree: &Tree) -> Result<(), EngineError> {
-        let mut before = u64::MAX;
-        loop {
-            let upper: u64 = tree.level_bytes().iter().rev().skip(1).sum();
-            if upper == 0 || upper >= before {
-                return Ok(());
-            }
-            before = upper;
+        repeat_while_upper_levels_shrink(tree, || {
             self.divide_upper_levels(tree)?;
-            self.merge_with(tree, Merge::Downward { table_bytes: self.limits().table_bytes })?;
+            self.merge_with(tree, Merge::Downward { table_bytes: self.limits().table_bytes })
+        })
+    }
+
+    /// Merges even the last few deletes into the last level. They can hide most of the store, but each of them may cost a merge.
+    pub fn drain_upper_levels(&self, tree: &Tree) -> Result<(), EngineError> {
+        repeat_while_upper_levels_shrink(tree, || {
+            self.divide_with(tree, Tree::prepare_fine_division)?;
+            self.merge_with(
+                tree,
+                Merge::Drain { table_bytes: tree.drain_table_bytes(self.limits().table_bytes) },
+            )
+        })
+    }
+
+    fn divide_upper_levels(&self, tree: &Tree) -> Result<(), EngineError> {
+        // The tables of a single flush are narrow already.
+        if middle_levels(tree).is_empty() && tree.snapshot().runs < 2 {
+            return Ok(());
         }
+        self.divide_with(tree, Tree::prepare_division)
     }
 
     /// Merges everything above the last level into one level with narrow tables, if there is enough free space.
-    fn divide_upper_levels(&self, tree: &Tree) -> Result<(), EngineError> {
-        let levels = tree.level_bytes();
-        let upper = &levels[..levels.len() - 1];
-        let bytes: u64 = upper.iter().sum();
-        let filled: Vec<u8> =
-            (1..).zip(&upper[1..]).filter(|(_, bytes)| **bytes > 0).map(|(level, _)| level).collect();
-        // The tables of a single flush are narrow already.
-        let is_divided = filled.is_empty() && tree.snapshot().runs < 2;
+    fn divide_with(
+        &self,
+        tree: &Tree,
+        prepare: fn(&Tree, u64) -> Result<Merge, EngineError>,
+    ) -> Result<(), EngineError> {
         // Without space for the merge, each attempt would only add the new tables below, and fill the disk with them.
-        if is_divided || !self.disk_space.has_free(bytes.max(self.merge_bytes(tree))) {
+        if !self.disk_space.has_free(tree.upper_bytes().max(self.merge_bytes(tree))) {
             return Ok(());
         }
-        for pair in filled.windows(2) {
+        for pair in middle_levels(tree).windows(2) {
             self.run_merge(tree, Merge::Join { upper: pair[0], lower: pair[1] })?;
         }
-        self.merge_once(tree, tree.prepare_division(bytes)?).map(drop)
+        let bytes = tree.level_bytes().iter().rev().skip(1).sum();
+        self.merge_once(tree, prepare(tree, bytes)?).map(drop)
     }
+}
+
+/// After each `round` of division and merges, the remaining tables are smaller, and so are their parts in the next one.
+fn repeat_while_upper_levels_shrink(
+    tree: &Tree,
+    round: impl Fn() -> Result<(), EngineError>,
+) -> Result<(), EngineError> {
+    let mut before = u64::MAX;
+    loop {
+        let upper: u64 = tree.level_bytes().iter().rev().skip(1).sum();
+        if upper == 0 || upper >= before {
+            return Ok(());
+        }
+        before = upper;
+        round()?;
+    }
+}
+
+/// Returns the levels with tables, except for the first and the last level.
+fn middle_levels(tree: &Tree) -> Vec<u8> {
+    let levels = tree.level_bytes();
+    let middle = (1..).zip(&levels[1..levels.len() - 1]);
+    middle.filter(|(_, bytes)| **bytes > 0).map(|(level, _)| level).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use crate::database::lsm::{Merge, Table};
     use crate::database::{Batch, Keyspace};
     use crate::testing::{memory_directory, new_database};
 
@@ -86,6 +120,36 @@ mod tests {
         for n in 0..KEYS {
             let found = db.get(Keyspace::Records, &mix(n)).expect("readable").expect("found");
             assert_eq!(*found, value(n, if n % 4 < 3 { 10 } else { 512 }));
+        }
+    }
+
+    #[test]
+    fn a_few_deletes_free_their_values_without_a_merge_of_all_tables() {
+        const TABLE_BYTES: u64 = 1 << 13;
+        for (keys, value_bytes) in [(200, TABLE_BYTES), (20, 30 * TABLE_BYTES)] {
+            let (_dir, db) = new_database(memory_directory());
+            let mix = |n: u64| n.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes();
+            let value =
+                |n: u64| -> Vec<u8> { (n << 20..(n << 20) + value_bytes / 8).flat_map(mix).collect() };
+            let mut batch = Batch::default();
+            (0..keys).for_each(|n| batch.insert(Keyspace::Records, &mix(n)[..], value(n)));
+            db.write(batch).expect("written");
+            db.flush();
+            let tree = &db.shared.trees[Keyspace::Records as usize];
+            db.shared.run_merge(tree, Merge::Whole { table_bytes: TABLE_BYTES }).expect("merged");
+            db.set_memory_max(TABLE_BYTES);
+            let mut batch = Batch::default();
+            (0..keys).step_by(2).for_each(|n| batch.remove(Keyspace::Records, &mix(n)[..]));
+            db.write(batch).expect("written");
+            db.flush();
+
+            db.shared.drain_upper_levels(tree).expect("merged");
+            let values: u64 = tree.tables().iter().map(Table::value_count).sum();
+            assert!(values <= keys / 2 + keys / 20, "{values} of {keys} values are left");
+            for n in 0..keys {
+                let found = db.get(Keyspace::Records, &mix(n)).expect("readable");
+                assert_eq!(found.map(|found| found.to_vec()), (n % 2 == 1).then(|| value(n)));
+            }
         }
     }
 }

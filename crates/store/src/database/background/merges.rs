@@ -5,15 +5,22 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::{Limits, RETRY_PAUSE, State};
-use crate::database::compaction::Schedule;
+use crate::database::compaction::{Room, Schedule};
 use crate::database::lsm::{Merge, Tree};
 use crate::database::{DatabaseState, EngineError};
 use crate::sync::lock;
 
 /// The thread that merges looks this often whether a compaction is due.
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
+/// The disk counts as full for this time after a refused update.
+const REFUSAL_SPAN: Duration = Duration::from_mins(1);
 
 impl DatabaseState {
+    fn room(&self) -> Room {
+        let last_reclaim = lock(&self.tasks.state).last_reclaim;
+        if last_reclaim.is_some_and(|at| at.elapsed() < REFUSAL_SPAN) { Room::Lacking } else { Room::Enough }
+    }
+
     /// Waits for work, and returns whether it includes a compaction. `None`: the database is closed.
     fn await_merges(&self, schedule: &mut Schedule) -> Option<bool> {
         loop {
@@ -21,6 +28,7 @@ impl DatabaseState {
                 Instant::now(),
                 self.removals.freed_bytes.load(Ordering::Relaxed),
                 self.store_bytes(),
+                self.room(),
             ) {
                 *schedule = Schedule::default();
                 self.request_compaction();
@@ -73,6 +81,8 @@ impl DatabaseState {
             false => Ok(()),
         };
         match done {
+            // The log of removals is pruned when merges have freed enough space.
+            Err(EngineError::NoRoom) if !compacts => Ok(()),
             Err(error) if !error.is_damage() => {
                 tracing::warn!(%error, "the space of deleted values cannot be freed now");
                 Ok(())
@@ -140,6 +150,9 @@ impl DatabaseState {
     pub(super) fn update_merge_bytes(&self) {
         let largest = self.trees.iter().map(|tree| self.merge_bytes(tree)).max();
         self.tasks.merge_bytes.store(largest.unwrap_or(0), Ordering::Relaxed);
+        let table_bytes = self.limits().table_bytes;
+        let largest = self.trees.iter().map(|tree| tree.level_merge_bytes(table_bytes)).max();
+        self.tasks.level_merge_bytes.store(largest.unwrap_or(0), Ordering::Relaxed);
     }
 
     pub fn merge_bytes(&self, tree: &Tree) -> u64 {

@@ -282,7 +282,7 @@ fn a_table_that_overlaps_too_many_others_is_never_merged() {
         let (_dir, tree) = new_tree();
         (0..count).for_each(|key| add(&tree, [key.to_be_bytes()], 1, Some(b"")));
         move_down(&tree, 6);
-        let table_bytes = tree.bytes() / count;
+        let table_bytes = tree.level_bytes()[6] / count;
         add(&tree, (0..count).map(u64::to_be_bytes), 2, None);
         move_down(&tree, 5);
         tree.merge(Merge::Downward { table_bytes }).expect("merged");
@@ -291,12 +291,29 @@ fn a_table_that_overlaps_too_many_others_is_never_merged() {
 }
 
 #[test]
+fn only_a_drain_merges_the_last_table_above_the_last_level() {
+    let (_dir, tree) = new_tree();
+    add(&tree, [[1], [2]], 1, BLOCK);
+    move_down(&tree, 6);
+    add(&tree, [[1]], 2, None);
+    move_down(&tree, 5);
+    let table_bytes = 1 << 20;
+    assert!(tree.merge(Merge::Downward { table_bytes }).expect("no error").is_none());
+    tree.merge(Merge::Drain { table_bytes }).expect("merged");
+    assert_eq!(tree.upper_bytes(), 0);
+    assert!(tree.merge(Merge::Drain { table_bytes }).expect("no error").is_none());
+    assert_eq!(summary(tables(&tree.inner)[0].iter()), [(2, 1, true)]);
+}
+
+#[test]
 fn a_level_is_divided_only_together_with_invented_deletes() {
     let (_dir, tree) = new_tree();
     add(&tree, [[0, 0], [255, 0]], 1, BLOCK);
     move_down(&tree, 6);
     add(&tree, (0..=255).map(|first| [first, 0]), 2, BLOCK);
-    move_down(&tree, 5);
+    move_down(&tree, 4);
+    // The parts are compressed, so their size must follow from that of compressed tables.
+    tree.merge(Merge::Join { upper: 4, lower: 5 }).expect("merged");
     let bytes = tree.level_bytes()[5];
     assert!(tree.merge(Merge::Division { bytes }).expect("no error").is_none());
     tree.merge(tree.prepare_division(bytes).expect("written")).expect("merged");
