@@ -458,10 +458,7 @@ impl Puts {
         if !put.slots.are_settled() {
             return;
         }
-        if !put.callers.is_empty()
-            && (put.slots.have_all_replied() || put.request.unreachable_quorum(cx).is_some())
-            && !put.awaits_vote(cx)
-        {
+        if !put.callers.is_empty() && put.slots.have_all_replied() && !put.awaits_vote(cx) {
             put.report_unmet_quorum(cx);
         }
         if put.callers.is_empty() {

@@ -22,6 +22,7 @@ mod retained_tombstones;
 mod schedules;
 mod script;
 mod siblings;
+mod slow_peers;
 mod starts;
 mod types;
 

@@ -1,0 +1,79 @@
+//! Tests that a node waits for peers that are slow, and not for those that it cannot reach.
+
+use std::time::Duration;
+
+use cartwheel_core::id::CallId;
+use cartwheel_core::internal::{LinkMessage, Message};
+use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::version::Context;
+use cartwheel_core::{ClientError, Quorum, QuorumKind, WriteOptions};
+
+use crate::LONG;
+use crate::lab::TestCluster;
+
+#[test]
+fn a_node_that_reaches_no_quorum_refuses_a_put_at_once_and_stores_nothing() {
+    let mut cluster = TestCluster::new(3);
+    cluster.cut.insert(1);
+    cluster.put(1, "milk", Context::EMPTY);
+    cluster.advance(2 * LONG);
+
+    let put = cluster.put(1, "eggs", Context::EMPTY);
+    let result = cluster.reply(put);
+    assert!(
+        matches!(result, Some(Err(ClientError::QuorumUnmet { quorum: QuorumKind::W, .. }))),
+        "{result:?}"
+    );
+    assert_eq!(cluster.disk(1).0, ["milk"]);
+
+    let alone = cluster.put_with(1, "tea", WriteOptions { w: Quorum::One, ..WriteOptions::default() });
+    assert!(matches!(cluster.reply(alone), Some(Ok(_))));
+
+    cluster.cut.clear();
+    cluster.advance(LONG);
+    let put = cluster.put(1, "eggs", Context::EMPTY);
+    assert!(matches!(cluster.reply(put), Some(Ok(_))));
+}
+
+/// Begins a put, and reports for half a minute that its writes are on their way.
+fn put_slowly(cluster: &mut TestCluster) -> CallId {
+    cluster.is_delayed = |_, _, message| matches!(message, Message::Replica(ReplicaMessage::Write { .. }));
+    let put = cluster.put(1, "milk", Context::EMPTY);
+    let Some((_, _, Message::Replica(ReplicaMessage::Write { op, .. }))) = cluster.delayed.first().cloned()
+    else {
+        panic!("the put has sent no write");
+    };
+    for _ in 0..300 {
+        cluster.advance(Duration::from_millis(100));
+        for peer in [2, 3] {
+            cluster.deliver(peer, 1, Message::Link(LinkMessage::InTransit { ops: vec![op] }));
+        }
+    }
+    put
+}
+
+#[test]
+fn a_put_waits_as_long_as_its_value_is_moving() {
+    let mut cluster = TestCluster::new(3);
+    let put = put_slowly(&mut cluster);
+    assert_eq!(cluster.reply(put), None);
+    assert_eq!(cluster.status(1).suspected(), []);
+    cluster.end_delays();
+    assert_eq!(cluster.values(put), ["milk"]);
+}
+
+#[test]
+fn a_put_times_out_when_its_value_has_stopped_moving() {
+    let mut cluster = TestCluster::new(3);
+    let put = put_slowly(&mut cluster);
+    cluster.advance(LONG);
+    assert!(matches!(cluster.reply(put), Some(Err(ClientError::Timeout { .. }))));
+}
+
+#[test]
+fn a_timeout_that_the_client_has_set_is_not_extended() {
+    let mut cluster = TestCluster::new(3);
+    cluster.timeout = Some(LONG);
+    let put = put_slowly(&mut cluster);
+    assert!(matches!(cluster.reply(put), Some(Err(ClientError::Timeout { .. }))));
+}
