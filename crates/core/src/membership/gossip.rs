@@ -82,6 +82,9 @@ pub(crate) struct Gossip {
     peers_to_greet: BTreeSet<NodeId>,
     /// The time of the start, or of the last call that has kept this node from founding a cluster.
     quiet_since: Instant,
+    /// The peers whose states this node has answered with its own since `answered_since`.
+    answered: BTreeSet<NodeId>,
+    answered_since: Instant,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -428,10 +431,20 @@ impl Gossip {
         // A node that takes part answers one that still waits. Two waiting nodes must not answer each other, because
         // they would never stop.
         let is_news = (differs || is_lost) && *cx.env.cluster != *theirs && !keeps_own_on_tie;
-        if is_news || (!ready && self.is_ready()) {
+        if (is_news && (is_lost || self.may_answer_state(cx, from))) || (!ready && self.is_ready()) {
             self.send_state(cx, from);
         }
         self.take_part_if_ready(cx, ready);
+    }
+
+    /// Allows one answer to each peer in each interval. While the state changes faster than a round trip, every answer is out of date
+    /// when it arrives and would be answered in turn, so the exchanges would pile up until the link is full.
+    fn may_answer_state(&mut self, cx: &Cx, from: NodeId) -> bool {
+        if cx.time().since(self.answered_since) >= cx.env.config.gossip_interval {
+            self.answered_since = cx.time();
+            self.answered.clear();
+        }
+        self.answered.insert(from)
     }
 
     pub fn on_timer(&mut self, cx: &mut Cx, work: WorkInProgress) {

@@ -1,12 +1,14 @@
 //! Tests that a node waits for peers that are slow, and not for those that it cannot reach.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel_core::id::CallId;
+use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::internal::{LinkMessage, Message};
-use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::membership::{Change, Share};
+use cartwheel_core::message::{MembershipMessage, ReplicaMessage};
 use cartwheel_core::version::Context;
-use cartwheel_core::{ClientError, Quorum, QuorumKind, WriteOptions};
+use cartwheel_core::{AdminOp, ClientError, Quorum, QuorumKind, WriteOptions};
 
 use crate::LONG;
 use crate::lab::TestCluster;
@@ -76,4 +78,21 @@ fn a_timeout_that_the_client_has_set_is_not_extended() {
     cluster.timeout = Some(LONG);
     let put = put_slowly(&mut cluster);
     assert!(matches!(cluster.reply(put), Some(Err(ClientError::Timeout { .. }))));
+}
+
+#[test]
+fn states_that_are_out_of_date_on_arrival_get_one_answer() {
+    let mut cluster = TestCluster::new(3);
+    let old = Arc::new(cluster.status(2).cluster().clone());
+    cluster.start_new_node(4);
+    cluster.advance(LONG);
+    cluster.administer(1, AdminOp::Stage { node: NodeId(4), change: Change::Join(Share::default()) });
+    cluster.advance(LONG);
+
+    cluster.is_delayed = |from, to, _| (from, to) == (1, 2);
+    for _ in 0..10 {
+        let state = MembershipMessage::State { cluster: Arc::clone(&old), ready: true };
+        cluster.deliver(2, 1, Message::Membership(state));
+    }
+    assert_eq!(cluster.delayed.len(), 1);
 }
