@@ -24,7 +24,9 @@ use cartwheel_wire::{BASES_BYTES_MAX, DecodeError};
 pub use self::frame::FrameError;
 pub use self::lane::{Priority, kind_of};
 pub use self::receiver::{Received, Receiver};
-pub use self::sender::{BACKOFF_MAX, BACKOFF_MIN, CONNECT_TIMEOUT, DropCause, Event, MessageId, Sender};
+pub use self::sender::{
+    BACKOFF_MAX, BACKOFF_MIN, CONNECT_TIMEOUT, DropCause, Event, HANDSHAKE_TIMEOUT, MessageId, Sender,
+};
 
 /// The versions of the protocol that this release speaks. The handshake chooses one for each connection.
 pub const VERSIONS: RangeInclusive<u32> = 1..=CHUNKS_VERSION;

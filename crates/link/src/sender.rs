@@ -25,6 +25,8 @@ pub const BACKOFF_MIN: Duration = Duration::from_millis(50);
 pub const BACKOFF_MAX: Duration = Duration::from_secs(2);
 /// The time that the peer's machine has to accept a connection.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time that both sides have for the handshake. With TLS, it takes three round trips.
+pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// A peer may be silent for four times the longest recent round trip, within these limits.
 const SILENCE_MIN: Duration = Duration::from_secs(2);
 const SILENCE_MAX: Duration = Duration::from_secs(8);
@@ -310,8 +312,8 @@ impl Sender {
         }
     }
 
-    /// Returns how long the peer may take to acknowledge, or to complete a handshake.
-    pub fn silence_max(&self, now: Instant) -> Duration {
+    /// Returns how long the peer may take to acknowledge.
+    fn silence_max(&self, now: Instant) -> Duration {
         self.recent_round_trip(now).saturating_mul(4).clamp(SILENCE_MIN, SILENCE_MAX)
     }
 }

@@ -254,7 +254,7 @@ impl Server {
             }
             PeerInput::Clock(reading) => self.input(Input::Clock(reading)),
             PeerInput::Contested { node } => {
-                self.peers.send(node, Message::Liveness(LivenessMessage::Ping), Priority::Foreground)
+                self.peers.send(node, Message::Liveness(LivenessMessage::Ping), Priority::Foreground);
             }
         }
     }

@@ -4,7 +4,7 @@ use std::io;
 use std::pin::pin;
 use std::time::Duration;
 
-use cartwheel_link::CONNECT_TIMEOUT;
+use cartwheel_link::{CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -79,7 +79,7 @@ async fn connect_to(
         let version = credentials.call(&peer.name, intent, &mut reader, &mut writer).await?;
         Ok(((reader, writer), version))
     };
-    timeout(peer.handshake_timeout(), handshake).await.map_err(|_| timeout_error("the handshake"))?
+    timeout(HANDSHAKE_TIMEOUT, handshake).await.map_err(|_| timeout_error("the handshake"))?
 }
 
 pub(super) async fn with_timeout<T>(

@@ -2,14 +2,13 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use cartwheel_core::ClockReading;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::Message;
 use cartwheel_core::membership::Callee;
-use cartwheel_link::{Priority, Received, Receiver};
+use cartwheel_link::{HANDSHAKE_TIMEOUT, Priority, Received, Receiver};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
@@ -27,7 +26,6 @@ use crate::peers::roster::{Roster, UNKNOWN_CALLERS_MAX};
 use crate::runtime::Clock;
 use crate::tls::Stream;
 
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Each peer needs one connection.
 const PEER_CONNECTIONS_MAX: u32 = 1024;
 /// The maximum number of peer connections whose handshake is not complete. When the limit is reached, the oldest of

@@ -163,10 +163,6 @@ impl Peer {
         self.has_work.notify_one();
     }
 
-    pub(super) fn handshake_timeout(&self) -> Duration {
-        self.with_sender(|sender| sender.silence_max(self.now()))
-    }
-
     pub fn address(&self) -> Endpoint {
         lock(&self.address).clone()
     }

@@ -46,14 +46,12 @@ impl PlacementOracle {
             return;
         }
         let homes = cluster.ring.next_homes().unwrap_or(cluster.ring.homes());
-        if version.epoch == RingEpoch::FIRST {
+        // Nodes that start with a saved ring report no change before they copy data for the next one.
+        if version.epoch.0 <= RingEpoch::FIRST.0 + 1 {
             self.first_imbalance = imbalance(&cluster.ring.homes_of_all(snapshot.n));
         }
         let (is_copying, imbalance) = (cluster.ring.phase() == Some(Phase::Copying), imbalance(homes));
-        // A cancel returns to homes that were chosen for earlier shares, or that the scenario has defined.
-        if is_copying {
-            self.layouts.insert(cluster.ring.homes().to_vec());
-        }
+        // A cancel returns to homes that were chosen for earlier shares.
         let is_new = self.layouts.insert(homes.to_vec());
         let is_uneven = (is_new || is_copying)
             && imbalance > self.first_imbalance.max(IMBALANCE_MAX)

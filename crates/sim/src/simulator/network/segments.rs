@@ -53,13 +53,15 @@ impl Network {
         let slowness = faults.iter().map(|fault| fault.slowness()).max().unwrap_or(1);
         let latency_ns = latency_ns.saturating_mul(slowness)
             + faults.iter().map(|fault| fault.lateness(draw)).sum::<u64>();
-        if !faults.is_empty() {
-            let until_ns = self.delayed_until_ns.entry(ends).or_default();
-            *until_ns = (*until_ns).max(now_ns + latency_ns);
-        }
+        let is_faulty = !faults.is_empty();
         let late_by = if is_late { self.spec.reordering_delay.sample(&mut draws) } else { 0 }
             + u64::from(is_lost) * RETRANSMISSION_NS;
         self.delayed += u64::from(late_by > 0);
+        // A late segment holds up all that follow it.
+        if is_faulty || late_by > self.outages.late_ns {
+            let until_ns = self.delayed_until_ns.entry(ends).or_default();
+            *until_ns = (*until_ns).max(now_ns + latency_ns + late_by);
+        }
         let mut segment =
             Segment { queued_ns: 0, transmission_ns: 0, latency_ns: latency_ns + late_by, is_reset };
         if self.spec.bandwidth_kib > 0 {

@@ -242,7 +242,7 @@ impl Simulator<'_> {
                 self.tell_link_of_suspicion((node, NodeIndex::from_id(*suspect)), true);
             }
             CoreEvent::Alive { node: peer } => {
-                self.tell_link_of_suspicion((node, NodeIndex::from_id(*peer)), false)
+                self.tell_link_of_suspicion((node, NodeIndex::from_id(*peer)), false);
             }
             CoreEvent::MemberChanged { .. } => {
                 self.inform(|oracle, snapshot| oracle.on_members_changed(snapshot, node));

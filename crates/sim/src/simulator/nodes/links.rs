@@ -8,8 +8,8 @@ use bytes::BytesMut;
 use cartwheel_core::internal::Message;
 use cartwheel_core::time::Instant;
 use cartwheel_link::{
-    AMENDMENTS_VERSION, CHUNKS_VERSION, CONNECT_TIMEOUT, DropCause, Event as LinkEvent, Limits, LinkError,
-    MessageId, Priority, Receiver, Sender,
+    AMENDMENTS_VERSION, CHUNKS_VERSION, CONNECT_TIMEOUT, DropCause, Event as LinkEvent, HANDSHAKE_TIMEOUT,
+    Limits, LinkError, MessageId, Priority, Receiver, Sender,
 };
 
 use self::pipe::Pipe;
@@ -108,7 +108,7 @@ impl Simulator<'_> {
         let priority = Priority::of(&message, |op| status.purpose_of(op));
         let mut recorded = None;
         self.record(|recorder, snapshot| {
-            recorded = recorder.record_queued(snapshot, ends, (traffic, &message))
+            recorded = recorder.record_queued(snapshot, ends, (traffic, &message));
         });
         if !self.network.admit_to_link(ends, &message) {
             return self.record(|recorder, _| recorder.record_end_of_link(recorded, ends, None));
@@ -260,7 +260,7 @@ impl Simulator<'_> {
             link.attempt = Some(match delays {
                 [Some(there), Some(back)] => {
                     let answered_ns = (now_ns + 2 * (there + back)).max(self.nodes[to].paused_until_ns);
-                    let limit_ns = (Instant(now_ns) + link.sender.silence_max(Instant(now_ns))).0;
+                    let limit_ns = (Instant(now_ns) + HANDSHAKE_TIMEOUT).0;
                     (answered_ns.min(limit_ns), answered_ns <= limit_ns)
                 }
                 _ => ((Instant(now_ns) + CONNECT_TIMEOUT).0, false),
