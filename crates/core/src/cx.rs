@@ -610,6 +610,10 @@ impl Cx<'_> {
 
     fn suspect(&mut self, node: NodeId) {
         self.event(Event::Suspected { node });
+        self.begin_probing();
+    }
+
+    pub fn begin_probing(&mut self) {
         if !core::mem::replace(&mut self.env.liveness.is_probing, true) {
             self.arm(self.time() + self.env.config.probe_interval, Timer::Probe);
         }

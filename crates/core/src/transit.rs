@@ -23,6 +23,8 @@ pub enum LinkMessage {
     },
     /// The longest recent round trip to the peer. Zero stands for any time that is short beside the timeouts.
     RoundTrip(Duration),
+    /// An attempt to connect to the peer has failed, or has succeeded after such a failure.
+    Connected(bool),
 }
 
 impl Cx<'_> {
@@ -47,10 +49,23 @@ impl Cx<'_> {
         self.env.liveness.round_trip(node).saturating_mul(2).min(self.env.config.request_timeout / 2)
     }
 
-    /// Returns whether `node` has left the cluster, or has ignored pings and has been silent for as long as a request waits. A
-    /// suspicion is not enough, because a distant node is suspected between its messages.
+    /// Returns whether `node` has left the cluster, or has been out of reach for as long as a request waits: it has ignored pings and
+    /// been silent, or the link could not connect to it. A suspicion is not enough, because a distant node is suspected between its
+    /// messages.
     pub fn is_unreachable(&self, node: NodeId) -> bool {
-        (self.env.liveness.ignores_pings(node) && self.silence_of(node) >= self.env.config.request_timeout)
+        let liveness = &self.env.liveness;
+        let has_lasted = |since: Instant| self.time().since(since) >= self.env.config.request_timeout;
+        (liveness.ignores_pings(node) && has_lasted(liveness.last_heard(node)))
+            || liveness.unconnected_since(node).is_some_and(has_lasted)
             || self.env.cluster.is_gone(node)
+    }
+
+    /// Records whether the link to `node` could connect. A link tries only when it has a message, so the node is pinged meanwhile.
+    pub fn on_connected(&mut self, node: NodeId, is_connected: bool) {
+        let since = (!is_connected).then(|| self.time());
+        self.env.liveness.set_unconnected_since(node, since);
+        if !is_connected {
+            self.begin_probing();
+        }
     }
 }

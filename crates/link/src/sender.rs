@@ -97,6 +97,8 @@ pub struct Sender {
     backoff: Duration,
     /// Whether the peer has shown that it lives, so that the next failure needs no pause.
     has_returned: bool,
+    /// Whether the last attempt to connect has failed.
+    has_failed: bool,
     /// The longest recent round trip, and the time of its measurement.
     peak: (Duration, Instant),
     reported_round_trip: Duration,
@@ -118,6 +120,7 @@ impl Sender {
             connection: Connection::Closed { retry_at: Instant::default() },
             backoff: BACKOFF_MIN,
             has_returned: false,
+            has_failed: false,
             peak: Default::default(),
             reported_round_trip: Duration::ZERO,
             background_reads: VecDeque::new(),
@@ -187,6 +190,13 @@ impl Sender {
         let stream = Box::new(Stream::new(version, &self.queue.limits));
         self.connection = Connection::Open { stream, heard_at: now };
         self.backoff = BACKOFF_MIN;
+        self.set_failed(false);
+    }
+
+    fn set_failed(&mut self, has_failed: bool) {
+        if std::mem::replace(&mut self.has_failed, has_failed) != has_failed {
+            self.queue.events.push_back(Event::Report(LinkMessage::Connected(!has_failed)));
+        }
     }
 
     /// Records that an attempt has failed, or that the connection has ended. `random` is any random number, so that nodes do not retry in
@@ -197,6 +207,7 @@ impl Sender {
         } else {
             // When the peer can be reached again, no request will wait for these messages any more.
             self.queue.clear();
+            self.set_failed(true);
         }
         let half = self.backoff / 2;
         let pause = half + Duration::from_nanos(random % half.as_nanos() as u64);

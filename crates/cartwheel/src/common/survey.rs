@@ -36,7 +36,10 @@ pub async fn survey(client: &Client) -> Result<Survey, String> {
         let own_cluster = (cluster.cluster.clone(), cluster.identity.clone());
         requests.spawn(async move {
             let report = match other_node {
-                Some(Ok(client)) => status_within(&client, own_cluster).await,
+                Some(Ok(mut client)) => {
+                    client.response_timeout = STATUS_TIMEOUT;
+                    status_within(&client, own_cluster).await
+                }
                 _ => Err("it has not announced a usable HTTP address".to_owned()),
             };
             // For example, 127.0.0.1 leads to another node on every machine.

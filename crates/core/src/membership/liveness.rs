@@ -31,6 +31,8 @@ struct Peer {
     last_heard: Instant,
     /// The longest recent round trip that the link has reported.
     round_trip: Duration,
+    /// The time since which the link has been unable to connect. The peer's own connection may still work.
+    unconnected_since: Option<Instant>,
     is_suspected: bool,
     /// The number of times that the peer was pinged since it is suspected.
     pings: u32,
@@ -92,6 +94,16 @@ impl Liveness {
         }
     }
 
+    pub fn unconnected_since(&self, node: NodeId) -> Option<Instant> {
+        self.peers.get(node)?.unconnected_since
+    }
+
+    pub fn set_unconnected_since(&mut self, node: NodeId, since: Option<Instant>) {
+        if let Some(peer) = self.peers.get_mut(node) {
+            peer.unconnected_since = since;
+        }
+    }
+
     /// Records that `node` has not answered a request during `wait`, and returns whether the node has become suspected now. The
     /// request does not count if a message from the node has arrived meanwhile. No silence shorter than `patience` is suspicious.
     pub fn missed(
@@ -121,15 +133,17 @@ impl Liveness {
     }
 }
 
-/// Pings every suspected peer, and repeats this as long as there are any.
+/// Pings every peer that is suspected or has no connection, and repeats this as long as there are any.
 pub(crate) fn on_probe_timer(cx: &mut Cx) {
-    let suspected: Vec<NodeId> = cx.env.liveness.suspected().collect();
-    cx.env.liveness.is_probing = !suspected.is_empty();
+    let peers = cx.env.liveness.peers.entries().iter();
+    let doubtful = peers.filter(|(_, peer)| peer.is_suspected || peer.unconnected_since.is_some());
+    let doubtful: Vec<NodeId> = doubtful.map(|(node, _)| *node).collect();
+    cx.env.liveness.is_probing = !doubtful.is_empty();
     if cx.env.liveness.is_probing {
         cx.arm(cx.time() + cx.env.config.probe_interval, Timer::Probe);
     }
-    for node in suspected {
-        if let Some(peer) = cx.env.liveness.peers.get_mut(node) {
+    for node in doubtful {
+        if let Some(peer) = cx.env.liveness.peers.get_mut(node).filter(|peer| peer.is_suspected) {
             peer.pings = peer.pings.saturating_add(1);
         }
         cx.send(node, Message::Liveness(LivenessMessage::Ping));

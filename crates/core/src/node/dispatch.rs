@@ -288,12 +288,13 @@ impl Machines {
         if is_gone && !matches!(message, Message::Membership(_)) {
             return;
         }
-        // A round trip is history, and no sign of life.
-        if !matches!(message, Message::Link(LinkMessage::RoundTrip(_))) {
+        // These reports do not come from the peer, so they are no sign of life.
+        if !matches!(message, Message::Link(LinkMessage::RoundTrip(_) | LinkMessage::Connected(_))) {
             cx.end_suspicion(from);
         }
         match message {
             Message::Link(LinkMessage::RoundTrip(time)) => cx.env.liveness.set_round_trip(from, time),
+            Message::Link(LinkMessage::Connected(is_connected)) => cx.on_connected(from, is_connected),
             Message::Link(LinkMessage::InTransit { ops }) => {
                 ops.into_iter().for_each(|op| self.on_in_transit(cx, from, op));
             }

@@ -37,6 +37,24 @@ fn a_node_that_reaches_no_quorum_refuses_a_put_at_once_and_stores_nothing() {
     assert!(matches!(cluster.reply(put), Some(Ok(_))));
 }
 
+#[test]
+fn a_node_that_hears_its_peers_but_cannot_connect_to_them_refuses_a_put_at_once() {
+    let mut cluster = TestCluster::new(3);
+    let report = |cluster: &mut TestCluster, is_connected| {
+        for peer in [2, 3] {
+            cluster.deliver(peer, 1, Message::Link(LinkMessage::Connected(is_connected)));
+        }
+    };
+    report(&mut cluster, false);
+    cluster.advance(LONG);
+    let put = cluster.put(1, "milk", Context::EMPTY);
+    assert!(matches!(cluster.reply(put), Some(Err(ClientError::QuorumUnmet { .. }))));
+
+    report(&mut cluster, true);
+    let put = cluster.put(1, "eggs", Context::EMPTY);
+    assert_eq!(cluster.values(put), ["eggs"]);
+}
+
 /// Begins a put, and reports for half a minute that its writes are on their way.
 fn put_slowly(cluster: &mut TestCluster) -> CallId {
     cluster.is_delayed = |_, _, message| matches!(message, Message::Replica(ReplicaMessage::Write { .. }));

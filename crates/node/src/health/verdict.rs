@@ -152,11 +152,13 @@ fn disk_full(disk: &DiskFacts, store_failures: u64) -> Outcome {
         return Outcome::Failed("the disk is full, or its quota is used up".to_owned());
     }
     let Some(space) = disk.space else { return NO_SIZE };
-    // At the limit, merges free some space for a moment many times a second, so one measurement can miss the shortage.
-    if space.left_for_writes() == 0 || (store_failures > 0 && space.is_nearly_full()) {
-        let free = mebibytes(space.free_bytes);
+    let free = mebibytes(space.free_bytes);
+    if space.left_for_writes() == 0 {
         let needed = mebibytes(space.needed_bytes);
         Outcome::Failed(format!("the disk is full, so writes are refused: {free} are free, {needed} needed"))
+    } else if store_failures > 0 && space.is_nearly_full() {
+        // At the limit, merges free some space for a moment many times a second, so one measurement can miss the shortage.
+        Outcome::Failed(format!("the disk is full, so writes are refused: only {free} are free"))
     } else {
         Outcome::Passed
     }
@@ -222,7 +224,10 @@ fn difference(peer: &str, clock: ClockReport) -> String {
 
 fn catching_up(node: &NodeFacts) -> Outcome {
     if node.partitions_recovering > 0 {
-        Outcome::Failed(format!("it has lost data; partitions to recover: {}", node.partitions_recovering))
+        Outcome::Failed(format!(
+            "it lacks data that it should have; partitions to recover: {}",
+            node.partitions_recovering
+        ))
     } else if node.fetches > 0 {
         Outcome::Failed(format!("it fetches data from other homes; comparisons left: {}", node.fetches))
     } else {

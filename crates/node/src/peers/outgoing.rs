@@ -222,9 +222,19 @@ impl Peer {
 
     /// A report is dropped if the core is far behind. Waiting for it would stop the link, and the next report follows soon.
     fn pass_reports(&self, peer_inputs: &mpsc::Sender<PeerInput>) {
-        for message in lock(&self.link).reports.drain(..) {
-            _ = peer_inputs.try_send(PeerInput::on_behalf_of(NodeId::from_name(&self.name), message));
+        self.take_reports().for_each(|report| drop(peer_inputs.try_send(report)));
+    }
+
+    /// The result of an attempt to connect is reported only once, so it must not be dropped.
+    async fn report_attempt(&self, peer_inputs: &mpsc::Sender<PeerInput>) {
+        for report in self.take_reports() {
+            drop(peer_inputs.send(report).await);
         }
+    }
+
+    fn take_reports(&self) -> impl Iterator<Item = PeerInput> {
+        let reports = std::mem::take(&mut lock(&self.link).reports);
+        reports.into_iter().map(|message| PeerInput::on_behalf_of(NodeId::from_name(&self.name), message))
     }
 }
 
@@ -245,6 +255,7 @@ pub(crate) async fn run(
                 peer.has_failed.store(false, Ordering::Relaxed);
                 last_failure.clear();
                 peer.with_sender(|sender| sender.on_connected(peer.now(), version));
+                peer.report_attempt(&peer_inputs).await;
                 // A peer that has come back may have another clock.
                 peer.doubt_clock();
                 use_connection(&peer, connection, &peer_inputs).await
@@ -253,6 +264,7 @@ pub(crate) async fn run(
         };
         peer.with_sender(|sender| sender.on_failed(peer.now(), u64::from_le_bytes(runtime::random())));
         peer.has_failed.store(true, Ordering::Relaxed);
+        peer.report_attempt(&peer_inputs).await;
         if let HandshakeError::OwnNameInUse { occupied, .. } = reason {
             let message = Message::Membership(MembershipMessage::Occupied(occupied));
             drop(peer_inputs.send(PeerInput::on_behalf_of(NodeId::from_name(&peer.name), message)).await);

@@ -70,6 +70,7 @@ impl From<&LinkMessage> for proto::Link {
                 proto::link::Body::InTransit(proto::InTransit { ops: ops.iter().map(|op| op.0).collect() })
             }
             LinkMessage::RoundTrip(time) => proto::link::Body::RoundTripNs(to_nanos(*time)),
+            LinkMessage::Connected(is_connected) => proto::link::Body::Connected(*is_connected),
         };
         Self { body: Some(body) }
     }
@@ -84,6 +85,7 @@ impl TryFrom<proto::Link> for LinkMessage {
                 Self::InTransit { ops: ops.into_iter().map(OpId).collect() }
             }
             proto::link::Body::RoundTripNs(nanos) => Self::RoundTrip(Duration::from_nanos(nanos)),
+            proto::link::Body::Connected(is_connected) => Self::Connected(is_connected),
         })
     }
 }

@@ -455,6 +455,7 @@ fn message(g: &mut Gen) -> Message {
     match below(g, 14) {
         13 if any(g) => Message::Lease(LeaseMessage::Ask { op: OpId(any(g)) }),
         13 if any(g) => Message::Link(LinkMessage::InTransit { ops: vec![OpId(any(g)), OpId(any(g))] }),
+        13 if any(g) => Message::Link(LinkMessage::Connected(any(g))),
         13 if any(g) => Message::Link(LinkMessage::RoundTrip(Duration::from_nanos(any(g)))),
         13 => Message::Lease(LeaseMessage::Grant { op: OpId(any(g)) }),
         12 => Message::Coverage(listing(g)),

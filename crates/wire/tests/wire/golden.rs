@@ -503,4 +503,5 @@ fn leases() {
     assert_message(Message::Lease(LeaseMessage::Grant { op }), "4a0b0905000000000000001a00");
     assert_message(Message::Link(LinkMessage::InTransit { ops: vec![op] }), "520c0a0a0a080500000000000000");
     assert_message(Message::Link(LinkMessage::RoundTrip(Duration::from_nanos(7))), "52021007");
+    assert_message(Message::Link(LinkMessage::Connected(false)), "52021800");
 }

@@ -124,9 +124,11 @@ fn waits_for(survey: &Survey, nodes: &[NodeTransfers]) -> Vec<String> {
         let (name, node) = (&member.name, nodes.iter().find(|node| node.node == member.name)?);
         // A member that this command cannot reach may still be running, which the other members then know.
         let is_missing = node.silent.is_some() && !["alive", "self"].contains(&member.seen.as_str());
+        let way_out = if ring.phase == "copying" { ", or `cancel` the change" } else { "" };
         Some(if is_missing {
-            let way_out = if ring.phase == "copying" { ", or `cancel` the change" } else { "" };
             format!("{name} does not answer: start it, or `remove` it if it is dead{way_out}")
+        } else if member.seen == "down" {
+            format!("{name} runs, but does not answer other members: check the network between them{way_out}")
         } else if !member.knows_ring {
             format!("{name} has not confirmed epoch {}", ring.epoch)
         } else if node.fetched < node.to_fetch {

@@ -36,7 +36,7 @@ pub mod envelope {
 /// A report about the link between two nodes. Only peers with version 3 of the protocol get it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Link {
-    #[prost(oneof = "link::Body", tags = "1, 2")]
+    #[prost(oneof = "link::Body", tags = "1, 2, 3")]
     pub body: ::core::option::Option<link::Body>,
 }
 /// Nested message and enum types in `Link`.
@@ -47,6 +47,8 @@ pub mod link {
         InTransit(super::InTransit),
         #[prost(uint64, tag = "2")]
         RoundTripNs(u64),
+        #[prost(bool, tag = "3")]
+        Connected(bool),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

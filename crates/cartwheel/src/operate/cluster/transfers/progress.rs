@@ -32,7 +32,11 @@ impl Progress {
             (Some(left), Some(rate @ 1..)) if space.fit() != Fit::TooLarge => Some(left.div_ceil(rate)),
             _ => None,
         };
-        let bytes_fetched = space.estimate.map(|estimate| space.holding.fetched * estimate.partition_bytes);
+        let bytes_fetched = if space.recovering {
+            space.disk.map(|disk| disk.data_bytes)
+        } else {
+            space.estimate.map(|estimate| space.holding.fetched * estimate.partition_bytes)
+        };
         Self { bytes_fetched, bytes_left, bytes_per_second, seconds_left }
     }
 
