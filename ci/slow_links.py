@@ -120,7 +120,8 @@ class Cluster:
 
     def command(self, *words: str) -> bool:
         environment = {**os.environ, "CARTWHEEL_NODE": "http://10.78.1.2:8098"}
-        return subprocess.run([self.binary, *words], env=environment, capture_output=True).returncode == 0
+        result = subprocess.run([self.binary, *words], env=environment, capture_output=True, check=False)
+        return result.returncode == 0
 
     def start(self, node: int, binary: str) -> None:
         with open(self.folder / f"n{node}.log", "ab") as log:
