@@ -13,6 +13,7 @@ mod real;
 mod record;
 mod replay;
 mod rerun;
+mod rows;
 mod scenario;
 mod shrink;
 mod sim;

@@ -184,6 +184,7 @@ impl fmt::Display for Ruling {
         match self {
             Self::Held { cases: 1 } => f.write_str("held (1 case)"),
             Self::Held { cases } => write!(f, "held ({cases} cases)"),
+            Self::Broken { cases: 1, violations, .. } => write!(f, "BROKEN ({violations} of 1 case)"),
             Self::Broken { cases, violations, .. } => write!(f, "BROKEN ({violations} of {cases} cases)"),
             Self::NotChecked { why } => write!(f, "not checked ({why})"),
         }
@@ -232,6 +233,30 @@ exemptions! {
     RivalRings = "rival_rings": "Reads may be stale while nodes use rings that were committed apart",
     HintRefused = "hint_refused": "Only anti-entropy repairs a home for which a hint was refused",
     CopyLost = "copy_lost": "Only anti-entropy replaces a copy or a hint that a fault has destroyed",
+}
+
+impl Exemption {
+    /// Returns whether this can excuse a case in which the words of `judge` were not true.
+    fn limits(self, judge: Judge) -> bool {
+        use Guarantee::{AllShown, Kept, Once, StaysDeleted, Writable};
+        match self {
+            Self::RepeatedByClient => matches!(judge, Judge::Guarantee(Once | StaysDeleted)),
+            Self::OneValueBucket => matches!(judge, Judge::Guarantee(Kept | AllShown)),
+            Self::PrunedPast | Self::OldDataKept => judge == Judge::Guarantee(StaysDeleted),
+            Self::LastCopyDestroyed | Self::RolledBack => {
+                matches!(judge, Judge::Guarantee(Kept | AllShown | StaysDeleted))
+            }
+            Self::CoordinatorFailed
+            | Self::DetectionTime
+            | Self::ShortTimeout
+            | Self::SizeLimit
+            | Self::Overloaded => {
+                matches!(judge, Judge::Guarantee(Writable) | Judge::Service(Service::Readable))
+            }
+            // Only oracles use these.
+            Self::RivalRings | Self::HintRefused | Self::CopyLost => false,
+        }
+    }
 }
 
 /// The result of [`judge_guarantees`](crate::judge_guarantees), or the sum of several.
@@ -319,7 +344,12 @@ fn add_rulings<K: Copy + Ord>(sums: &mut BTreeMap<K, Ruling>, others: &BTreeMap<
 impl fmt::Display for Judgement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (judge, ruling) in self.rulings() {
-            writeln!(f, "{:13} {}: {ruling}", judge.to_string(), judge.words())?;
+            write!(f, "{:13} {}: ", judge.to_string(), judge.words())?;
+            let is_limited = self.exemptions.keys().any(|exemption| exemption.limits(judge));
+            match ruling {
+                Ruling::Held { .. } if is_limited => writeln!(f, "apart from the exemptions, {ruling}")?,
+                _ => writeln!(f, "{ruling}")?,
+            }
         }
         for (exemption, uses) in &self.exemptions {
             writeln!(f, "exemption     {uses} {}: {}", exemption.name(), exemption.limit())?;
@@ -331,6 +361,19 @@ impl fmt::Display for Judgement {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_guarantee_with_exempt_cases_is_not_said_to_hold_without_them() {
+        let held = Ruling::Held { cases: 3 };
+        let judgement = Judgement {
+            guarantees: [(Guarantee::Kept, held.clone()), (Guarantee::Writable, held)].into(),
+            exemptions: [(Exemption::LastCopyDestroyed, 1)].into(),
+            ..Judgement::default()
+        };
+        let text = judgement.to_string();
+        assert!(text.contains("survives: apart from the exemptions, held (3 cases)"), "{text}");
+        assert!(text.contains("can be reached: held (3 cases)"), "{text}");
+    }
 
     #[test]
     fn a_sum_is_broken_if_one_run_is_and_unchecked_only_if_all_are() {

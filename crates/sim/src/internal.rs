@@ -11,8 +11,17 @@ pub use crate::scenario::faults::{DiskDamage, Fault, Stall, Trigger};
 pub use crate::scenario::file::Scenario;
 pub use crate::scenario::nemesis::{FaultKind, NemesisSpec};
 pub use crate::scenario::promise::Promise;
-pub use crate::search::{corpus, fuzz, shrink, swarm};
+pub use crate::search::{corpus, fuzz, shrink, swarm, triage};
 pub use crate::simulator::{NodeStep, Observers, StepCause, application, nemesis};
+
+/// The parts of a report's text, for the commands that arrange them around their own rows.
+pub mod text {
+    pub use crate::explanation::report::text::checks::{broken, example, exemptions, judges};
+    pub use crate::explanation::report::text::faults::{injected, injected_briefly, missed_fault};
+    pub use crate::explanation::report::text::verdict::verdict;
+    pub use crate::explanation::report::text::{details, overview, row};
+    pub use crate::explanation::words::{and, milliseconds, plural};
+}
 
 /// Whether the compiler has optimized the simulator.
 pub const IS_OPTIMIZED: bool = option_env!("CARTWHEEL_BUILD_IS_OPTIMIZED").is_some();

@@ -6,3 +6,4 @@ pub mod museum;
 mod read_back;
 pub mod shrink;
 pub mod swarm;
+pub mod triage;

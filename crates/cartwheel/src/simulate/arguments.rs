@@ -47,6 +47,11 @@ pub fn flaws() -> impl TypedValueParser<Value = PlantedBug> {
     PossibleValuesParser::new(shown.chain(hidden)).try_map(|name| name.parse().map_err(|_| "no such flaw"))
 }
 
+/// Returns the end of a printed command that plants `flaw`, with its leading space.
+pub fn flaw_option(flaw: Option<PlantedBug>) -> String {
+    flaw.map(|flaw| format!(" --flaw {flaw}")).unwrap_or_default()
+}
+
 /// `what` is a command or an option that needs Cartwheel's own core.
 pub fn refuse_leader(scenario: &Scenario, what: &str) -> Result<(), String> {
     match scenario.has_leader() {

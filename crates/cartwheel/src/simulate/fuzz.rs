@@ -1,31 +1,33 @@
 //! `cartwheel fuzz` runs many seeds, to find one that breaks a promise.
 
 mod findings;
+mod github;
 mod junit;
+mod search;
+mod summary;
+mod triage;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::internal::corpus::Corpus;
-use cartwheel_sim::internal::fuzz::{Campaign, FailurePolicy, Shard, fuzz, fuzz_with_corpus};
-use cartwheel_sim::internal::{Counter, Scenario};
-use cartwheel_sim::report::{FeaturePairs, Ruling};
+use cartwheel_sim::internal::fuzz::{Campaign, Shard};
+use cartwheel_sim::internal::text::{plural, row};
 use cartwheel_sim::scenario::PlantedBug;
-use cartwheel_sim::{BUILD, Report};
 
-use self::findings::{Failure, Findings, StopReason};
-use super::arguments::{SwarmArgs, flaws, refuse_leader, seeds, shard, threads};
-use super::shrink::shrink_within;
-use super::watch::{OrderedLines, Watch};
+use self::findings::{Findings, StopReason};
+use self::triage::Triage;
+use super::arguments::{SwarmArgs, flaw_option, flaws, refuse_leader, seeds, shard};
+use super::rows::print_rows;
+use super::watch::Watch;
 use super::why::WhyArgs;
-use super::{rerun, scenario, shrink, watch, why};
+use super::{rerun, scenario, watch};
 use crate::common::build::warn_if_slow;
 use crate::common::files;
-use crate::common::output::{CommandResult, print_line, print_progress, progress_bar, shell_path};
+use crate::common::output::{CommandResult, print_line, print_progress, shell_path};
 
 #[derive(clap::Args)]
 #[command(
@@ -51,7 +53,7 @@ pub struct Args {
     /// The number of threads. By default, all cores are used. The number does not affect the findings.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     threads: Option<u16>,
-    /// Continue after a seed has failed, and report all seeds that fail.
+    /// Continue after a seed has failed, and group the seeds that fail by check and kind of cause.
     #[arg(long)]
     keep_going: bool,
     /// Plant a bug in every node, to check that the simulator finds it. Real systems of this family had these bugs.
@@ -61,12 +63,15 @@ pub struct Args {
     /// saved runs for half of the seeds. The run of a seed then depends on the runs before it.
     #[arg(long, value_name = "DIR", conflicts_with = "swarm")]
     corpus: Option<PathBuf>,
-    /// The directory for failures. The first seed that fails is shrunk to a small scenario file there.
+    /// The directory for failures. The first seed of each group is shrunk to a small scenario file there.
     #[arg(long, default_value = "fuzz-failures")]
     failures: PathBuf,
-    /// The maximum time for shrinking; 0s turns it off.
+    /// The maximum time for shrinking, for all groups together; 0s turns it off.
     #[arg(long, default_value = "1m", value_parser = humantime::parse_duration)]
     shrink: Duration,
+    /// The maximum time for the other work on failures: grouping them by cause, explaining them, and counting how often they recur.
+    #[arg(long, default_value = "1m", value_parser = humantime::parse_duration)]
+    triage: Duration,
     #[command(flatten)]
     why: WhyArgs,
     /// Write a JUnit report with a test case for each seed that fails, and one for the whole campaign.
@@ -79,16 +84,13 @@ pub struct Args {
     /// Print only a line `SEED DIGEST` for each seed, in the order of the seeds. The sum of each exemption goes to standard error.
     #[arg(long, conflicts_with = "json")]
     digests: bool,
-    /// Also name the counters that stayed at 0 in all runs, and the pairs of features that never met on one key or at one moment.
+    /// Also print the ruling of each judge, the speed, the counters that stayed at 0 in all runs, and the pairs of features that never met on one key or at one moment.
     #[arg(long)]
     details: bool,
     /// Print the findings as JSON.
     #[arg(long)]
     json: bool,
 }
-
-/// The mutants that have failed, by their seeds.
-type Mutants = BTreeMap<u64, Scenario>;
 
 pub fn run(args: &Args) -> CommandResult {
     let scenario = args.scenario.as_deref().map(scenario::load).transpose()?;
@@ -104,16 +106,14 @@ pub fn run(args: &Args) -> CommandResult {
     }
     watch::catch_signals()?;
     warn_if_slow();
-    let (began, watch) = (Instant::now(), Watch::default());
-    let (campaign, totals) = search(args, scenario.as_ref(), corpus.as_mut(), &watch);
-    let mut findings = collect_findings(args, &campaign, totals, began.elapsed());
-    findings.unfinished = watch.unfinished();
-    if !args.prints_data() {
-        print_summary(args, &findings);
-    } else if findings.stopped_by == Some(StopReason::Signal) {
+    let began = Instant::now();
+    let watch = Watch::default();
+    let (campaign, totals) = search::search(args, scenario.as_ref(), corpus.as_mut(), &watch);
+    let mut findings = Findings::new(args, &campaign, totals, began.elapsed(), watch.unfinished());
+    if args.prints_data() && findings.stopped_by == Some(StopReason::Signal) {
         findings.stop_note().iter().for_each(print_progress);
     }
-    let written = write_files(args, scenario.as_ref(), corpus.as_ref(), &campaign.mutants, &mut findings);
+    let written = triage_and_write(args, scenario.as_ref(), corpus.as_ref(), &mut findings);
     if args.json {
         print_line(&findings.to_json());
     } else if args.digests {
@@ -124,7 +124,7 @@ pub fn run(args: &Args) -> CommandResult {
     if args.github || std::env::var_os("GITHUB_ACTIONS").is_some() {
         // GitHub reads both streams. Programs that read the results read only standard output.
         let print: fn(&String) = if args.prints_data() { print_progress } else { print_line };
-        findings.github_annotations().iter().for_each(print);
+        github::annotations(&findings).iter().for_each(print);
     }
     written?;
     if let Some(reason) = findings.nothing_checked().filter(|_| args.prints_data()) {
@@ -137,80 +137,75 @@ impl Args {
     fn prints_data(&self) -> bool {
         self.json || self.digests
     }
-}
 
-fn collect_findings<'a>(
-    args: &Args,
-    campaign: &'a Campaign,
-    ProgressTotals { missed_faults, linearizable, pairs, .. }: ProgressTotals,
-    took: Duration,
-) -> Findings<'a> {
-    let seeds_planned = args.shard.unwrap_or(Shard::WHOLE).count(&args.seeds);
-    let failures = campaign.failures.iter().map(|report| Failure {
-        report,
-        cause: findings::cause(report),
-        replay: replay_command(args, campaign.mutants.contains_key(&report.seed), report.seed),
-        mutant: campaign.mutants.get(&report.seed).map(Scenario::to_file),
-        shrunk: None,
-        why: None,
-    });
-    let stopped_by = if campaign.seeds == seeds_planned {
-        None
-    } else if watch::signal().is_some() {
-        Some(StopReason::Signal)
-    } else if campaign.failures.is_empty() || args.keep_going {
-        Some(StopReason::Budget)
-    } else {
-        Some(StopReason::Failure)
-    };
-    Findings {
-        campaign,
-        failures: failures.collect(),
-        seeds_planned,
-        stopped_by,
-        unfinished: Vec::new(),
-        missed_faults,
-        linearizable,
-        missing_pairs: pairs.missing(),
-        took,
+    /// Returns the scenario that `seed` has unless it is a mutant. `scenario` is the loaded `--scenario`.
+    fn scenario_of_seed(&self, scenario: Option<&Scenario>, seed: u64) -> Scenario {
+        scenario.cloned().unwrap_or_else(|| self.swarm.scenario(seed)).with_bug(self.flaw)
+    }
+
+    fn mutant_path(&self, seed: u64) -> PathBuf {
+        self.failures.join(format!("mutant-{seed}.toml"))
+    }
+
+    fn replay_command(&self, mutant: Option<&Path>, seed: u64) -> String {
+        let run = match mutant.or(self.scenario.as_deref()) {
+            Some(path) => format!("run {}", shell_path(path)),
+            None => self.swarm.name_and_command().1.to_owned(),
+        };
+        format!("cartwheel sim {run} --seed {seed}{}", flaw_option(self.flaw))
     }
 }
 
-/// The files include a small scenario for the first failure.
-fn write_files(
+/// Completes the findings, writes their files, and prints each part of the summary as soon as it is known.
+///
+/// After an error, the function still does the rest, so that no finding is lost. It returns the first error.
+fn triage_and_write(
     args: &Args,
     scenario: Option<&Scenario>,
     corpus: Option<&Corpus>,
-    mutants: &Mutants,
     findings: &mut Findings<'_>,
 ) -> Result<(), String> {
     let write_junit =
         |findings: &Findings<'_>| args.junit.as_deref().map_or(Ok(()), |path| junit::write(path, findings));
-    save_corpus(args, corpus)?;
-    for report in &findings.campaign.failures {
-        let Some(mutant) = mutants.get(&report.seed) else { continue };
-        let path = mutant_path(args, report.seed);
-        let text = mutant.to_file_of(report);
-        files::write(&path, &text)?;
-        if watch::signal().is_none() {
-            rerun::check(&path, &text, mutant, report);
+    let saved_corpus = corpus.zip(args.corpus.as_deref()).map(|(corpus, dir)| save_corpus(corpus, dir));
+    let mut written = write_mutants(args, findings.campaign);
+    // A CI system may kill this process during the triage, so the report is written before it too. A pipe gets only the final report.
+    if !findings.failures.is_empty() && args.junit.as_deref().is_some_and(files::is_replaceable) {
+        written = written.and(write_junit(findings));
+    }
+    let mut triage = Triage::new(args, scenario, findings.campaign);
+    findings.set_groups(triage.group());
+    if !args.prints_data() {
+        summary::print_result(args, findings);
+    }
+    for index in 0..findings.groups.len() {
+        if watch::signal().is_none() && (index == 0 || triage.has_time()) {
+            let groups_left = findings.groups.len() - index;
+            let group = &mut findings.groups[index];
+            let failure = &mut findings.failures[group.members[0]];
+            written = written.and(triage.examine(group, failure, groups_left));
+        }
+        if !args.prints_data() {
+            summary::print_group(findings, index);
         }
     }
-    // A CI system may kill this process while it shrinks. The report is therefore written before, and once more with the shrunk scenario. A
-    // pipe gets only the final report.
-    let will_explain = !findings.failures.is_empty() && watch::signal().is_none();
-    if !will_explain || args.junit.as_deref().is_some_and(files::is_replaceable) {
-        write_junit(findings)?;
+    if !args.prints_data() {
+        summary::print_totals(args, findings);
+        print_rows(saved_corpus.iter().flatten().cloned());
     }
-    if let Some(failure) = findings.failures.first_mut().filter(|_| will_explain) {
-        shrink_and_explain(args, scenario, mutants, failure)?;
-        write_junit(findings)?;
+    saved_corpus.transpose().and(written).and(write_junit(findings))
+}
+
+fn write_mutants(args: &Args, campaign: &Campaign) -> Result<(), String> {
+    for report in &campaign.failures {
+        let Some(mutant) = campaign.mutants.get(&report.seed) else { continue };
+        rerun::write(&args.mutant_path(report.seed), &mutant.to_file_of(report), mutant, report)?;
     }
     Ok(())
 }
 
-fn save_corpus(args: &Args, corpus: Option<&Corpus>) -> Result<(), String> {
-    let (Some(corpus), Some(dir)) = (corpus, &args.corpus) else { return Ok(()) };
+/// Returns a row for the summary.
+fn save_corpus(corpus: &Corpus, dir: &Path) -> Result<String, String> {
     let new = corpus.write_new(dir)?;
     let mut checks = corpus.check_new(dir);
     while watch::signal().is_none()
@@ -218,221 +213,10 @@ fn save_corpus(args: &Args, corpus: Option<&Corpus>) -> Result<(), String> {
     {
         result.unwrap_or_else(|why| rerun::warn(&path, &why));
     }
-    if !args.prints_data() {
-        let (kept, covered, dir) = (corpus.kept().len(), corpus.covered(), dir.display());
-        print_line(&format!(
-            "corpus        {kept} runs in {dir}, {new} of them new; together, their counters reach {covered} powers of two"
-        ));
-    }
-    Ok(())
-}
-
-/// The cause is that of the shrunk run, if there is one. A run that only misses an expected event has neither.
-fn shrink_and_explain(
-    args: &Args,
-    scenario: Option<&Scenario>,
-    mutants: &Mutants,
-    failure: &mut Failure<'_>,
-) -> Result<(), String> {
-    let report = failure.report;
-    let failing = match mutants.get(&report.seed) {
-        Some(mutant) => mutant.clone(),
-        None => scenario_of_seed(args, scenario, report.seed),
-    };
-    let small = (!args.shrink.is_zero()).then(|| shrink_within(&failing, report.seed, args.shrink)).flatten();
-    if let Some(result) = &small {
-        let path = args.failures.join(format!("{}.toml", files::name_of_run(&report.scenario, report.seed)));
-        let file = failure.shrunk.insert(shrink::write(report.seed, result, &path)?);
-        if !args.prints_data() {
-            shrink::print_summary(result, file);
-        }
-    }
-    failure.why = match small {
-        Some(small) => args.why.explain(&small.scenario, &small.report),
-        None => args.why.explain(&failing, report),
-    };
-    failure.why.iter().filter(|_| !args.prints_data()).for_each(|cause| print_line(&why::text(cause)));
-    Ok(())
-}
-
-fn scenario_of_seed(args: &Args, scenario: Option<&Scenario>, seed: u64) -> Scenario {
-    let swarm = || args.swarm.scenario(seed);
-    scenario.cloned().unwrap_or_else(swarm).with_bug(args.flaw)
-}
-
-fn mutant_path(args: &Args, seed: u64) -> PathBuf {
-    args.failures.join(format!("mutant-{seed}.toml"))
-}
-
-fn search(
-    args: &Args,
-    scenario: Option<&Scenario>,
-    corpus: Option<&mut Corpus>,
-    watch: &Watch,
-) -> (Campaign, ProgressTotals) {
-    let shard = args.shard.unwrap_or(Shard::WHOLE);
-    let seeds = shard.seeds(args.seeds.clone());
-    let template = "{bar:30} {pos}/{len} seeds, {per_sec}, {msg}, {eta} left";
-    let bar = progress_bar(Some(shard.count(&args.seeds)), template);
-    let on_failure = if args.keep_going { FailurePolicy::KeepGoing } else { FailurePolicy::Stop };
-    let end = args.budget.and_then(|budget| Instant::now().checked_add(budget));
-    let totals = Mutex::new(ProgressTotals::default());
-    let threads = threads(args.threads);
-    let new_scenario = |seed| scenario_of_seed(args, scenario, seed);
-    let digests = Mutex::new(OrderedLines::new(seeds.clone()));
-    let run = |scenario: &Scenario, seed| {
-        let report = watch.run(&format!("seed {seed}"), scenario, seed)?;
-        if !report.expectations_hold {
-            // The file of a mutant is written only at the end.
-            let replay = (*scenario == new_scenario(seed))
-                .then(|| format!(" Replay: {}", replay_command(args, false, seed)));
-            let line = format!(
-                "found         seed {seed}: {}.{}",
-                findings::cause(&report),
-                replay.unwrap_or_default()
-            );
-            bar.suspend(|| print_progress(&line));
-        }
-        Some(report)
-    };
-    let after_each = |report: &Report| {
-        if args.digests
-            && let Ok(mut digests) = digests.lock()
-        {
-            bar.suspend(|| digests.add(report.seed, format!("{} {}", report.seed, report.trace_digest)));
-        }
-        if let Ok(mut totals) = totals.lock() {
-            totals.add(report);
-            // In the swarm, each seed has other faults.
-            for sentence in
-                report.missed_faults.iter().filter(|_| scenario.is_some() && args.corpus.is_none())
-            {
-                *totals.missed_faults.entry(sentence.clone()).or_default() += 1;
-            }
-            if let Some(ruling) = report.oracles.get(Report::LINEARIZABLE) {
-                totals.linearizable.0 += ruling.cases();
-                totals.linearizable.1 += ruling.violations();
-            }
-            bar.inc(1);
-            bar.set_message(totals.to_text(bar.elapsed()));
-        }
-        end.is_none_or(|end| Instant::now() < end)
-    };
-    let campaign = watch.during(&bar, || match corpus {
-        Some(corpus) => fuzz_with_corpus(seeds, threads, on_failure, corpus, new_scenario, run, after_each),
-        None => fuzz(seeds, threads, on_failure, |seed| run(&new_scenario(seed), seed), after_each),
-    });
-    bar.finish_and_clear();
-    digests.into_inner().into_iter().for_each(OrderedLines::finish);
-    (campaign, totals.into_inner().unwrap_or_default())
-}
-
-#[derive(Default)]
-struct ProgressTotals {
-    simulated_ns: u128,
-    failures: u64,
-    counters: BTreeSet<Counter>,
-    pairs: FeaturePairs,
-    missed_faults: BTreeMap<String, u64>,
-    linearizable: (u64, u64),
-}
-
-impl ProgressTotals {
-    fn add(&mut self, report: &Report) {
-        self.simulated_ns += u128::from(report.simulated_ns);
-        self.failures += u64::from(!report.expectations_hold);
-        self.pairs.add(&report.measurements.pairs);
-        self.counters.extend(report.counts().into_keys());
-    }
-
-    fn to_text(&self, took: Duration) -> String {
-        let hours = self.simulated_ns as f64 / 3.6e12 / took.as_secs_f64().max(1e-9);
-        let (reached, all) = (self.counters.len(), Counter::ALL.len());
-        format!("{hours:.2} simulated h/s, {reached}/{all} counters above 0, {} failed", self.failures)
-    }
-}
-
-fn print_summary(args: &Args, findings: &Findings<'_>) {
-    let name = match &args.scenario {
-        Some(path) => path.display().to_string(),
-        None => args.swarm.name_and_command().0.into(),
-    };
-    let campaign = findings.campaign;
-    for Failure { report, cause, replay, .. } in &findings.failures {
-        print_line(&format!("seed {} fails: {}", report.seed, findings::unmet_expectations(report)));
-        print_line(&format!("  {cause}."));
-        print_line(&format!("  replay: {replay}"));
-    }
-    let (seeds, hours) = (findings.seeds(), findings.simulated_hours());
-    // Changes of data types are not counted, so a zero would mislead.
-    let writes = match campaign.acked_writes {
-        0 => String::new(),
-        count => format!(", {count} acknowledged writes"),
-    };
-    print_line(&format!(
-        "ran           {seeds} of {name}: {hours:.2} simulated hours, {} events{writes}",
-        campaign.events
-    ));
-    let wall = findings.took.as_secs_f64().max(1e-9);
-    let [hours, events, seeds] = [hours, campaign.events as f64, campaign.seeds as f64].map(|it| it / wall);
-    print_line(&format!(
-        "speed         {wall:.1} s of wall time; each second {hours:.3} simulated hours, {events:.0} events, {seeds:.1} seeds"
-    ));
-    print_line(&format!("build         cartwheel {BUILD}"));
-    campaign.judgement.to_string().lines().for_each(|line| print_line(&line));
-    let (cases, violations) = findings.linearizable;
-    if cases > 0 {
-        let ruling = match violations {
-            0 => Ruling::Held { cases },
-            _ => Ruling::Broken { cases, violations, examples: Vec::new() },
-        };
-        print_line(&format!(
-            "{:13} The responses for each key fit one order: {ruling}",
-            Report::LINEARIZABLE
-        ));
-    }
-    for (sentence, seeds) in &findings.missed_faults {
-        print_line(&format!("missed        in {seeds} of {} seeds, {sentence}", campaign.seeds));
-    }
-    let unreached: Vec<String> = campaign.never_happened().map(Counter::name).collect();
-    match unreached.len() {
-        0 => {}
-        _ if args.details => print_line(&format!("never         {}", unreached.join(", "))),
-        count => print_line(&format!(
-            "never         {count} of {} counters stayed at 0; --details names them",
-            Counter::ALL.len()
-        )),
-    }
-    if args.details {
-        print_pairs(&findings.missing_pairs);
-    }
-    let result = match findings.failures.len() {
-        0 if findings.stopped_by == Some(StopReason::Signal) && campaign.seeds > 0 => {
-            "no seed has failed so far".into()
-        }
-        0 => findings.nothing_checked().unwrap_or("every seed is as expected").into(),
-        1 => "1 seed fails".into(),
-        failed => format!("{failed} seeds fail"),
-    };
-    let note = findings.stop_note().map(|note| format!("; {note}")).unwrap_or_default();
-    print_line(&format!("result        {result}{note}"));
-}
-
-fn print_pairs(missing: &[[&str; 2]]) {
-    let allowed = FeaturePairs::default().missing().len();
-    print_line(&format!("pairs         {} of {allowed} pairs of features have met", allowed - missing.len()));
-    for pairs in missing.chunk_by(|a, b| a[0] == b[0]) {
-        let partners: Vec<&str> = pairs.iter().map(|pair| pair[1]).collect();
-        print_line(&format!("never met     {} with {}", pairs[0][0], partners.join(", ")));
-    }
-}
-
-fn replay_command(args: &Args, is_mutant: bool, seed: u64) -> String {
-    let flaw = args.flaw.map(|flaw| format!(" --flaw {flaw}")).unwrap_or_default();
-    let mutant = is_mutant.then(|| mutant_path(args, seed));
-    let run = match mutant.as_ref().or(args.scenario.as_ref()) {
-        Some(path) => format!("run {}", shell_path(path)),
-        None => args.swarm.name_and_command().1.to_owned(),
-    };
-    format!("cartwheel sim {run} --seed {seed}{flaw}")
+    let kept = plural(corpus.kept().len() as u64, "run", "runs");
+    let covered = plural(corpus.covered() as u64, "power", "powers");
+    Ok(row(
+        "corpus",
+        format!("{kept} in {} ({new} new), whose counters reach {covered} of two", dir.display()),
+    ))
 }

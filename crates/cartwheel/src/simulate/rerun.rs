@@ -5,8 +5,18 @@ use std::path::Path;
 use cartwheel_sim::Report;
 use cartwheel_sim::internal::Scenario;
 
+use super::watch;
 use crate::common::files;
 use crate::common::output::print_progress;
+
+/// Writes `text` to `path`, and [checks](check) the file unless a signal has come.
+pub fn write(path: &Path, text: &str, scenario: &Scenario, report: &Report) -> Result<(), String> {
+    files::write(path, text)?;
+    if watch::signal().is_none() {
+        check(path, text, scenario, report);
+    }
+    Ok(())
+}
 
 /// `text` was written to `path` for the run of `scenario` that gave `report`. The function returns what differs.
 pub fn check(path: &Path, text: &str, scenario: &Scenario, report: &Report) -> Option<String> {

@@ -1,21 +1,23 @@
 //! `cartwheel shrink` reduces a failing seed to the smallest scenario that fails in the same way.
 
+use std::cell::Cell;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Once;
 use std::time::{Duration, Instant};
 
-use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::internal::shrink::{Failure, ShrunkRun};
+use cartwheel_sim::internal::{Scenario, text};
 use cartwheel_sim::scenario::{Origin, PlantedBug};
 use serde::Serialize;
 
-use super::arguments::{SwarmArgs, flaws, refuse_leader};
+use super::arguments::{SwarmArgs, flaw_option, flaws, refuse_leader};
+use super::rows::{print_command, print_row, print_rows, print_story};
 use super::why::WhyArgs;
-use super::{rerun, scenario, watch, why};
+use super::{rerun, scenario, watch};
 use crate::common::build::warn_if_slow;
 use crate::common::files;
-use crate::common::output::{CommandResult, counted, print_line, print_progress, progress_bar, shell_path};
+use crate::common::output::{CommandResult, counted, print_progress, progress_bar, shell_path};
 
 #[derive(clap::Args)]
 #[command(
@@ -42,6 +44,9 @@ pub struct Args {
     budget: Duration,
     #[command(flatten)]
     why: WhyArgs,
+    /// Also print all measurements, checks and examples of violations of the new scenario.
+    #[arg(long)]
+    details: bool,
 }
 
 pub fn run(args: &Args) -> CommandResult {
@@ -51,24 +56,48 @@ pub fn run(args: &Args) -> CommandResult {
     let scenario = scenario.unwrap_or_else(swarm).with_bug(args.flaw);
     refuse_leader(&scenario, "`cartwheel shrink`")?;
     warn_if_slow();
-    let Some(result) = shrink_within(&scenario, seed, args.budget) else {
-        print_line(&format!("seed {seed} of {} does not fail: there is nothing to shrink", scenario.name));
+    let Some(shrunk) = shrink_within(&scenario, seed, args.budget) else {
+        let finding = match scenario.run(seed).expectations_hold {
+            true => "does not fail",
+            false => "only falls short of a minimum that it expects",
+        };
+        print_row(
+            "result",
+            format!("seed {seed} of {} {finding}: there is nothing to shrink", scenario.name),
+        );
         return Ok(ExitCode::FAILURE);
     };
-    print_summary(&result, &write(seed, &result, &args.output)?);
-    args.why.explain(&result.scenario, &result.report).inspect(|cause| print_line(&why::text(cause)));
+    let file = write(seed, &shrunk, &args.output)?;
+    let ShrunkRun { scenario, report, .. } = &shrunk.run;
+    print_row("shrunk", &file.summary);
+    print_rows(text::verdict(report));
+    print_story(report, args.why.explain(scenario, report).as_ref());
+    file.print_commands();
+    print_rows(text::broken(report));
+    if args.details {
+        print_rows(text::details(report));
+    }
     Ok(ExitCode::SUCCESS)
 }
 
-pub fn shrink_within(scenario: &Scenario, seed: u64, budget: Duration) -> Option<ShrunkRun> {
+pub struct Shrunk {
+    pub run: ShrunkRun,
+    /// Whether the time limit or a signal has ended the search.
+    is_cut_short: bool,
+}
+
+pub fn shrink_within(scenario: &Scenario, seed: u64, budget: Duration) -> Option<Shrunk> {
     let bar = progress_bar(None, "{spinner} shrinking seed {msg}: {pos} runs, {elapsed}");
     bar.set_message(seed.to_string());
-    let (end, catching) = (Instant::now().checked_add(budget), Once::new());
-    let result = scenario.shrink_failure(seed, &|| {
+    let began = Instant::now();
+    let catching = Once::new();
+    let is_cut_short = Cell::new(false);
+    let run = scenario.shrink_failure(seed, &|| {
         // Until the first run has ended, there is nothing to write, so a signal may end the process.
         catching.call_once(|| _ = watch::catch_signals());
         bar.inc(1);
-        end.is_none_or(|end| Instant::now() < end) && watch::signal().is_none()
+        is_cut_short.set(began.elapsed() >= budget || watch::signal().is_some());
+        !is_cut_short.get()
     });
     bar.finish_and_clear();
     if let Some(signal) = watch::signal() {
@@ -76,7 +105,7 @@ pub fn shrink_within(scenario: &Scenario, seed: u64, budget: Duration) -> Option
             "shrinking was stopped by {signal}; the smallest scenario so far is written"
         ));
     }
-    result
+    Some(Shrunk { run: run?, is_cut_short: is_cut_short.get() })
 }
 
 #[derive(Serialize)]
@@ -87,13 +116,22 @@ pub struct ShrunkFile {
     /// The file does not repeat the run, for this reason.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub differs: Option<String>,
+    /// The size of the scenario, in words that continue "shrunk".
+    #[serde(skip)]
+    pub summary: String,
 }
 
-pub fn write(seed: u64, result: &ShrunkRun, path: &Path) -> Result<ShrunkFile, String> {
-    let ShrunkRun { scenario, report, failure, .. } = result;
+impl ShrunkFile {
+    pub fn print_commands(&self) {
+        print_command("replay", &self.replay);
+        print_command("explore", &self.replay.replacen("sim run", "explore", 1));
+    }
+}
+
+pub fn write(seed: u64, shrunk: &Shrunk, path: &Path) -> Result<ShrunkFile, String> {
+    let ShrunkRun { scenario, report, failure, .. } = &shrunk.run;
     let mut scenario = scenario.clone();
-    let with = scenario.bug().map(|flaw| format!(" --flaw {flaw}")).unwrap_or_default();
-    let replay = format!("cartwheel sim run {}{with}", shell_path(path));
+    let replay = format!("cartwheel sim run {}{}", shell_path(path), flaw_option(scenario.bug()));
     let mut about_failure = format!("{}.\n", failure.summary(report));
     let is_green_without = || scenario.clone().with_bug(None).run(report.seed).expectations_hold;
     if let Some(flaw) = scenario.bug().filter(|_| is_green_without()) {
@@ -112,18 +150,23 @@ pub fn write(seed: u64, result: &ShrunkRun, path: &Path) -> Result<ShrunkFile, S
     let text = format!("{comment}\n{}", scenario.to_file());
     files::write(path, &text)?;
     let differs = rerun::check(path, &text, &scenario, report);
-    Ok(ShrunkFile { file: path.display().to_string(), replay, scenario: text, differs })
+    let summary = summary(seed, shrunk);
+    Ok(ShrunkFile { file: path.display().to_string(), replay, scenario: text, differs, summary })
 }
 
-pub fn print_summary(result: &ShrunkRun, file: &ShrunkFile) {
-    let ShrunkRun { scenario, runs, .. } = result;
-    print_line(&format!(
-        "shrunk        to {}, {}, {}, {} of simulated load; {runs} runs",
-        counted(scenario.cluster.nodes as usize, "node"),
-        counted(scenario.fault.len(), "fault"),
-        counted(scenario.visit.len(), "visit"),
-        scenario.duration
-    ));
-    print_line(&format!("  replay: {}", file.replay));
-    print_line(&format!("  explore: {}", file.replay.replacen("sim run", "explore", 1)));
+fn summary(seed: u64, shrunk: &Shrunk) -> String {
+    let ShrunkRun { scenario, runs, .. } = &shrunk.run;
+    // The first two runs are the original one, and the same with its visits and faults listed.
+    let size = match runs {
+        ..=2 => format!("not at all: the file has the whole run of seed {seed}"),
+        _ => format!(
+            "seed {seed} to {}, {} and {} in {}",
+            counted(scenario.cluster.nodes as usize, "node"),
+            counted(scenario.fault.len(), "fault"),
+            counted(scenario.visit.len(), "visit"),
+            scenario.duration
+        ),
+    };
+    let limit = if shrunk.is_cut_short { "; with more time, `cartwheel shrink` may remove more" } else { "" };
+    format!("{size}{limit}")
 }

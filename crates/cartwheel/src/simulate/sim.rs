@@ -6,19 +6,20 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use cartwheel_sim::internal::cause::Sentence;
-use cartwheel_sim::internal::{Observers, Scenario};
+use cartwheel_sim::internal::{Observers, Scenario, text};
 use cartwheel_sim::report::page;
 use cartwheel_sim::scenario::{Origin, PlantedBug};
 use cartwheel_sim::trace::Recording;
 use cartwheel_sim::{OperationRow, Report};
 
-use super::arguments::{SwarmArgs, flaws, refuse_leader};
+use super::arguments::{SwarmArgs, flaw_option, flaws, refuse_leader};
 use super::record::{Trace, TraceArgs, write_file};
+use super::rows::{print_command, print_rows, print_story};
 use super::why::WhyArgs;
-use super::{operations, scenario, timeline, why};
+use super::{operations, scenario, timeline};
 use crate::common::files;
 use crate::common::output::{
-    CommandResult, print_line, print_progress, print_success, progress_bar, to_json,
+    CommandResult, print_line, print_progress, print_success, progress_bar, shell_path, to_json,
 };
 use crate::common::table::Table;
 
@@ -66,7 +67,7 @@ pub struct OutputArgs {
     /// Print the report as JSON.
     #[arg(long)]
     json: bool,
-    /// Also print all measurements, oracles, expectations and examples of violations.
+    /// Also print all measurements, guarantees, oracles, expectations and examples of violations.
     #[arg(long)]
     details: bool,
     #[command(flatten)]
@@ -94,9 +95,10 @@ pub fn run(command: Command) -> CommandResult {
                 &scenario,
                 output.report.iter().chain(&output.operations).chain(&output.plot).chain(&output.trace.trace),
             )?;
+            let subcommand = format!("run {}", shell_path(&scenario));
             let scenario = scenario::load(&scenario)?;
             let seed = seed.or(scenario.seed).unwrap_or(1);
-            run_scenario(scenario, seed, &output)
+            run_scenario(scenario, seed, &subcommand, &output)
         }
         Command::List { show: Some(name) } => print_success(&scenario::text(&name)?.trim_end()),
         Command::List { show: None } => {
@@ -112,7 +114,7 @@ pub fn run(command: Command) -> CommandResult {
             print_success(&format!("\n# {}", Origin::comment(&scenario.run(seed))))
         }
         Command::Swarm { seed, swarm, show: false, output } => {
-            run_scenario(swarm.scenario(seed), seed, &output)
+            run_scenario(swarm.scenario(seed), seed, swarm.name_and_command().1, &output)
         }
     }
 }
@@ -125,7 +127,8 @@ struct Explained<'a> {
     why: Option<&'a [Sentence]>,
 }
 
-fn run_scenario(scenario: Scenario, seed: u64, output: &OutputArgs) -> CommandResult {
+/// `subcommand` has the arguments of `cartwheel sim` that choose the scenario.
+fn run_scenario(scenario: Scenario, seed: u64, subcommand: &str, output: &OutputArgs) -> CommandResult {
     let options = [
         ("--flaw", output.flaw.is_some()),
         ("--trace", output.trace.trace.is_some()),
@@ -144,8 +147,17 @@ fn run_scenario(scenario: Scenario, seed: u64, output: &OutputArgs) -> CommandRe
         print_line(&to_json(&Explained { report: &report, why: cause.as_ref().map(|it| &it.sentences[..]) }));
         cause
     } else {
-        print_line(&if output.details { report.to_string() } else { report.brief().to_string() });
-        explain()
+        // The cause can take seconds, so the verdict does not wait for it.
+        print_rows(text::verdict(&report));
+        let cause = explain();
+        print_story(&report, cause.as_ref());
+        if cause.is_some() || !report.expectations_hold {
+            let flaw = flaw_option(output.flaw);
+            print_command("replay", &format!("cartwheel sim {subcommand} --seed {seed}{flaw}"));
+        }
+        print_rows(text::broken(&report));
+        print_rows(if output.details { text::details(&report) } else { text::overview(&report) });
+        cause
     };
     scenario
         .origin
@@ -157,7 +169,6 @@ fn run_scenario(scenario: Scenario, seed: u64, output: &OutputArgs) -> CommandRe
         write_file(path, |out| page::write_run(&scenario, &report, cause.as_ref(), &recording, out))?;
         print_progress(&format!("report        {}", path.display()));
     }
-    cause.iter().filter(|_| !output.json).for_each(|cause| print_line(&why::text(cause)));
     Ok(ExitCode::from(u8::from(!report.expectations_hold)))
 }
 

@@ -1,5 +1,7 @@
 //! Explains a failure for the commands that report one.
 
+use std::time::{Duration, Instant};
+
 use cartwheel_sim::Report;
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::internal::cause::{Cause, Effort};
@@ -19,24 +21,22 @@ pub struct WhyArgs {
 impl WhyArgs {
     /// Returns `None` if nothing is broken.
     pub fn explain(self, scenario: &Scenario, report: &Report) -> Option<Cause> {
+        self.explain_within(scenario, report, Duration::MAX)
+    }
+
+    /// Works like [`Self::explain`], but leaves out the sentence about other seeds if they take longer than `time`. An explicit
+    /// `--why-seeds` has no time limit.
+    pub fn explain_within(self, scenario: &Scenario, report: &Report, time: Duration) -> Option<Cause> {
         let bar = progress_bar(None, "{spinner} asking why: {pos} runs, {elapsed}; --why-seeds 0 skips this");
+        let began = Instant::now();
         let may_continue = || {
             bar.inc(1);
-            watch::signal().is_none()
+            watch::signal().is_none() && (self.why_seeds.is_some() || began.elapsed() < time)
         };
-        let effort = Effort { seeds: self.why_seeds, threads: threads(None), may_continue: &may_continue };
+        let seeds = self.why_seeds.or(time.is_zero().then_some(0));
+        let effort = Effort { seeds, threads: threads(None), may_continue: &may_continue };
         let cause = scenario.explain(report, &effort);
         bar.finish_and_clear();
         cause
     }
-}
-
-/// A terminal gets lines that fit into it. Programs get one line for each sentence.
-pub fn text(cause: &Cause) -> String {
-    let Some((_, columns)) = console::Term::stdout().size_checked() else { return cause.to_string() };
-    let options = textwrap::Options::new(usize::from(columns).clamp(60, 110))
-        .subsequent_indent("     ")
-        .break_words(false);
-    let options = options.word_splitter(textwrap::WordSplitter::NoHyphenation);
-    Vec::from_iter(cause.to_string().lines().map(|line| textwrap::fill(line, &options))).join("\n")
 }

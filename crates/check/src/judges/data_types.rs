@@ -39,9 +39,13 @@ pub(super) fn judge_counter(court: &mut Court<'_>, key: &KeyHistory) {
         court.count(Guarantee::Once, key.writes.len());
         let sentence = || {
             let (node, name, others) = (read.node, &key.name, optional.len());
+            let unknown = match others {
+                0 => String::new(),
+                1 => ", with or without the increment of unknown outcome".into(),
+                _ => format!(" plus some of the {others} increments of unknown outcome"),
+            };
             format!(
-                "at the end n{node} shows {sum} for {name}, which is not the acknowledged {required} plus some of the \
-                 {others} increments of unknown outcome"
+                "at the end n{node} shows {sum} for {name}, which is not the acknowledged {required}{unknown}"
             )
         };
         if is_sum_of_some(sum - required, &optional) {

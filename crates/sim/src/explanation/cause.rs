@@ -34,6 +34,7 @@ pub use self::suspects::{Effort, Suspects};
 use self::trail::{Event, Trail};
 use super::report::{CONVERGE, Guarantee, Report};
 use super::trace::Recording;
+use super::words::join;
 use crate::internal::shrink::{Failure, Symptom};
 use crate::internal::{Fault, Observers, Promise, Scenario};
 use crate::scenario::Span;
@@ -69,6 +70,16 @@ pub(crate) struct Mechanism {
     exemption: Option<Exemption>,
     /// The names of the faults in the chain, and of its other steps, such as `last-write-wins` or `W = 1`.
     steps: BTreeSet<String>,
+}
+
+impl fmt::Display for Mechanism {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?}", self.kind)?;
+        if !self.steps.is_empty() {
+            write!(f, " with {}", join(&self.steps, ", "))?;
+        }
+        self.exemption.iter().try_for_each(|exemption| write!(f, ", under {}", exemption.name()))
+    }
 }
 
 #[derive(Clone, Debug, Serialize)]

@@ -4,7 +4,7 @@ mod measurements;
 pub mod page;
 mod pairs;
 mod requests;
-mod text;
+pub(crate) mod text;
 
 use std::collections::BTreeMap;
 
@@ -20,6 +20,7 @@ pub use self::pairs::FeaturePairs;
 pub use self::requests::{Failures, Quantiles, Requests};
 pub(crate) use self::text::describe_copies;
 use super::timeline::TimelineEntry;
+use super::words::plural;
 pub use crate::compat::checks::{Counter, Promise};
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
 #[doc(hidden)]
@@ -54,6 +55,18 @@ pub struct Expectation {
     /// A description of the expected and the actual value.
     pub what: String,
     pub holds: bool,
+}
+
+impl Expectation {
+    /// Returns what is measured, such as `stale reads`.
+    pub(crate) fn name(&self) -> &str {
+        self.what.split_once(": ").map_or(&self.what, |(name, _)| name)
+    }
+
+    /// Returns whether this only demands that a judge or an oracle finds nothing, so that its ruling says the same.
+    fn restates_a_check(&self) -> bool {
+        self.what.ends_with(", at most 0") && self.name() != STALE_READS
+    }
 }
 
 /// The result of a run. `--json` prints all of it.
@@ -164,7 +177,7 @@ impl Report {
         let converges = scenario.cluster.converges();
         let diverged =
             self.diverged.iter().filter(|_| converges).map(|it| format!("replicas of {} differ", it.key));
-        let hints = (self.hints_left > 0).then(|| format!("{} hints are left", self.hints_left));
+        let hints = (self.hints_left > 0).then(|| plural(self.hints_left, "hint is left", "hints are left"));
         let others = self.unfinished.len() as u64 + u64::from(hints.is_some());
         let examples =
             diverged.chain(hints).chain(self.unfinished.clone()).take(Self::EXAMPLES_MAX).collect();
@@ -303,7 +316,12 @@ fn at_least(what: &str, found: u64, min: u64) -> Expectation {
     Expectation { what: format!("{what}: {found}, at least {min}"), holds: found >= min }
 }
 
-/// `part` is between 0 and 1, or NaN if it is a share of no requests. The result has three decimals.
+/// `part` is between 0 and 1, or NaN if it is a share of no requests. The result has three decimals, and is 100 % only
+/// for the whole.
 pub fn percent(part: f64) -> String {
-    if part.is_nan() { "unknown without requests".into() } else { format!("{:.3} %", part * 100.0) }
+    if part.is_nan() {
+        return "unknown without requests".into();
+    }
+    let shown = if part < 1.0 { part.min(0.999_99) } else { part };
+    format!("{:.3} %", shown * 100.0)
 }

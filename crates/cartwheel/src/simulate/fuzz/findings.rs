@@ -1,32 +1,34 @@
-//! Presents the results of a campaign in the forms that people and CI systems read.
+//! Holds the results of a campaign, and the words that all its outputs share.
 
-use std::collections::BTreeMap;
+use std::fmt;
 use std::time::Duration;
 
 use cartwheel_sim::Report;
+use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::internal::cause::Cause;
-use cartwheel_sim::internal::fuzz::Campaign;
+use cartwheel_sim::internal::fuzz::{Campaign, Shard};
 use cartwheel_sim::internal::shrink::Symptom;
+use cartwheel_sim::internal::text::{and, plural};
+use cartwheel_sim::internal::triage::FailureKind;
 use serde::Serialize;
 
+use super::Args;
+use super::search::Totals;
 use crate::simulate::shrink::ShrunkFile;
 use crate::simulate::watch;
 
 pub struct Findings<'a> {
     pub campaign: &'a Campaign,
+    pub totals: Totals,
     pub failures: Vec<Failure<'a>>,
+    /// The groups of the failures. There are none before the triage.
+    pub groups: Vec<Group>,
     /// The number of seeds that the campaign would have run without a failure or a time limit.
-    pub seeds_planned: u64,
+    seeds_planned: u64,
     pub stopped_by: Option<StopReason>,
     /// One sentence for each seed that a signal has cut off.
-    pub unfinished: Vec<String>,
-    /// The number of seeds in which each fault of the scenario never struck.
-    pub missed_faults: BTreeMap<String, u64>,
-    /// With a leader, the keys whose histories were checked, and those that were not linearizable.
-    pub linearizable: (u64, u64),
-    /// The pairs of features that a real node allows, and that no run has combined.
-    pub missing_pairs: Vec<[&'static str; 2]>,
-    /// The wall time of all runs, without shrinking.
+    unfinished: Vec<String>,
+    /// The wall time of all runs, without the triage.
     pub took: Duration,
 }
 
@@ -39,11 +41,42 @@ pub struct Failure<'a> {
     /// The text of the scenario that `replay` runs, if the corpus has changed its faults. The seed alone cannot repeat such a run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mutant: Option<String>,
-    /// A smaller scenario that fails in the same way. Only the first failure is shrunk.
+    /// The index in [`Findings::groups`].
+    group: Option<usize>,
+    /// A smaller scenario that fails in the same way. Only the first failure of a group has one.
     pub shrunk: Option<ShrunkFile>,
-    /// Only the first failure has this. It is about the shrunk run, if there is one.
+    /// The cause of the shrunk run, or else of this one. Only the first failure of a group has one.
     #[serde(serialize_with = "sentences")]
     pub why: Option<Cause>,
+}
+
+/// The failures that have the same check and the same kind of cause.
+pub struct Group {
+    pub kind: FailureKind,
+    /// Ascending indices in [`Findings::failures`]. There is at least one.
+    pub members: Vec<usize>,
+    pub recurrence: Option<Recurrence>,
+    pub retest: Option<Retest>,
+}
+
+/// The results of a failing scenario with other seeds.
+#[derive(Clone, Copy, Serialize)]
+pub struct Recurrence {
+    pub seeds: u64,
+    /// The number of seeds that fail the same check.
+    pub failures: u64,
+    /// The number of seeds that fail only other checks, or panic.
+    pub other_failures: u64,
+}
+
+/// A command that tests a fix on many seeds of a failing scenario.
+#[derive(Serialize)]
+pub struct Retest {
+    pub command: String,
+    pub file: String,
+    /// The text of the file, if it is a scenario of the swarm.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scenario: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -54,10 +87,92 @@ pub enum StopReason {
     Signal,
 }
 
-impl Findings<'_> {
+impl<'a> Findings<'a> {
+    pub fn new(
+        args: &Args,
+        campaign: &'a Campaign,
+        totals: Totals,
+        took: Duration,
+        unfinished: Vec<String>,
+    ) -> Self {
+        let seeds_planned = args.shard.unwrap_or(Shard::WHOLE).count(&args.seeds);
+        let failures = campaign.failures.iter().map(|report| {
+            let mutant = campaign.mutants.get(&report.seed);
+            let path = mutant.map(|_| args.mutant_path(report.seed));
+            Failure {
+                report,
+                cause: cause(report),
+                replay: args.replay_command(path.as_deref(), report.seed),
+                mutant: mutant.map(Scenario::to_file),
+                group: None,
+                shrunk: None,
+                why: None,
+            }
+        });
+        let stopped_by = if campaign.seeds == seeds_planned {
+            None
+        } else if watch::signal().is_some() {
+            Some(StopReason::Signal)
+        } else if campaign.failures.is_empty() || args.keep_going {
+            Some(StopReason::Budget)
+        } else {
+            Some(StopReason::Failure)
+        };
+        let failures = failures.collect();
+        Self { campaign, totals, failures, groups: Vec::new(), seeds_planned, stopped_by, unfinished, took }
+    }
+
+    pub fn set_groups(&mut self, groups: Vec<Group>) {
+        for (index, group) in groups.iter().enumerate() {
+            group.members.iter().for_each(|member| self.failures[*member].group = Some(index));
+        }
+        self.groups = groups;
+    }
+
+    pub fn first_of(&self, group: &Group) -> &Failure<'a> {
+        &self.failures[group.members[0]]
+    }
+
+    /// Returns the group of `failure` if that is its first one.
+    pub fn group_led_by(&self, failure: &Failure<'_>) -> Option<&Group> {
+        let group = &self.groups[failure.group?];
+        (self.first_of(group).report.seed == failure.report.seed).then_some(group)
+    }
+
+    fn seeds_of(&self, group: &Group) -> Vec<u64> {
+        group.members.iter().map(|member| self.failures[*member].report.seed).collect()
+    }
+
+    /// Names the check, the seeds and the kind of cause of `group`.
+    pub fn describe(&self, group: &Group) -> String {
+        let noun = if group.members.len() == 1 { "seed" } else { "seeds" };
+        let cause = group.kind.cause().unwrap_or_else(|| "not determined".into());
+        format!("{} in {noun} {}; kind of cause: {cause}", group.kind.check(), and(self.seeds_of(group)))
+    }
+
+    /// Returns what a CI system shows of `failure`, without the text of any file.
+    pub fn summary(&self, failure: &Failure<'_>) -> String {
+        let mut lines = vec![format!("{}.", failure.cause), format!("replay: {}", failure.replay)];
+        if let Some(index) = failure.group.filter(|_| self.failures.len() > 1) {
+            lines.push(format!("group {}: {}", index + 1, self.describe(&self.groups[index])));
+        }
+        if let Some(ShrunkFile { file, replay, .. }) = &failure.shrunk {
+            lines.push(format!("smaller scenario that fails in the same way: {file}\nreplay: {replay}"));
+        }
+        lines.extend(failure.why.iter().map(Cause::to_string));
+        if let Some(group) = self.group_led_by(failure) {
+            lines.extend(group.recurrence.map(|recurrence| format!("recurs {recurrence}")));
+            lines.extend(group.retest.iter().map(|retest| format!("test a fix: {}", retest.command)));
+        }
+        lines.join("\n")
+    }
+
     pub fn seeds(&self) -> String {
-        let (run, planned) = (self.campaign.seeds, self.seeds_planned);
-        if run == planned { format!("{run} seeds") } else { format!("{run} of {planned} seeds") }
+        let planned = plural(self.seeds_planned, "seed", "seeds");
+        match self.campaign.seeds {
+            run if run == self.seeds_planned => planned,
+            run => format!("{run} of {planned}"),
+        }
     }
 
     pub fn stop_note(&self) -> Option<String> {
@@ -91,6 +206,7 @@ impl Findings<'_> {
     }
 
     pub fn to_json(&self) -> String {
+        let (cases, violations) = self.totals.linearizable;
         let findings = serde_json::json!({
             "build": cartwheel_sim::BUILD,
             "seeds": self.campaign.seeds,
@@ -105,34 +221,55 @@ impl Findings<'_> {
             "guarantees": self.campaign.judgement.guarantees,
             "service": self.campaign.judgement.service,
             "exemptions": self.campaign.judgement.exemptions,
-            "missed_faults": self.missed_faults,
-            "linearizable": (self.linearizable.0 > 0).then(|| serde_json::json!({ "cases": self.linearizable.0, "violations": self.linearizable.1 })),
-            "missing_pairs": self.missing_pairs,
+            "missed_faults": self.totals.missed_faults,
+            "linearizable": (cases > 0).then(|| serde_json::json!({ "cases": cases, "violations": violations })),
+            "missing_pairs": self.totals.pairs.missing(),
             "nothing_checked": self.nothing_checked(),
             "failures": self.failures,
+            "groups": Vec::from_iter(self.groups.iter().map(|group| self.group_to_json(group))),
         });
         format!("{findings:#}")
     }
 
-    /// Returns an error for each failure, and a notice if the campaign ended early.
-    pub fn github_annotations(&self) -> Vec<String> {
-        let errors = self.failures.iter().map(|failure| {
-            let title = format!("seed {} of {} fails", failure.report.seed, failure.report.scenario);
-            annotation("error", &title, &failure.summary())
-        });
-        let notice = self.stop_note().map(|note| annotation("notice", "cartwheel fuzz", &note));
-        let empty = self.nothing_checked().map(|reason| annotation("error", "cartwheel fuzz", reason));
-        errors.chain(empty).chain(notice).collect()
+    fn group_to_json(&self, group: &Group) -> serde_json::Value {
+        let first = self.first_of(group);
+        serde_json::json!({
+            "check": group.kind.check(),
+            "kind_of_cause": group.kind.cause(),
+            "seeds": self.seeds_of(group),
+            "cause": first.cause,
+            "replay": first.replay,
+            "shrunk": first.shrunk,
+            "why": first.why.as_ref().map(|cause| &cause.sentences),
+            "recurrence": group.recurrence,
+            "retest": group.retest,
+        })
     }
 }
 
-impl Failure<'_> {
-    pub fn summary(&self) -> String {
-        let mut summary = format!("{}.\nreplay: {}", self.cause, self.replay);
-        if let Some(ShrunkFile { file, replay, .. }) = &self.shrunk {
-            summary += &format!("\nsmaller scenario that fails in the same way: {file}\nreplay: {replay}");
+impl Group {
+    /// Returns a group for each distinct one of `kinds`, which has the kind of each failure.
+    pub fn all(kinds: impl Iterator<Item = FailureKind>) -> Vec<Self> {
+        let mut groups: Vec<Self> = Vec::new();
+        for (member, kind) in kinds.enumerate() {
+            match groups.iter_mut().find(|group| group.kind == kind) {
+                Some(group) => group.members.push(member),
+                None => groups.push(Self { kind, members: vec![member], recurrence: None, retest: None }),
+            }
         }
-        summary + &self.why.as_ref().map(|cause| format!("\n{cause}")).unwrap_or_default()
+        groups
+    }
+}
+
+/// The text continues the verb "recurs".
+impl fmt::Display for Recurrence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let seeds = plural(self.seeds, "other seed", "other seeds");
+        write!(f, "in {} of {seeds} of the original scenario", self.failures)?;
+        match self.other_failures {
+            0 => Ok(()),
+            others => write!(f, "; {} in another way", plural(others, "fails", "fail")),
+        }
     }
 }
 
@@ -140,21 +277,11 @@ fn sentences<S: serde::Serializer>(cause: &Option<Cause>, to: S) -> Result<S::Ok
     cause.as_ref().map(|cause| &cause.sentences).serialize(to)
 }
 
-pub fn cause(report: &Report) -> String {
-    Symptom::of(report).map_or_else(
-        || format!("The run is not what its scenario expects: {}", unmet_expectations(report)),
-        |symptom| symptom.cause(report),
-    )
-}
-
-pub fn unmet_expectations(report: &Report) -> String {
+fn cause(report: &Report) -> String {
+    if let Some(symptom) = Symptom::of(report) {
+        return symptom.cause(report);
+    }
     let unmet = report.expectations.iter().filter(|expectation| !expectation.holds);
-    unmet.map(|expectation| expectation.what.as_str()).collect::<Vec<_>>().join("; ")
-}
-
-/// Returns a workflow command of GitHub Actions. In a title, `:` and `,` are special too.
-fn annotation(kind: &str, title: &str, message: &str) -> String {
-    let escape = |text: &str| text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A");
-    let title = escape(title).replace(':', "%3A").replace(',', "%2C");
-    format!("::{kind} title={title}::{}", escape(message))
+    let unmet = Vec::from_iter(unmet.map(|expectation| expectation.what.as_str()));
+    format!("The run is not what its scenario expects: {}", unmet.join("; "))
 }

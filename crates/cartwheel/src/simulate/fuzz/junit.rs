@@ -4,7 +4,7 @@ use std::path::Path;
 
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 
-use super::findings::{Failure, Findings};
+use super::findings::{Failure, Findings, Retest};
 use crate::common::files;
 
 pub fn write(path: &Path, findings: &Findings<'_>) -> Result<(), String> {
@@ -21,7 +21,7 @@ pub fn write(path: &Path, findings: &Findings<'_>) -> Result<(), String> {
         whole.set_system_out(note);
     }
     suite.add_test_case(whole);
-    suite.add_test_cases(findings.failures.iter().map(test_case));
+    suite.add_test_cases(findings.failures.iter().map(|failure| test_case(findings, failure)));
     let mut report = Report::new("cartwheel fuzz");
     report.add_test_suite(suite);
     let text = report.to_string().map_err(|error| error.to_string())?;
@@ -29,10 +29,14 @@ pub fn write(path: &Path, findings: &Findings<'_>) -> Result<(), String> {
     files::write(path, &text.replacen(" skipped=\"0\"", "", 1))
 }
 
-fn test_case(failure: &Failure<'_>) -> TestCase {
-    let mut description = failure.summary();
+fn test_case(findings: &Findings<'_>, failure: &Failure<'_>) -> TestCase {
+    let mut description = findings.summary(failure);
     if let Some(shrunk) = &failure.shrunk {
         description += &format!("\n\n{}:\n\n{}", shrunk.file, shrunk.scenario);
+    }
+    let retest = findings.group_led_by(failure).and_then(|group| group.retest.as_ref());
+    if let Some(Retest { file, scenario: Some(scenario), .. }) = retest {
+        description += &format!("\n\n{file}:\n\n{scenario}");
     }
     if let Some(mutant) = &failure.mutant {
         description += &format!("\n\nscenario of the first replay command:\n\n{mutant}");

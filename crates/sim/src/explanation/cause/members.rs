@@ -5,7 +5,7 @@ use cartwheel_check::{Violation, ViolationKind};
 use super::Cause;
 use super::trail::{Event, Trail, lane, strikes};
 use crate::explanation::trace::recording::StepKind;
-use crate::explanation::words::and;
+use crate::explanation::words::{and, counted};
 use crate::internal::Fault;
 
 pub fn changes_members(fault: &Fault) -> bool {
@@ -38,8 +38,8 @@ pub fn disagreement(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
     cause.tell( exchanges.last()?,
         format!(
             "In the end, {one} and {other} still disagree on the state of the cluster (its members, its ring and the properties \
-             of its buckets), although gossip brought one the whole state of the other {} times after the faults had ended",
-            exchanges.len()
+             of its buckets), although gossip brought one the whole state of the other {} after the faults had ended",
+            counted(exchanges.len(), "time")
         ),
     );
     let sets_props = |it: &&Event| {

@@ -9,7 +9,7 @@ use super::{Cause, members, missing_copies, obstacles, versions};
 use crate::explanation::report::{CONVERGE, describe_copies};
 use crate::explanation::trace::Lane;
 use crate::explanation::trace::recording::StepKind;
-use crate::explanation::words::{and, seconds};
+use crate::explanation::words::{and, counted, seconds};
 use crate::internal::Fault;
 
 pub fn diverged(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
@@ -77,8 +77,8 @@ pub fn hint_left(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opt
             let reason = obstacles::of_message(trail, last, end)
                 .map(|it| format!(", and the last time {home} {}", it.predicate(cause)));
             format!(
-                "tried {} times to deliver the hint since{}",
-                deliveries.len(),
+                "tried {} to deliver the hint since{}",
+                counted(deliveries.len(), "time"),
                 reason.unwrap_or_default()
             )
         }

@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::Cause;
-use crate::explanation::words::{and, seconds};
+use crate::explanation::words::{and, plural, seconds};
 use crate::internal::{Fault, Scenario, fault_name};
 use crate::scenario::Span;
 
@@ -187,7 +187,7 @@ impl Suspects<'_> {
             (false, 1) => "fails in this way",
             (false, _) => "fail in this way",
         };
-        format!("{failures} of {seeds} seeds {verb}")
+        format!("{failures} of {} {verb}", plural(seeds, "seed", "seeds"))
     }
 }
 

@@ -92,11 +92,11 @@ pub fn refusals(trail: &Trail, cause: &mut Cause) -> Option<()> {
     let refusals: Vec<_> = refusals.collect();
     let (event, kept, refused) = *refusals.last()?;
     let (other, ..) = refusals.iter().rfind(|(_, its, theirs)| (its.0, theirs.0) == (refused.0, kept.0))?;
-    let times = refusals.len();
+    let times = counted(refusals.len(), "time");
     cause.tell(
         event,
         format!(
-            "Repairs brought nodes the other version {times} times, but each kept the one that it had already: {} kept {} against \
+            "Repairs brought nodes the other version {times}, but each kept the one that it had already: {} kept {} against \
              {}, and {} kept {} against {}",
             event.lane, kept.0, refused.0, other.lane, refused.0, kept.0
         ),

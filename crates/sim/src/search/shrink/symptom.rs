@@ -4,6 +4,7 @@ use std::fmt;
 use cartwheel_check::{Guarantee, Judge, Ruling};
 
 use crate::explanation::report::{DIVERGED_KEYS, LOSSES, Report, describe_copies};
+use crate::explanation::words::plural;
 use crate::internal::Promise;
 
 /// The ways in which a run can fail, the most serious one first.
@@ -84,10 +85,13 @@ impl Symptom {
     /// Explains what went wrong in `report`, for readers who do not know the code, with the oracle and an example.
     pub fn cause(self, report: &Report) -> String {
         let example = self.examples(report).first().map(|example| format!(": {example}")).unwrap_or_default();
-        match self.judge(report) {
-            Some(judge) => format!("{} ({judge}){example}", judge.problem()),
-            None => format!("{} ({}){example}", self.problem(), self.oracle()),
-        }
+        let check = self.judge(report).map_or_else(|| self.oracle(), |judge| judge.to_string());
+        format!("{} ({check}){example}", self.problem_in(report))
+    }
+
+    /// Says what went wrong in `report`, without an example.
+    pub(crate) fn problem_in(self, report: &Report) -> &'static str {
+        self.judge(report).map_or_else(|| self.problem(), Judge::problem)
     }
 
     fn examples(self, report: &Report) -> Vec<String> {
@@ -102,7 +106,7 @@ impl Symptom {
             Self::Diverged => {
                 report.diverged.iter().map(|key| format!("{}: {}", key.key, describe_copies(key))).collect()
             }
-            Self::HintsLeft => vec![format!("{} hints are left", report.hints_left)],
+            Self::HintsLeft => vec![plural(report.hints_left, "hint is left", "hints are left")],
             Self::Unfinished => report.unfinished.clone(),
         }
     }

@@ -3,8 +3,9 @@
 use cartwheel_check::{DivergedKey, Judge, Ruling};
 use serde::Serialize;
 
+use crate::explanation::report::text::faults::missed_fault;
 use crate::explanation::report::{Report, describe_copies};
-use crate::explanation::words::{counted, seconds};
+use crate::explanation::words::{counted, plural, seconds};
 use crate::internal::Scenario;
 
 /// The texts above and beside the diagrams.
@@ -65,12 +66,15 @@ fn guarantee((guarantee, ruling): (Judge, &Ruling)) -> (String, String, String) 
 }
 
 fn notes(report: &Report) -> Vec<(String, Vec<String>)> {
-    let exemptions =
-        report.judgement.exemptions.iter().map(|(it, uses)| format!("{}: {uses} times", it.limit()));
+    let exemptions = report
+        .judgement
+        .exemptions
+        .iter()
+        .map(|(it, uses)| format!("{}: {}", it.limit(), plural(*uses, "time", "times")));
     let notes = [
         ("Exemptions used", exemptions.collect()),
         ("Not checked", report.unchecked_oracles()),
-        ("Faults that never struck", report.missed_faults.clone()),
+        ("Faults that never struck", report.missed_faults.iter().map(|it| missed_fault(it)).collect()),
     ];
     notes
         .into_iter()

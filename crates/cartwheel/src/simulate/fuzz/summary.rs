@@ -1,0 +1,198 @@
+//! Prints the findings of a campaign for people: the result, then each group of failures, then the totals.
+
+use cartwheel_sim::internal::Counter;
+use cartwheel_sim::internal::text::{self, milliseconds, plural, row};
+use cartwheel_sim::report::{FeaturePairs, Guarantee, Judge, Ruling, percent};
+use cartwheel_sim::{BUILD, Report};
+
+use super::Args;
+use super::findings::{Findings, StopReason};
+use crate::common::output::print_line;
+use crate::simulate::rows::{print_cause, print_command, print_row, print_rows};
+
+/// The number of missed faults that are named without `--details`.
+const MISSED_MAX: usize = 2;
+
+pub fn print_result(args: &Args, findings: &Findings<'_>) {
+    let name = match &args.scenario {
+        Some(path) => path.display().to_string(),
+        None => args.swarm.name_and_command().0.into(),
+    };
+    let seeds = plural(findings.campaign.seeds, "seed", "seeds");
+    let result = match (&findings.failures[..], findings.nothing_checked()) {
+        (_, Some(reason)) => reason.into(),
+        ([], _) => match findings.totals.expected_red {
+            0 => format!("green: no failure in {seeds} of {name}"),
+            red => format!(
+                "no failure in {seeds} of {name}; {} red, as the scenario expects",
+                plural(red, "is", "are")
+            ),
+        },
+        ([failure], _) => {
+            format!("seed {} of {name} fails ({})", failure.report.seed, findings.groups[0].kind.check())
+        }
+        (failures, _) => {
+            let groups = plural(findings.groups.len() as u64, "group", "groups");
+            format!("{} of {seeds} of {name} fail, in {groups}", failures.len())
+        }
+    };
+    print_row("result", result);
+    // That a failure has ended the campaign is less important than its story.
+    print_rows(stop_row(findings).filter(|_| findings.stopped_by != Some(StopReason::Failure)));
+}
+
+pub fn print_group(findings: &Findings<'_>, index: usize) {
+    let group = &findings.groups[index];
+    let failure = findings.first_of(group);
+    let has_heading = findings.failures.len() > 1;
+    if has_heading {
+        print_line(&"");
+        print_row(&format!("group {}", index + 1), findings.describe(group));
+    }
+    print_rows(failure.shrunk.iter().map(|shrunk| row("shrunk", &shrunk.summary)));
+    match &failure.why {
+        Some(cause) => print_cause(cause),
+        None => print_row("cause", format!("{}.", failure.cause)),
+    }
+    match &failure.shrunk {
+        Some(shrunk) => {
+            shrunk.print_commands();
+            print_command("original run", &failure.replay);
+        }
+        None => print_command("replay", &failure.replay),
+    }
+    print_rows(group.recurrence.map(|recurrence| row("recurs", recurrence)));
+    match &group.retest {
+        Some(retest) => print_command("test a fix", &retest.command),
+        None => print_row("not examined", "the time was up, or the campaign was stopped"),
+    }
+    if has_heading && index + 1 == findings.groups.len() {
+        print_line(&"");
+    }
+}
+
+/// Prints the totals. Those of a campaign with failures need `--details`, apart from its size.
+pub fn print_totals(args: &Args, findings: &Findings<'_>) {
+    let campaign = findings.campaign;
+    print_rows(stop_row(findings).filter(|_| findings.stopped_by == Some(StopReason::Failure)));
+    if args.details {
+        print_rows([text::injected(&campaign.happened)]);
+        print_rows(missed_faults(findings, 1));
+        print_rows(service(findings));
+        print_rows(all_checks(findings));
+        print_rows(coverage(findings));
+        print_row("speed", speed(findings));
+    } else if findings.failures.is_empty() && campaign.seeds > 0 {
+        print_rows([text::injected_briefly(&campaign.happened)]);
+        let mut missed = missed_faults(findings, campaign.seeds);
+        if missed.len() > MISSED_MAX {
+            let more = row("", format!("... and {} more", missed.len() - MISSED_MAX));
+            missed.splice(MISSED_MAX.., [more]);
+        }
+        print_rows(missed);
+        print_rows(service(findings));
+        print_rows(checks(findings));
+    }
+    print_row("ran", size(findings));
+    print_row("build", format!("cartwheel {BUILD}"));
+}
+
+fn stop_row(findings: &Findings<'_>) -> Option<String> {
+    findings.stop_note().map(|note| row("stopped", note))
+}
+
+/// Returns a row for each fault that was missed in at least `seeds_min` seeds.
+fn missed_faults(findings: &Findings<'_>, seeds_min: u64) -> Vec<String> {
+    let all = plural(findings.campaign.seeds, "seed", "seeds");
+    let missed = findings.totals.missed_faults.iter().filter(|(_, seeds)| **seeds >= seeds_min);
+    missed
+        .map(|(sentence, seeds)| {
+            row("missed", format!("in {seeds} of {all}, {}", text::missed_fault(sentence)))
+        })
+        .collect()
+}
+
+fn service(findings: &Findings<'_>) -> Vec<String> {
+    let totals = &findings.totals;
+    let mut availability = percent(totals.requests_succeeded as f64 / totals.requests as f64);
+    if totals.requests > 0 {
+        availability += &format!(" of {}", plural(totals.requests, "request", "requests"));
+    }
+    let p99 = |max_us: Option<u64>| max_us.map_or("unknown".into(), milliseconds);
+    let gets = p99(totals.get_p99_us_max);
+    let puts = p99(totals.put_p99_us_max);
+    vec![
+        row("availability", availability),
+        row("latency", format!("highest p99 of a seed: get {gets}, put {puts}")),
+    ]
+}
+
+/// Returns the judges of a campaign without failures, in a few rows.
+fn checks(findings: &Findings<'_>) -> Vec<String> {
+    let judgement = &findings.campaign.judgement;
+    let lost = findings.totals.lost_writes;
+    // Where writes were lost, it would mislead to say that `Kept` has held.
+    let judges =
+        judgement.rulings().filter(|(judge, _)| lost == 0 || *judge != Judge::Guarantee(Guarantee::Kept));
+    let mut cases = Vec::from_iter(judges.map(|(judge, ruling)| (judge.to_string(), ruling.cases())));
+    cases.extend(linearizability(findings).map(|ruling| (Report::LINEARIZABLE.into(), ruling.cases())));
+    let (held, unchecked): (Vec<_>, Vec<_>) = cases.into_iter().partition(|(_, cases)| *cases > 0);
+    let lists = [("held", held), ("not checked", unchecked)].into_iter().filter(|(_, list)| !list.is_empty());
+    let mut rows = Vec::from_iter(
+        lists.map(|(label, list)| row(label, Vec::from_iter(list.into_iter().map(|it| it.0)).join(", "))),
+    );
+    rows.extend((lost > 0).then(|| row("lost", plural(lost, "acknowledged write", "acknowledged writes"))));
+    rows.extend(text::exemptions(judgement));
+    rows
+}
+
+fn all_checks(findings: &Findings<'_>) -> Vec<String> {
+    let mut rows = text::judges(&findings.campaign.judgement, findings.totals.lost_writes);
+    let words = "The responses for each key fit one order";
+    rows.extend(linearizability(findings).map(|it| row(Report::LINEARIZABLE, format!("{words}: {it}"))));
+    rows
+}
+
+fn linearizability(findings: &Findings<'_>) -> Option<Ruling> {
+    match findings.totals.linearizable {
+        (0, _) => None,
+        (cases, 0) => Some(Ruling::Held { cases }),
+        (cases, violations) => Some(Ruling::Broken { cases, violations, examples: Vec::new() }),
+    }
+}
+
+fn coverage(findings: &Findings<'_>) -> Vec<String> {
+    let unreached = Vec::from_iter(findings.campaign.never_happened().map(Counter::name));
+    let mut rows = Vec::from_iter((!unreached.is_empty()).then(|| row("never", unreached.join(", "))));
+    let missing = findings.totals.pairs.missing();
+    let allowed = FeaturePairs::default().missing().len();
+    rows.push(row("pairs", format!("{} of {allowed} pairs of features have met", allowed - missing.len())));
+    for pairs in missing.chunk_by(|a, b| a[0] == b[0]) {
+        let partners = Vec::from_iter(pairs.iter().map(|pair| pair[1]));
+        rows.push(row("never met", format!("{} with {}", pairs[0][0], partners.join(", "))));
+    }
+    rows
+}
+
+fn size(findings: &Findings<'_>) -> String {
+    let campaign = findings.campaign;
+    let simulated = match findings.simulated_hours() {
+        hours @ 1.0.. => format!("{hours:.2} simulated hours"),
+        hours => format!("{:.1} simulated seconds", hours * 3_600.0),
+    };
+    // Changes of data types are not counted, so a zero would mislead.
+    let writes = match campaign.acked_writes {
+        0 => String::new(),
+        count => format!(", {}", plural(count, "acknowledged write", "acknowledged writes")),
+    };
+    let events = plural(campaign.events, "event", "events");
+    format!("{simulated} in {:.1} s, {events}{writes}", findings.took.as_secs_f64())
+}
+
+fn speed(findings: &Findings<'_>) -> String {
+    let wall = findings.took.as_secs_f64().max(1e-9);
+    let hours = findings.simulated_hours() / wall;
+    let events = findings.campaign.events as f64 / wall;
+    let seeds = findings.campaign.seeds as f64 / wall;
+    format!("each second {hours:.3} simulated hours, {events:.0} events, {seeds:.1} seeds")
+}

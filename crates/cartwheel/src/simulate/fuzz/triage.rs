@@ -1,0 +1,206 @@
+//! Groups the failures of a campaign, and examines the first seed of each group.
+//!
+//! `--shrink` and `--triage` limit the time for all groups together. Each group gets an equal share of what is left, so a group that
+//! needs less leaves more to the later ones.
+
+use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use cartwheel_sim::Report;
+use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::internal::fuzz::Campaign;
+use cartwheel_sim::internal::triage::FailureKind;
+
+use super::Args;
+use super::findings::{Failure, Group, Recurrence, Retest};
+use crate::common::files;
+use crate::common::output::{progress_bar, shell_path};
+use crate::simulate::arguments::{flaw_option, threads};
+use crate::simulate::rerun;
+use crate::simulate::shrink::{self, shrink_within};
+use crate::simulate::watch::{self, Watch};
+
+/// The number of other seeds that show how often a failure recurs.
+const RECURRENCE_SEEDS: usize = 40;
+
+/// The number of seeds that test a fix, if the failure recurs in at least a tenth of the seeds, and if it does not.
+const RETEST_SEEDS: u64 = 100;
+const RETEST_SEEDS_RARE: u64 = 1_000;
+
+pub struct Triage<'a> {
+    args: &'a Args,
+    scenario: Option<&'a Scenario>,
+    campaign: &'a Campaign,
+    shrink_left: Duration,
+    triage_left: Duration,
+}
+
+impl<'a> Triage<'a> {
+    pub fn new(args: &'a Args, scenario: Option<&'a Scenario>, campaign: &'a Campaign) -> Self {
+        Self { args, scenario, campaign, shrink_left: args.shrink, triage_left: args.triage }
+    }
+
+    /// Groups the failures by check and kind of cause, in the order of their first seeds.
+    ///
+    /// A cause takes another run. Failures for which no time is left are grouped by their check alone.
+    pub fn group(&mut self) -> Vec<Group> {
+        let began = Instant::now();
+        let reports = &self.campaign.failures;
+        let kinds = self.map_within("grouping failures", reports, self.triage_left / 2, |report| {
+            Some(FailureKind::of_run(&self.scenario_of(report.seed), report))
+        });
+        self.triage_left = self.triage_left.saturating_sub(began.elapsed());
+        let kinds = kinds.into_iter().zip(reports);
+        Group::all(kinds.map(|(kind, report)| kind.unwrap_or_else(|| FailureKind::of_check(report))))
+    }
+
+    /// Returns whether further groups can be examined.
+    pub fn has_time(&self) -> bool {
+        !(self.shrink_left.is_zero() && self.triage_left.is_zero())
+    }
+
+    /// Shrinks and explains `failure`, the first of `group`, and runs its scenario with other seeds. `groups_left` includes this one.
+    pub fn examine(
+        &mut self,
+        group: &mut Group,
+        failure: &mut Failure<'_>,
+        groups_left: usize,
+    ) -> Result<(), String> {
+        let groups_left = u32::try_from(groups_left).unwrap_or(u32::MAX);
+        let report = failure.report;
+        let scenario = self.scenario_of(report.seed);
+        let name = files::name_of_run(&report.scenario, report.seed);
+
+        let began = Instant::now();
+        let share = self.shrink_left / groups_left;
+        let small = (!share.is_zero()).then(|| shrink_within(&scenario, report.seed, share)).flatten();
+        let path = self.args.failures.join(format!("{name}.toml"));
+        let written = small.as_ref().map(|small| shrink::write(report.seed, small, &path)).transpose();
+        self.shrink_left = self.shrink_left.saturating_sub(began.elapsed());
+        failure.shrunk = written?;
+
+        let began = Instant::now();
+        let share = self.triage_left / groups_left;
+        failure.why = match &small {
+            Some(small) => self.args.why.explain_within(&small.run.scenario, &small.run.report, share / 2),
+            None => self.args.why.explain_within(&scenario, report, share / 2),
+        };
+        let time = share.saturating_sub(began.elapsed());
+        group.recurrence = self.recurrence(&scenario, report.seed, &group.kind, time);
+        let retest = self.retest(&scenario, report, group.recurrence);
+        self.triage_left = self.triage_left.saturating_sub(began.elapsed());
+        group.retest = Some(retest?);
+        Ok(())
+    }
+
+    fn scenario_of(&self, seed: u64) -> Scenario {
+        let mutant = self.campaign.mutants.get(&seed).cloned();
+        mutant.unwrap_or_else(|| self.args.scenario_of_seed(self.scenario, seed))
+    }
+
+    /// Returns `None` if no other seed has ended within `time`.
+    fn recurrence(
+        &self,
+        scenario: &Scenario,
+        seed: u64,
+        kind: &FailureKind,
+        time: Duration,
+    ) -> Option<Recurrence> {
+        let others = seeds_from(seed, RETEST_SEEDS).filter(|other| *other != seed);
+        let others = Vec::from_iter(others.take(RECURRENCE_SEEDS));
+        let watch = Watch::default();
+        let outcomes = self.map_within("trying other seeds", &others, time, |seed| {
+            // A panic in one of these runs must not cost the campaign its findings.
+            match catch_unwind(AssertUnwindSafe(|| watch.run(&format!("seed {seed}"), scenario, *seed))) {
+                Ok(None) => None,
+                Ok(Some(report)) if report.expectations_hold => Some(Outcome::Passes),
+                Ok(Some(report)) if kind.has_check_of(&report) => Some(Outcome::Recurs),
+                Ok(Some(_)) | Err(_) => Some(Outcome::FailsOtherwise),
+            }
+        });
+        let count = |outcome| outcomes.iter().filter(|it| **it == Some(outcome)).count() as u64;
+        let failures = count(Outcome::Recurs);
+        let other_failures = count(Outcome::FailsOtherwise);
+        let seeds = failures + other_failures + count(Outcome::Passes);
+        (seeds > 0).then_some(Recurrence { seeds, failures, other_failures })
+    }
+
+    /// Returns the command that runs `scenario` with many seeds. A scenario of the swarm is written to a file for that.
+    fn retest(
+        &self,
+        scenario: &Scenario,
+        report: &Report,
+        recurrence: Option<Recurrence>,
+    ) -> Result<Retest, String> {
+        let mut text = None;
+        let path = match &self.args.scenario {
+            _ if self.campaign.mutants.contains_key(&report.seed) => self.args.mutant_path(report.seed),
+            Some(path) => path.clone(),
+            None => {
+                let name = files::name_of_run(&report.scenario, report.seed);
+                let path = self.args.failures.join(format!("original-{name}.toml"));
+                rerun::write(&path, text.insert(scenario.to_file_of(report)), scenario, report)?;
+                path
+            }
+        };
+        let is_common = recurrence.is_some_and(|it| it.failures * 10 >= it.seeds);
+        let Range { start, end } =
+            seeds_from(report.seed, if is_common { RETEST_SEEDS } else { RETEST_SEEDS_RARE });
+        let flaw = flaw_option(self.args.flaw);
+        let command = format!("cartwheel fuzz --scenario {} --seeds {start}..{end}{flaw}", shell_path(&path));
+        Ok(Retest { command, file: path.display().to_string(), scenario: text })
+    }
+
+    /// Calls `work` for each of `items` on all threads. Items that have not begun after `time`, or at a signal, get `None`.
+    fn map_within<I: Sync, T: Send + Sync>(
+        &self,
+        what: &'static str,
+        items: &[I],
+        time: Duration,
+        work: impl Fn(&I) -> Option<T> + Sync,
+    ) -> Vec<Option<T>> {
+        let bar = progress_bar(Some(items.len() as u64), "{spinner} {msg}: {pos}/{len}").with_message(what);
+        let began = Instant::now();
+        let results = Vec::from_iter(items.iter().map(|_| OnceLock::new()));
+        let next = AtomicUsize::new(0);
+        let work_on = || {
+            while began.elapsed() < time && watch::signal().is_none() {
+                let index = next.fetch_add(1, Ordering::Relaxed);
+                let Some(item) = items.get(index) else { return };
+                results[index].get_or_init(|| work(item));
+                bar.inc(1);
+            }
+        };
+        let threads = threads(self.args.threads).min(items.len());
+        std::thread::scope(|scope| (0..threads).for_each(|_| _ = scope.spawn(work_on)));
+        bar.finish_and_clear();
+        results.into_iter().map(|result| result.into_inner().flatten()).collect()
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    Passes,
+    Recurs,
+    FailsOtherwise,
+}
+
+/// Returns `count` seeds that begin with `seed`, or that contain it if there are too few higher ones.
+fn seeds_from(seed: u64, count: u64) -> Range<u64> {
+    let end = seed.saturating_add(count);
+    end - count..end
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_seeds_that_test_a_fix_contain_the_failing_one() {
+        assert_eq!(seeds_from(780, 100), 780..880);
+        assert_eq!(seeds_from(u64::MAX - 1, 100), u64::MAX - 100..u64::MAX);
+    }
+}

@@ -1,0 +1,108 @@
+//! Lists the faults that a run has injected, and those of its scenario that it has not.
+
+use std::collections::BTreeMap;
+
+use super::row;
+use crate::explanation::report::Report;
+use crate::explanation::words::{join, plural};
+use crate::internal::Counter;
+
+/// The number of kinds of faults that a brief report counts one by one.
+const KINDS_MAX: usize = 12;
+
+/// The number of missed faults that a brief report names.
+const MISSED_MAX: usize = 2;
+
+pub(super) fn brief(report: &Report) -> Vec<String> {
+    let mut rows = vec![injected_briefly(&report.counts())];
+    let (drawn, listed): (Vec<&String>, Vec<&String>) =
+        report.missed_faults.iter().partition(|sentence| unused_kind(sentence).is_some());
+    rows.extend(listed.iter().take(MISSED_MAX).map(|sentence| row("missed", sentence)));
+    if let more @ 1.. = listed.len().saturating_sub(MISSED_MAX) {
+        rows.push(row("", format!("... and {more} more of the listed faults")));
+    }
+    if !drawn.is_empty() {
+        rows.push(row("nemesis", format!("left {} of its kinds of faults unused", drawn.len())));
+    }
+    rows
+}
+
+pub(super) fn details(report: &Report) -> Vec<String> {
+    let missed = report.missed_faults.iter().map(|sentence| row("missed", missed_fault(sentence)));
+    [injected(&report.counts())].into_iter().chain(missed).collect()
+}
+
+/// Returns a row with the count of each kind of fault.
+pub fn injected(counts: &BTreeMap<Counter, u64>) -> String {
+    let kinds = kinds(counts);
+    row("faults", if kinds.is_empty() { "none".into() } else { kinds.join(", ") })
+}
+
+/// Works like [`injected`], but cuts a long list short.
+pub fn injected_briefly(counts: &BTreeMap<Counter, u64>) -> String {
+    let kinds = kinds(counts);
+    if kinds.len() <= KINDS_MAX {
+        return injected(counts);
+    }
+    let (named, others) = kinds.split_at(KINDS_MAX - 1);
+    row("faults", format!("{}, and {} other kinds", named.join(", "), others.len()))
+}
+
+/// Rewords a sentence of [`Report::missed_faults`] so that it can stand beside the counts of faults.
+///
+/// These include listed faults and the parts of other faults, so a run can have a partition although the nemesis has added none.
+pub fn missed_fault(sentence: &str) -> String {
+    match unused_kind(sentence) {
+        Some((kind, reason)) => format!("the nemesis added no `{kind}` of its own: {reason}"),
+        None => sentence.to_owned(),
+    }
+}
+
+/// Returns the kind and the reason if `sentence` is about the nemesis. The released report has only the sentence.
+fn unused_kind(sentence: &str) -> Option<(&str, &str)> {
+    sentence.strip_prefix("the nemesis's ")?.split_once(" never struck: ")
+}
+
+fn kinds(counts: &BTreeMap<Counter, u64>) -> Vec<String> {
+    let counted = Counter::FAULTS.iter().filter_map(|counter| Some((*counter, *counts.get(counter)?)));
+    counted.filter(|(_, count)| *count > 0).map(|(counter, count)| describe(counter, count)).collect()
+}
+
+fn describe(counter: Counter, count: u64) -> String {
+    let many = match counter {
+        Counter::PropsSet => "property changes".into(),
+        Counter::TypesSet => "bucket type changes".into(),
+        Counter::NRaises => "raises of N".into(),
+        _ => counter.name().replace('_', " "),
+    };
+    plural(count, &join(many.split(' ').map(singular), " "), &many)
+}
+
+/// In the names of faults, only the plural noun ends in `s`.
+fn singular(word: &str) -> String {
+    let endings = [("ies", "y"), ("shes", "sh"), ("s", "")];
+    let replaced = endings.iter().find_map(|(many, one)| Some(format!("{}{one}", word.strip_suffix(many)?)));
+    replaced.unwrap_or_else(|| word.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_single_fault_is_named_in_the_singular() {
+        for (counter, one) in [
+            (Counter::Crashes, "1 crash"),
+            (Counter::Pauses, "1 pause"),
+            (Counter::MessagesLost, "1 message lost"),
+            (Counter::CopiesBeside, "1 copy beside"),
+            (Counter::PropsSet, "1 property change"),
+        ] {
+            assert_eq!(describe(counter, 1), one);
+        }
+        for counter in Counter::FAULTS {
+            let many = describe(*counter, 2);
+            assert_eq!(many.split(' ').filter(|word| word.ends_with('s')).count(), 1, "{many}");
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! Says in one sentence how a run has ended.
+
+use cartwheel_check::{Exemption, Guarantee, Ruling};
+
+use super::{checks, row};
+use crate::explanation::cause;
+use crate::explanation::report::{CONVERGE, NO_LOST_ACK, Report};
+use crate::explanation::words::{join, plural};
+use crate::internal::Promise;
+use crate::internal::shrink::{Failure, Symptom};
+
+/// Under these exemptions, an acknowledged write may be gone without counting as lost.
+const EXEMPT_LOSSES: [Exemption; 3] =
+    [Exemption::OneValueBucket, Exemption::LastCopyDestroyed, Exemption::RolledBack];
+
+/// Returns the verdict, and the missed expectations that no broken check accounts for.
+pub fn verdict(report: &Report) -> Vec<String> {
+    let is_green = report.verdict == "green";
+    let remark = match (is_green, report.expectations_hold) {
+        (true, false) => ", but NOT as expected",
+        (false, true) => ", as the scenario expects",
+        _ => "",
+    };
+    let mut rows = vec![row("verdict", format!("{}{remark}: {}", report.verdict, headline(report)))];
+    let missed = report.expectations.iter().filter(|it| !it.holds && !it.restates_a_check());
+    rows.extend(missed.map(|it| row("expectation", format!("FAILS  {}", it.what))));
+    rows
+}
+
+/// Returns the name of the broken check that the verdict describes. It is the one that the cause explains.
+pub(super) fn leading_check(report: &Report) -> Option<String> {
+    cause::symptom(report).map(|symptom| Failure::Symptom(symptom).check(report))
+}
+
+fn headline(report: &Report) -> String {
+    let Some(symptom) = cause::symptom(report) else { return report.summary() };
+    if symptom == Symptom::LostWrite {
+        return report.describe_losses();
+    }
+    let (initial, rest) = symptom.problem_in(report).split_at(1);
+    let check = Failure::Symptom(symptom).check(report);
+    let ruling = checks::rulings(report).find(|(name, _)| *name == check);
+    let share = ruling.map(|(_, ruling)| format!(", {}", checks::share(ruling))).unwrap_or_default();
+    format!("{}{rest} ({check}{share})", initial.to_lowercase())
+}
+
+impl Report {
+    /// Returns all findings of the run in one sentence, without the full stop.
+    pub fn summary(&self) -> String {
+        let mut parts = Vec::from_iter(self.describe_writes().into_iter().chain(self.describe_replicas()));
+        if let Some(keys @ 1..) = self.oracles.get(Self::LINEARIZABLE).map(Ruling::violations) {
+            parts.push(format!("the history is not linearizable for {}", plural(keys, "key", "keys")));
+        }
+        let guarantees = join(self.judgement.convictions().map(|(judge, _)| judge), " ");
+        if !guarantees.is_empty() {
+            parts.push(format!("broken guarantees: {guarantees}"));
+        }
+        if let count @ 1.. = self.unfinished.len() as u64 {
+            parts.push(format!("{} unfinished", plural(count, "thing was", "things were")));
+        }
+        if self.hints_left > 0 {
+            parts.push(format!("{} never delivered", plural(self.hints_left, "hint was", "hints were")));
+        }
+        let promises =
+            self.violations_by_promise().filter(|(_, broken)| broken.count > 0).map(|(promise, _)| promise);
+        let promises = join(promises, " ");
+        if !promises.is_empty() {
+            parts.push(format!("broken oracles: {promises}"));
+        }
+        if parts.is_empty() { "no check found a violation".into() } else { parts.join(", ") }
+    }
+
+    /// Returns `None` if another part of the summary says that writes are missing, or if no check has looked for them.
+    fn describe_writes(&self) -> Option<String> {
+        if self.lost_writes > 0 {
+            return Some(self.describe_losses());
+        }
+        let rulings = [self.guarantee(Guarantee::Kept), self.oracles.get(&Promise::Merged.to_string())];
+        let rulings = || rulings.into_iter().flatten();
+        if rulings().any(|ruling| ruling.violations() > 0) {
+            return None;
+        }
+        let (writes, is_checked) = match (self.acked_writes, self.puts.succeeded) {
+            (0, 0) => return Some("no write was acknowledged".into()),
+            (0, changes) => (
+                plural(changes, "acknowledged change", "acknowledged changes") + " of data types",
+                rulings().any(|ruling| ruling.cases() > 0),
+            ),
+            (acked, _) => {
+                (plural(acked, "acknowledged write", "acknowledged writes"), self.has_checked(NO_LOST_ACK))
+            }
+        };
+        let has_exemption = EXEMPT_LOSSES.iter().any(|it| self.judgement.exemptions.contains_key(it));
+        let limit = if has_exemption { " outside the exemptions" } else { "" };
+        is_checked.then(|| format!("{writes}, none lost{limit}"))
+    }
+
+    fn describe_losses(&self) -> String {
+        let acked = plural(self.acked_writes, "acknowledged write", "acknowledged writes");
+        let verb = if self.lost_writes == 1 { "was" } else { "were" };
+        format!("{} of {acked} {verb} lost", self.lost_writes)
+    }
+
+    /// Returns `None` if no key is known to differ, but the cluster is not known to have converged either.
+    fn describe_replicas(&self) -> Option<String> {
+        if self.diverged_keys == 0 {
+            let has_converged = matches!(self.oracles.get(CONVERGE), Some(Ruling::Held { .. }));
+            let is_merged = self.violations_of(Promise::Merged).is_none_or(|broken| broken.count == 0);
+            return (has_converged && is_merged).then(|| "all replicas agree".into());
+        }
+        let excuse = if self.wrongly_diverged().is_empty() { " that nothing repairs" } else { "" };
+        Some(format!("{} between replicas{excuse}", plural(self.diverged_keys, "key differs", "keys differ")))
+    }
+}
