@@ -46,7 +46,7 @@ test("a failure opens at its cause, whose events are those of the trace", async 
   const printed = cartwheel("sim", "run", ...BUG, "--report", "red.html", "--trace", "red.jsonl");
   const { page, errors } = await open(`file://${work}/red.html`);
   const sentences = await page.$$eval("ol.chain span:last-child", (all) => all.map((it) => it.textContent));
-  assert.deepEqual(sentences, [...printed.matchAll(/^ {2}\d\. (.*)/gm)].map((it) => it[1]));
+  assert.deepEqual(sentences, [...printed.replaceAll(/\n {5}/g, " ").matchAll(/^ {2}\d\. (.*)/gm)].map((it) => it[1]));
   await press(page, "j");
   const seq = Number(/event (\d+)/.exec(await textOf(page, "#details"))[1]);
   const event = JSON.parse(readFileSync(`${work}/red.jsonl`, "utf8").split("\n")[seq - 1]);

@@ -1,5 +1,5 @@
 # Runs the general swarm on 20 pods, with the image of deploy/docker. `kubectl logs -l job-name=cartwheel-fuzz --tail=-1` prints the
-# findings of each pod as JSON, with the shrunk scenario of its first failure.
+# findings of each pod as JSON, with the shrunk scenario of each group of failures.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -167,6 +167,6 @@ fn summary(seed: u64, shrunk: &Shrunk) -> String {
             scenario.duration
         ),
     };
-    let limit = if shrunk.is_cut_short { "; with more time, `cartwheel shrink` may remove more" } else { "" };
+    let limit = if shrunk.is_cut_short { "; the search was cut short" } else { "" };
     format!("{size}{limit}")
 }

@@ -1,10 +1,14 @@
 //! Tests `cartwheel fuzz` and `cartwheel shrink` with the built binary, as a CI system runs them.
 
+mod triage;
+
 use std::path::Path;
 use std::process::{Command, Output};
 
 use quick_junit::{TestCase, TestCaseStatus};
 use serde_json::Value;
+
+use crate::unwrapped;
 
 /// The name of the scenario is a path out of the directory for failures. It contains characters that are special in a shell, in XML and in
 /// GitHub's log.
@@ -78,7 +82,8 @@ fn each_output_of_a_red_campaign_explains_the_failure_and_repeats_it() {
 
     let stderr = crate::messages(&output.stderr);
     let (found, annotations) = stderr.split_at(stderr.find("::error ").unwrap());
-    assert!(found.contains(&format!("found         seed 0: {cause}")), "{found}");
+    let replay = failure["replay"].as_str().unwrap();
+    assert!(found.contains(&format!("found         seed 0 (DotUnique): {replay}")), "{found}");
     assert!(found.lines().all(|line| line.starts_with("found ")), "no progress: {found}");
     let title = "::error title=seed 0 of ../../cart%3A 100%25 'sure' <1> fails::Two writes got";
     assert!(annotations.starts_with(title), "{annotations}");
@@ -100,7 +105,8 @@ fn each_output_says_how_many_seeds_were_run_before_the_budget_ended() {
     };
     let note = "--budget ended the campaign after 1 of 9223372036854775807 seeds";
     let printed = run(&["--github"]);
-    assert!(printed.contains(&format!("result        every seed is as expected; {note}\n")), "{printed}");
+    let result = format!("result no failure in 1 seed of {FILE} stopped {note} ");
+    assert!(unwrapped(&printed).starts_with(&result), "{printed}");
     assert!(printed.ends_with(&format!("::notice title=cartwheel fuzz::{note}\n")), "{printed}");
     let case = test_cases(&directory.path().join("report.xml")).remove(0);
     assert_eq!(case.name.as_str(), "1 of 9223372036854775807 seeds");
@@ -133,7 +139,7 @@ fn the_summary_names_the_build_the_cases_and_the_faults_that_never_struck() {
     let run = |option| {
         text(cartwheel(directory.path(), &["fuzz", "--scenario", FILE, "--seeds", "2", option]).stdout)
     };
-    let printed = run("--keep-going");
+    let printed = unwrapped(&run("--details"));
     for part in [
         cartwheel_sim::BUILD,
         "An acknowledged write survives: held (",
@@ -141,6 +147,7 @@ fn the_summary_names_the_build_the_cases_and_the_faults_that_never_struck() {
     ] {
         assert!(printed.contains(part), "{printed} lacks {part}");
     }
+    assert!(run("--keep-going").contains("missed        in 2 of 2 seeds, the fault at 1ms"));
     let json: Value = serde_json::from_str(&run("--json")).unwrap();
     assert_eq!(json["build"], cartwheel_sim::BUILD);
     assert!(json["guarantees"]["Kept"]["cases"].as_u64() > Some(0), "{json}");
@@ -168,7 +175,7 @@ fn an_event_that_did_not_happen_is_given_as_the_cause() {
     let scenario = scenario() + "[expect.happened]\ncrashes = 3\n";
     std::fs::write(directory.path().join(FILE), scenario).unwrap();
     let output = cartwheel(directory.path(), &["fuzz", "--scenario", FILE, "--seeds", "0..1"]);
-    let printed = text(output.stdout);
+    let printed = unwrapped(&text(output.stdout));
     assert!(
         printed.contains("The run is not what its scenario expects: crashes: 0, at least 3."),
         "{printed}"

@@ -4,6 +4,7 @@ mod bench;
 mod empty_folder;
 mod failed_writes;
 mod fuzz;
+mod reports;
 mod sweep;
 mod unoptimized;
 
@@ -16,4 +17,9 @@ fn binary() -> String {
 fn messages(stderr: &[u8]) -> String {
     let text = String::from_utf8_lossy(stderr);
     text.split_inclusive('\n').filter(|line| !line.starts_with(unoptimized::WARNING)).collect()
+}
+
+/// Returns `text` on one line, with single spaces, so that a test does not depend on where lines are broken.
+fn unwrapped(text: &str) -> String {
+    Vec::from_iter(text.split_whitespace()).join(" ")
 }

@@ -27,7 +27,7 @@ pub struct Findings<'a> {
     seeds_planned: u64,
     pub stopped_by: Option<StopReason>,
     /// One sentence for each seed that a signal has cut off.
-    unfinished: Vec<String>,
+    pub unfinished: Vec<String>,
     /// The wall time of all runs, without the triage.
     pub took: Duration,
 }
@@ -55,6 +55,8 @@ pub struct Group {
     pub kind: FailureKind,
     /// Ascending indices in [`Findings::failures`]. There is at least one.
     pub members: Vec<usize>,
+    /// Whether the triage has reached this group before its time was up, or a signal came.
+    pub is_examined: bool,
     pub recurrence: Option<Recurrence>,
     pub retest: Option<Retest>,
 }
@@ -156,8 +158,8 @@ impl<'a> Findings<'a> {
         if let Some(index) = failure.group.filter(|_| self.failures.len() > 1) {
             lines.push(format!("group {}: {}", index + 1, self.describe(&self.groups[index])));
         }
-        if let Some(ShrunkFile { file, replay, .. }) = &failure.shrunk {
-            lines.push(format!("smaller scenario that fails in the same way: {file}\nreplay: {replay}"));
+        if let Some(ShrunkFile { file, replay, summary, .. }) = &failure.shrunk {
+            lines.push(format!("shrunk {summary}\nfile: {file}\nreplay: {replay}"));
         }
         lines.extend(failure.why.iter().map(Cause::to_string));
         if let Some(group) = self.group_led_by(failure) {
@@ -175,16 +177,17 @@ impl<'a> Findings<'a> {
         }
     }
 
+    /// Says why the campaign has ended early, and which runs that has cut off.
     pub fn stop_note(&self) -> Option<String> {
+        Some([&[self.stop_reason()?], &self.unfinished[..]].concat().join("; "))
+    }
+
+    pub fn stop_reason(&self) -> Option<String> {
         let seeds = self.seeds();
         Some(match self.stopped_by? {
             StopReason::Budget => format!("--budget ended the campaign after {seeds}"),
             StopReason::Signal => {
-                let unfinished: String = self.unfinished.iter().map(|run| format!("; {run}")).collect();
-                format!(
-                    "the campaign was stopped by {} after {seeds}{unfinished}",
-                    watch::signal().unwrap_or("a signal")
-                )
+                format!("the campaign was stopped by {} after {seeds}", watch::signal().unwrap_or("a signal"))
             }
             StopReason::Failure => {
                 format!("the failure ended the campaign after {seeds}; --keep-going runs all of them")
@@ -254,7 +257,13 @@ impl Group {
         for (member, kind) in kinds.enumerate() {
             match groups.iter_mut().find(|group| group.kind == kind) {
                 Some(group) => group.members.push(member),
-                None => groups.push(Self { kind, members: vec![member], recurrence: None, retest: None }),
+                None => groups.push(Self {
+                    kind,
+                    members: vec![member],
+                    is_examined: false,
+                    recurrence: None,
+                    retest: None,
+                }),
             }
         }
         groups

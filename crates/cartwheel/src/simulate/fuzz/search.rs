@@ -30,6 +30,8 @@ pub struct Totals {
     pub linearizable: (u64, u64),
     /// The number of seeds that are red as their scenario expects.
     pub expected_red: u64,
+    /// The writes that those seeds have lost.
+    pub expected_losses: u64,
     pub lost_writes: u64,
     pub requests: u64,
     pub requests_succeeded: u64,
@@ -62,7 +64,7 @@ pub fn search(
             let replay = if is_mutant { "a mutant".into() } else { args.replay_command(None, seed) };
             let kind = FailureKind::of_check(&report);
             bar.suspend(|| {
-                print_progress(&row("found", format!("seed {seed} ({}): {replay}", kind.check())))
+                print_progress(&row("found", format!("seed {seed} ({}): {replay}", kind.check())));
             });
         }
         Some(report)
@@ -99,7 +101,10 @@ impl Totals {
     fn add(&mut self, report: &Report) {
         self.simulated_ns += u128::from(report.simulated_ns);
         self.failures += u64::from(!report.expectations_hold);
-        self.expected_red += u64::from(report.expectations_hold && report.verdict == "red");
+        if report.expectations_hold && report.verdict == "red" {
+            self.expected_red += 1;
+            self.expected_losses += report.lost_writes;
+        }
         self.lost_writes += report.lost_writes;
         self.pairs.add(&report.measurements.pairs);
         self.counters.extend(report.counts().into_keys());

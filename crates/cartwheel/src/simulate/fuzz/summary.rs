@@ -7,8 +7,10 @@ use cartwheel_sim::{BUILD, Report};
 
 use super::Args;
 use super::findings::{Findings, StopReason};
+use super::search::Totals;
 use crate::common::output::print_line;
 use crate::simulate::rows::{print_cause, print_command, print_row, print_rows};
+use crate::simulate::watch;
 
 /// The number of missed faults that are named without `--details`.
 const MISSED_MAX: usize = 2;
@@ -21,13 +23,7 @@ pub fn print_result(args: &Args, findings: &Findings<'_>) {
     let seeds = plural(findings.campaign.seeds, "seed", "seeds");
     let result = match (&findings.failures[..], findings.nothing_checked()) {
         (_, Some(reason)) => reason.into(),
-        ([], _) => match findings.totals.expected_red {
-            0 => format!("green: no failure in {seeds} of {name}"),
-            red => format!(
-                "no failure in {seeds} of {name}; {} red, as the scenario expects",
-                plural(red, "is", "are")
-            ),
-        },
+        ([], _) => format!("no failure in {seeds} of {name}"),
         ([failure], _) => {
             format!("seed {} of {name} fails ({})", failure.report.seed, findings.groups[0].kind.check())
         }
@@ -39,6 +35,7 @@ pub fn print_result(args: &Args, findings: &Findings<'_>) {
     print_row("result", result);
     // That a failure has ended the campaign is less important than its story.
     print_rows(stop_row(findings).filter(|_| findings.stopped_by != Some(StopReason::Failure)));
+    print_rows(findings.unfinished.iter().map(|run| row("unfinished", run)));
 }
 
 pub fn print_group(findings: &Findings<'_>, index: usize) {
@@ -62,16 +59,17 @@ pub fn print_group(findings: &Findings<'_>, index: usize) {
         None => print_command("replay", &failure.replay),
     }
     print_rows(group.recurrence.map(|recurrence| row("recurs", recurrence)));
-    match &group.retest {
-        Some(retest) => print_command("test a fix", &retest.command),
-        None => print_row("not examined", "the time was up, or the campaign was stopped"),
+    group.retest.iter().for_each(|retest| print_command("test a fix", &retest.command));
+    if !group.is_examined {
+        let reason =
+            watch::signal().map_or("--shrink and --triage left no time", |_| "the campaign was stopped");
+        print_row("not examined", reason);
     }
     if has_heading && index + 1 == findings.groups.len() {
         print_line(&"");
     }
 }
 
-/// Prints the totals. Those of a campaign with failures need `--details`, apart from its size.
 pub fn print_totals(args: &Args, findings: &Findings<'_>) {
     let campaign = findings.campaign;
     print_rows(stop_row(findings).filter(|_| findings.stopped_by == Some(StopReason::Failure)));
@@ -82,7 +80,7 @@ pub fn print_totals(args: &Args, findings: &Findings<'_>) {
         print_rows(all_checks(findings));
         print_rows(coverage(findings));
         print_row("speed", speed(findings));
-    } else if findings.failures.is_empty() && campaign.seeds > 0 {
+    } else if campaign.seeds > 0 {
         print_rows([text::injected_briefly(&campaign.happened)]);
         let mut missed = missed_faults(findings, campaign.seeds);
         if missed.len() > MISSED_MAX {
@@ -91,14 +89,17 @@ pub fn print_totals(args: &Args, findings: &Findings<'_>) {
         }
         print_rows(missed);
         print_rows(service(findings));
-        print_rows(checks(findings));
+        if findings.failures.is_empty() {
+            print_rows(checks(findings));
+        }
     }
+    print_rows(expected_red(findings));
     print_row("ran", size(findings));
     print_row("build", format!("cartwheel {BUILD}"));
 }
 
 fn stop_row(findings: &Findings<'_>) -> Option<String> {
-    findings.stop_note().map(|note| row("stopped", note))
+    findings.stop_reason().map(|note| row("stopped", note))
 }
 
 /// Returns a row for each fault that was missed in at least `seeds_min` seeds.
@@ -130,20 +131,31 @@ fn service(findings: &Findings<'_>) -> Vec<String> {
 /// Returns the judges of a campaign without failures, in a few rows.
 fn checks(findings: &Findings<'_>) -> Vec<String> {
     let judgement = &findings.campaign.judgement;
-    let lost = findings.totals.lost_writes;
-    // Where writes were lost, it would mislead to say that `Kept` has held.
-    let judges =
-        judgement.rulings().filter(|(judge, _)| lost == 0 || *judge != Judge::Guarantee(Guarantee::Kept));
-    let mut cases = Vec::from_iter(judges.map(|(judge, ruling)| (judge.to_string(), ruling.cases())));
+    let name = |judge| match judge {
+        Judge::Guarantee(Guarantee::Kept) if findings.totals.lost_writes > 0 => {
+            "Kept (apart from the expected losses)".into()
+        }
+        _ => judge.to_string(),
+    };
+    let mut cases = Vec::from_iter(judgement.rulings().map(|(judge, ruling)| (name(judge), ruling.cases())));
     cases.extend(linearizability(findings).map(|ruling| (Report::LINEARIZABLE.into(), ruling.cases())));
     let (held, unchecked): (Vec<_>, Vec<_>) = cases.into_iter().partition(|(_, cases)| *cases > 0);
     let lists = [("held", held), ("not checked", unchecked)].into_iter().filter(|(_, list)| !list.is_empty());
     let mut rows = Vec::from_iter(
         lists.map(|(label, list)| row(label, Vec::from_iter(list.into_iter().map(|it| it.0)).join(", "))),
     );
-    rows.extend((lost > 0).then(|| row("lost", plural(lost, "acknowledged write", "acknowledged writes"))));
     rows.extend(text::exemptions(judgement));
     rows
+}
+
+fn expected_red(findings: &Findings<'_>) -> Option<String> {
+    let Totals { expected_red, expected_losses, .. } = findings.totals;
+    let seeds = plural(expected_red, "seed is red as its", "seeds are red as their");
+    let losses = match expected_losses {
+        0 => String::new(),
+        count => format!(", with {}", plural(count, "lost write", "lost writes")),
+    };
+    (expected_red > 0).then(|| row("expected", format!("{seeds} scenario allows{losses}")))
 }
 
 fn all_checks(findings: &Findings<'_>) -> Vec<String> {

@@ -80,7 +80,6 @@ impl<'a> Triage<'a> {
         let path = self.args.failures.join(format!("{name}.toml"));
         let written = small.as_ref().map(|small| shrink::write(report.seed, small, &path)).transpose();
         self.shrink_left = self.shrink_left.saturating_sub(began.elapsed());
-        failure.shrunk = written?;
 
         let began = Instant::now();
         let share = self.triage_left / groups_left;
@@ -92,6 +91,9 @@ impl<'a> Triage<'a> {
         group.recurrence = self.recurrence(&scenario, report.seed, &group.kind, time);
         let retest = self.retest(&scenario, report, group.recurrence);
         self.triage_left = self.triage_left.saturating_sub(began.elapsed());
+
+        group.is_examined = true;
+        failure.shrunk = written?;
         group.retest = Some(retest?);
         Ok(())
     }

@@ -28,8 +28,16 @@ pub(super) fn brief(report: &Report) -> Vec<String> {
 }
 
 pub(super) fn details(report: &Report) -> Vec<String> {
-    let missed = report.missed_faults.iter().map(|sentence| row("missed", missed_fault(sentence)));
-    [injected(&report.counts())].into_iter().chain(missed).collect()
+    let mut rows = vec![injected(&report.counts())];
+    let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for sentence in &report.missed_faults {
+        match unused_kind(sentence) {
+            Some((kind, reason)) => by_reason.entry(reason).or_default().push(kind),
+            None => rows.push(row("missed", sentence)),
+        }
+    }
+    rows.extend(by_reason.iter().map(|(reason, kinds)| row("missed", describe_unused(kinds, reason))));
+    rows
 }
 
 /// Returns a row with the count of each kind of fault.
@@ -49,13 +57,15 @@ pub fn injected_briefly(counts: &BTreeMap<Counter, u64>) -> String {
 }
 
 /// Rewords a sentence of [`Report::missed_faults`] so that it can stand beside the counts of faults.
-///
-/// These include listed faults and the parts of other faults, so a run can have a partition although the nemesis has added none.
 pub fn missed_fault(sentence: &str) -> String {
-    match unused_kind(sentence) {
-        Some((kind, reason)) => format!("the nemesis added no `{kind}` of its own: {reason}"),
-        None => sentence.to_owned(),
-    }
+    unused_kind(sentence)
+        .map_or_else(|| sentence.to_owned(), |(kind, reason)| describe_unused(&[kind], reason))
+}
+
+/// The counts include listed faults and the parts of other faults, so a run can have a partition although the nemesis has added none.
+fn describe_unused(kinds: &[&str], reason: &str) -> String {
+    let kinds = join(kinds.iter().map(|kind| format!("`{kind}`")), ", ");
+    format!("the nemesis added no {kinds} of its own: {reason}")
 }
 
 /// Returns the kind and the reason if `sentence` is about the nemesis. The released report has only the sentence.

@@ -27,7 +27,7 @@ pub fn verdict(report: &Report) -> Vec<String> {
     rows
 }
 
-/// Returns the name of the broken check that the verdict describes. It is the one that the cause explains.
+/// Returns the name of the broken check that the verdict describes.
 pub(super) fn leading_check(report: &Report) -> Option<String> {
     cause::symptom(report).map(|symptom| Failure::Symptom(symptom).check(report))
 }
@@ -96,9 +96,11 @@ impl Report {
     }
 
     fn describe_losses(&self) -> String {
-        let acked = plural(self.acked_writes, "acknowledged write", "acknowledged writes");
+        if self.acked_writes == 1 {
+            return "the only acknowledged write was lost".into();
+        }
         let verb = if self.lost_writes == 1 { "was" } else { "were" };
-        format!("{} of {acked} {verb} lost", self.lost_writes)
+        format!("{} of {} acknowledged writes {verb} lost", self.lost_writes, self.acked_writes)
     }
 
     /// Returns `None` if no key is known to differ, but the cluster is not known to have converged either.
