@@ -125,7 +125,8 @@ class Cluster:
 
     def start(self, node: int, binary: str) -> None:
         with open(self.folder / f"n{node}.log", "ab") as log:
-            words = ["ip", "netns", "exec", f"n{node}", binary, "serve", "--config", self.folder / f"n{node}.toml"]
+            config = str(self.folder / f"n{node}.toml")
+            words = ["ip", "netns", "exec", f"n{node}", binary, "serve", "--config", config]
             self.processes[node] = subprocess.Popen(words, stdout=log, stderr=log)
 
     def stop(self, node: int) -> None:
