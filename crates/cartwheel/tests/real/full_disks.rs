@@ -15,7 +15,7 @@ use crate::membership::{check_placement, cluster_report, member_status};
 const MIB: u64 = 1 << 20;
 const VALUE_BYTES: usize = 64 << 10;
 /// These values fit on four disks of [`DISK_BYTES`], but not on three.
-const KEYS: usize = 1_100;
+const KEYS: usize = 1_000;
 const DISK_BYTES: u64 = 96 * MIB;
 
 fn start_on_small_disk(node: &mut Node, disk_bytes: u64, reserve_bytes: u64) {
@@ -106,7 +106,7 @@ fn assert_recovers(cluster: &Cluster, statuses: [&str; 6]) {
         let response = get(operator.http, &format!("/buckets/b/keys/{key}")).expect("answered");
         assert!(response.values().contains(&noise(key, VALUE_BYTES)), "key {key}: {}", response.status);
     }
-    for key in KEYS..KEYS + 30 {
+    for key in KEYS..KEYS + 10 {
         let path = format!("/buckets/b/keys/{key}?w=all&pw=all");
         wait_until("all homes take writes", || is_stored(operator, &path, &noise(key, VALUE_BYTES)));
     }

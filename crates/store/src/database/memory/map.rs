@@ -40,6 +40,14 @@ fn sort_key<K: AsRef<[u8]>>(key: K) -> SortKey<K> {
     (token_of(key.as_ref()), key)
 }
 
+/// Returns the first 16 bytes, padded with zeros, as a number that sorts like them.
+fn first_bytes(key: &[u8]) -> u128 {
+    let mut bytes = [0; 16];
+    let length = key.len().min(bytes.len());
+    bytes[..length].copy_from_slice(&key[..length]);
+    u128::from_be_bytes(bytes)
+}
+
 impl<V> Default for Map<V> {
     fn default() -> Self {
         Self::with_capacity(0)
@@ -109,7 +117,10 @@ impl<V> Map<V> {
 
     /// Returns all entries in the order of their keys.
     pub fn sorted(&self) -> impl Iterator<Item = (&Slice, &V)> {
-        let mut entries: Vec<_> = self.entries.iter().map(|(key, value)| (sort_key(key), value)).collect();
+        // The keys of one index begin alike, so their first bytes would decide nothing.
+        let shared = self.shared_prefix_bytes();
+        let mut entries: Vec<_> =
+            self.entries.iter().map(|(key, value)| ((first_bytes(&key[shared..]), key), value)).collect();
         let (mut turns, mut comparisons) = (Turns::default(), 0_usize);
         entries.sort_unstable_by(|(one, _), (other, _)| {
             comparisons += 1;
@@ -121,6 +132,14 @@ impl<V> Map<V> {
         entries.into_iter().map(|((_, key), value)| (key, value))
     }
 
+    fn shared_prefix_bytes(&self) -> usize {
+        let Some((first, _)) = self.entries.first() else { return 0 };
+        let shared_with = |bytes: usize, key: &Slice| {
+            first[..bytes].iter().zip(key.iter()).take_while(|(one, other)| one == other).count()
+        };
+        self.entries.keys().fold(first.len(), shared_with)
+    }
+
     /// Returns the entries in the order in which they were added.
     pub fn into_entries(self) -> impl Iterator<Item = (Slice, V)> {
         yielding(self.order.into_inner().unwrap_or_else(PoisonError::into_inner).sorted).for_each(drop);
@@ -129,5 +148,21 @@ impl<V> Map<V> {
 
     fn at(&self, place: usize) -> (&Slice, &V) {
         self.entries.get_index(place).expect("no entry is removed")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    cartwheel_laws::laws! {
+        fn keys_with_a_shared_prefix_are_sorted(prefix: Vec<u8>, ends: Vec<Vec<bool>>) -> bool {
+            let mut map = Map::default();
+            for end in ends {
+                let key: Vec<u8> = prefix.iter().copied().chain(end.into_iter().map(u8::from)).collect();
+                map.entry(key.into()).or_insert(());
+            }
+            map.sorted().count() == map.len() && map.sorted().is_sorted()
+        }
     }
 }
