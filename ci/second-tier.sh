@@ -17,8 +17,9 @@ if [ "${1-}" != rust ]; then
   ci/scripts.sh
 fi
 
-# The tests of the command only start that binary, so they need no optimization. `ci/one-fault.sh` runs the one that is skipped.
-ci/test.sh --lib --bins --test commands --test real -- --ignored --skip one_fault_trial
+# The tests of the command only start that binary, so they need no optimization. `just ci-full` runs those that are skipped.
+ci/test.sh --lib --bins --test commands --test real -- --ignored --skip one_fault_trial \
+  --skip full_disks::keys_near --skip full_disks::index_entries --skip full_disks::a_leave_that_does_not_fit_ends
 # The other test programs are built again with optimization, but only those that have ignored tests. `just ci-full` runs `examples`.
 programs=$(ci/test.sh --color never --test '*' -- --ignored --list 2>&1 | awk '
   $1 == "Running" { name = $NF; gsub(/.*\/|-.*/, "", name) }
