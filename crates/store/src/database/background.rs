@@ -479,8 +479,10 @@ impl DatabaseState {
     fn is_permanent(&self, done: &Result<(), EngineError>, lacks_room: &mut bool, what: &str) -> bool {
         let did_lack_room = std::mem::replace(lacks_room, matches!(done, Err(EngineError::NoRoom)));
         let Err(error) = done else { return false };
-        if !(did_lack_room && *lacks_room) {
+        if !*lacks_room {
             tracing::error!(%error, "{what}");
+        } else if !did_lack_room {
+            tracing::warn!(%error, "{what} until the disk has more free space");
         }
         if error.is_damage() {
             self.mark_suspect(&[]);
