@@ -38,6 +38,7 @@ mod reaped_tombstones;
 mod recovery;
 mod regular_reads;
 mod replica_requests;
+mod retention;
 mod ring_converge;
 mod ring_steps;
 mod saved_state;
@@ -89,6 +90,7 @@ use self::quorum::{NodeKnowledge, PendingPut, QuorumNeeds, QuorumOracle};
 use self::reaped_tombstones::ReapedTombstones;
 use self::recovery::RecoveryOracle;
 use self::regular_reads::RegularOracle;
+use self::retention::RetentionOracle;
 use self::ring_converge::RingConvergeOracle;
 use self::ring_steps::RingStepOracle;
 use self::saved_state::SavedStateOracle;
@@ -127,6 +129,7 @@ pub(crate) struct Oracle {
     ring_steps: RingStepOracle,
     saved_state: SavedStateOracle,
     handoff: HandoffOracle,
+    retention: RetentionOracle,
     hints: HintOracle,
     pub data_types: DataTypeOracle,
     /// Only the data types of an application have logs.
@@ -174,6 +177,7 @@ impl Oracle {
             dots: DotOracle::new(ignores_owners),
             growth: GrowthOracle::new(scenario),
             once_per_request: OncePerRequestOracle::new(scenario),
+            retention: RetentionOracle::new(scenario),
             hints: HintOracle::new(DeliveryLimit::of(scenario)),
             data_types: DataTypeOracle::new(scenario),
             undo: UndoOracle::new(scenario),

@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use mutate::is_within_budget;
 pub use mutate::mutate;
 
 use crate::explanation::report::Report;
@@ -104,8 +105,15 @@ impl Corpus {
             return fresh;
         }
         let chosen = stream.index(self.kept.len());
+        let base = &self.kept[chosen].scenario;
+        // A run can exceed the budget safely by its timing, such as a loss after a join has ended. No mutant of it is known to be safe,
+        // so it gets none, unless the campaign's own scenario exceeds the budget anyway.
+        let is_meant_to_exceed = base.cluster == fresh.cluster && !is_within_budget(&fresh);
+        if !is_within_budget(base) && !is_meant_to_exceed {
+            return fresh;
+        }
         let donor = &self.kept[stream.index(self.kept.len())].scenario;
-        let mutant = mutate(&self.kept[chosen].scenario, donor, &mut stream);
+        let mutant = mutate(base, donor, &mut stream);
         mutant.into_variant().with_bug(fresh.bug())
     }
 

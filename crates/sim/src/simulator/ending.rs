@@ -21,6 +21,7 @@ use self::pending_work::{EXPIRING, STORAGE_REQUESTS, work_in_cluster};
 use super::Simulator;
 use super::agenda::Event;
 use crate::explanation::report::Report;
+use crate::explanation::words::counted;
 use crate::internal::Promise;
 use crate::judging::promises;
 use crate::node_index::NodeIndex;
@@ -277,7 +278,7 @@ impl Simulator<'_> {
 
     fn unfinished(&self) -> Vec<String> {
         let unread = self.rest.final_reads.missing();
-        let unread = (unread > 0).then(|| format!("{unread} keys cannot be read"));
+        let unread = (unread > 0).then(|| format!("{} cannot be read", counted(unread, "key")));
         let mut work: Vec<String> =
             if self.rest.is_over { Vec::new() } else { self.pending_work().collect() };
         if work.is_empty() && !self.rest.is_over && self.homes_agree() {

@@ -188,11 +188,11 @@ impl Removal<'_> {
             .add_missing(Promise::HandoffSafe, self.key, missing, facts, || self.describe(snapshot, problem));
     }
 
-    fn facts(&self, snapshot: &ClusterSnapshot<'_>, problem: &str) -> Violation {
+    pub(super) fn facts(&self, snapshot: &ClusterSnapshot<'_>, problem: &str) -> Violation {
         found(ViolationKind::DroppedEarly, self.node, snapshot.at_ns).key(self.key).detail(problem)
     }
 
-    fn describe(&self, snapshot: &ClusterSnapshot<'_>, but: &str) -> String {
+    pub(super) fn describe(&self, snapshot: &ClusterSnapshot<'_>, but: &str) -> String {
         let Self { node, key, state, .. } = self;
         let (writes, at) = (join(snapshot.truth.of_siblings(state), "+"), seconds(snapshot.at_ns));
         format!("{node} dropped {writes} of {key} at {at}, but {but}")

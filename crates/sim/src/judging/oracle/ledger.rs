@@ -12,7 +12,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::import::Outcome;
 use cartwheel_core::internal::Update;
 use cartwheel_core::replica::WriteContent;
-use cartwheel_core::version::{Expiry, Policy, Siblings};
+use cartwheel_core::version::{Expiry, Policy, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{Answer, ClientOp, Key};
 
 use super::{ClusterSnapshot, Findings, Promise};
@@ -45,6 +45,8 @@ struct Account {
     /// The entries whose writes were sent again. An attempt can still reach a node after the entry was deleted and reaped.
     repeated: Entries,
     is_pruned: bool,
+    /// The context of the last write.
+    seen: VersionVector,
     /// The nodes that have begun a get since the running write was sent, or one of unknown outcome.
     readers: BTreeSet<NodeId>,
 }
@@ -125,6 +127,7 @@ impl LedgerOracle {
         (claims.latest, pending.latest) =
             (0, if is_current && pending.present.is_power_of_two() { pending.present } else { 0 });
         account.pending = pending;
+        account.seen = seen;
     }
 
     pub fn on_read(&mut self, node: NodeId, key: &Key) {
@@ -141,7 +144,11 @@ impl LedgerOracle {
         (before, after): (&Siblings, &Siblings),
         findings: &mut Findings,
     ) {
-        let (Some(write), Some(account)) = (update.write(), self.0.get_mut(key)) else { return };
+        let Some(account) = self.0.get_mut(key) else { return };
+        if let Update::Merge { siblings, .. } = update {
+            account.on_merge(siblings);
+        }
+        let Some(write) = update.write() else { return };
         let done_again = account.claims.absent & account.repeated & entries::of(after) & !entries::of(before);
         if done_again != 0 {
             findings.exempt(Exemption::RepeatedByClient);
@@ -242,6 +249,19 @@ impl LedgerOracle {
     }
 }
 
+impl Account {
+    /// A tombstone that no disk had any more can still be in a message, or in a get that will repair the key with it. It is then
+    /// concurrent with the last write, and may win in a bucket with one value.
+    fn on_merge(&mut self, incoming: &Siblings) {
+        let is_unseen =
+            |version: &Version| version.value == Value::Tombstone && !self.seen.contains(version.dot);
+        if incoming.versions().iter().any(is_unseen) {
+            self.claims.latest = 0;
+            self.pending.latest = 0;
+        }
+    }
+}
+
 fn merged<'a>(states: impl Iterator<Item = &'a Siblings>) -> Siblings {
     states.fold(Siblings::default(), |all, state| all.merge(state, Policy::KeepSiblings))
 }
@@ -251,7 +271,7 @@ mod tests {
     use cartwheel_core::id::RequestId;
     use cartwheel_core::replica::Write;
     use cartwheel_core::time::WallTime;
-    use cartwheel_core::version::{Context, Value, Version};
+    use cartwheel_core::version::Context;
 
     use super::*;
     use crate::internal::Scenario;
@@ -294,6 +314,20 @@ mod tests {
         };
         assert!(stays_deleted(false));
         assert!(!stays_deleted(true));
+    }
+
+    #[test]
+    fn only_a_tombstone_that_the_last_write_has_not_seen_may_replace_it() {
+        let must_stay = |value: Value, counter| {
+            let mut account =
+                Account { claims: Claims { latest: 1, ..Claims::default() }, ..Account::default() };
+            account.seen.insert(dot(1, 1));
+            account.on_merge(&siblings(&[Version { value, ..version(dot(1, counter), &[], 1) }]));
+            account.claims.latest == 1
+        };
+        assert!(!must_stay(Value::Tombstone, 2));
+        assert!(must_stay(Value::Tombstone, 1));
+        assert!(must_stay(Value::Data("old".into()), 2));
     }
 
     #[test]

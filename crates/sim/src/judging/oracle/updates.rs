@@ -182,6 +182,7 @@ impl Oracle {
         }
         self.facts.hint_room.on_update(node, change);
         self.hints_suffice.on_stored(at_ns, node.id(), key);
+        self.retention.on_stored(at_ns, key, &change.siblings);
     }
 
     fn removal<'a>(
@@ -200,6 +201,7 @@ impl Oracle {
         if is_home && !state.is_found() {
             let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
             HandoffOracle::on_reaped(snapshot, removal, may_return, &self.outdated_disks, &mut self.findings);
+            self.retention.on_reaped(snapshot, removal, &mut self.findings);
             self.known.reaped_tombstones.on_reaped(snapshot, key, state);
         } else {
             HandoffOracle::on_handoff(snapshot, &self.known.losses, removal, &mut self.findings);

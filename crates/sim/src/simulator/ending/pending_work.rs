@@ -10,15 +10,15 @@ use cartwheel_core::message::{MembershipMessage, ReplicaMessage};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::{Key, Status};
 
-use crate::explanation::words::seconds;
+use crate::explanation::words::{counted, seconds};
 use crate::internal::Scenario;
 use crate::node_index::NodeIndex;
 use crate::simulator::agenda::{Agenda, Event};
 use crate::simulator::nodes::Nodes;
 use crate::simulator::nodes::process::Process;
 
-pub const STORAGE_REQUESTS: &str = "storage requests";
-pub const EXPIRING: &str = "or more values that will expire, or retained tombstones";
+pub const STORAGE_REQUESTS: &str = "for its store";
+pub const EXPIRING: &str = "values that will expire, or retained tombstones";
 
 /// The iterator is lazy, because most callers only ask whether there is any work.
 pub fn work_in_cluster(scenario: &Scenario, agenda: &Agenda, nodes: &Nodes) -> impl Iterator<Item = String> {
@@ -90,7 +90,7 @@ fn work_of(
     process: &Process,
     node: NodeIndex,
 ) -> impl Iterator<Item = String> + use<> {
-    let counts = process.status().map(|status| {
+    let work = process.status().map(|status| {
         let cluster = &scenario.cluster;
         // Nodes remove a tombstone once all homes have it. A node that has left can have some on an old copy of its disk.
         let reaps = !cluster.reap_after.is_zero() && cluster.anti_entropy && !process.is_gone();
@@ -109,26 +109,33 @@ fn work_of(
             has_sweeper
                 && due().iter().any(|(key, state)| state.is_found() || (awaits_retained && is_reaper(key)))
         };
-        [
-            ("hints", process.disk.hints()),
+        let hints_counted = status.hints().iter().map(|(_, total)| total.keys as usize).sum();
+        let is_leaving = status.cluster().status(status.node()) == Some(MemberStatus::Leaving);
+        let counts = [
+            (process.disk.hints(), "hint", ""),
             // This total must be zero, too: a node cannot leave the cluster while it counts hints.
-            ("hints by its own count", status.hints().iter().map(|(_, total)| total.keys as usize).sum()),
-            ("requests", status.requests_running()),
-            (STORAGE_REQUESTS, status.storage_in_flight()),
-            ("exchanges to fetch missing data", status.fetches()),
-            ("partitions to hand over", status.handoff_open()),
-            ("records to mend", status.rebuilding()),
-            ("tombstones", if reaps { process.disk.tombstones.len() } else { 0 }),
-            (EXPIRING, usize::from(will_expire())),
-            ("pending membership updates", usize::from(!status.membership_idle())),
-            (
-                "unfinished departures",
-                usize::from(status.cluster().status(status.node()) == Some(MemberStatus::Leaving)),
-            ),
-            ("live members that it suspects or considers down", misjudged_members(nodes, &status)),
-        ]
+            (hints_counted, "hint", "by its own count"),
+            (status.requests_running(), "request", ""),
+            (status.storage_in_flight(), "request", STORAGE_REQUESTS),
+            (status.fetches(), "exchange", "to fetch missing data"),
+            (status.handoff_open(), "partition", "to hand over"),
+            (status.rebuilding(), "record", "to mend"),
+            (if reaps { process.disk.tombstones.len() } else { 0 }, "tombstone", ""),
+            (misjudged_members(nodes, &status), "live member", "that it suspects or considers down"),
+        ];
+        let states = [
+            (will_expire(), EXPIRING),
+            (!status.membership_idle(), "pending membership updates"),
+            (is_leaving, "not left yet"),
+        ];
+        (counts, states)
     });
-    let down = counts.is_none().then(|| format!("{node} is down"));
-    let work = counts.into_iter().flatten().filter(|(_, count)| *count > 0);
-    down.into_iter().chain(work.map(move |(what, count)| format!("{node} has {count} {what}")))
+    let down = work.is_none().then(|| format!("{node} is down"));
+    let work = work.into_iter().flat_map(move |(counts, states)| {
+        let counts = counts.into_iter().filter(|(count, ..)| *count > 0);
+        let counts = counts.map(|(count, noun, rest)| format!("{} {rest}", counted(count, noun)));
+        let states = states.into_iter().filter(|(holds, _)| *holds).map(|(_, what)| what.to_owned());
+        counts.chain(states).map(move |what| format!("{node} has {}", what.trim_end()))
+    });
+    down.into_iter().chain(work)
 }

@@ -87,7 +87,7 @@ impl Simulator<'_> {
             }),
             Fault::ClockJump { by_ms: 0, .. } => Err("the clock jumped by 0 ms"),
             Fault::ClockJump { by_ms, .. } => {
-                self.nodes[node].clock.offset_us += by_ms * 1_000;
+                self.nodes[node].clock.jump(by_ms * 1_000);
                 self.meter.count(Counter::ClockJumps);
                 Ok(())
             }
@@ -277,7 +277,7 @@ impl Simulator<'_> {
             // A value that was written by a clock that was far ahead would outlast the run.
             let behind_us =
                 self.oracle.expiry.latest_wall.0.saturating_sub(process.clock.read(self.agenda.now()).wall.0);
-            process.clock.offset_us += behind_us as i64;
+            process.clock.jump(behind_us as i64);
         }
         for node in self.nodes.indexes() {
             self.free_disk_space(node);

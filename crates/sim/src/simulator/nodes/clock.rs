@@ -17,6 +17,8 @@ pub struct Clock {
     pub suspended_ns: u64,
     /// The resolution of the wall clock.
     pub tick_us: i64,
+    /// The sum of the sizes of all jumps of the wall clock.
+    pub jumped_us: u64,
 }
 
 impl Clock {
@@ -33,6 +35,17 @@ impl Clock {
     /// Returns the wall clock minus the true time of the run, in microseconds.
     pub fn lead_us(&self, true_ns: u64) -> i64 {
         self.read(true_ns).wall.0 as i64 - (true_ns / 1_000) as i64
+    }
+
+    pub fn jump(&mut self, by_us: i64) {
+        self.offset_us += by_us;
+        self.jumped_us += by_us.unsigned_abs();
+    }
+
+    /// Returns an upper bound of how wrong the wall clock has been at any time until `true_ns`.
+    pub fn error_max_ns(&self, true_ns: u64) -> u64 {
+        let error_us = self.offset_us.unsigned_abs() + self.jumped_us + self.tick_us.unsigned_abs();
+        1_000 * error_us + self.local_ns(true_ns).abs_diff(true_ns)
     }
 
     /// Returns the first true time at which the monotonic clock shows `instant` or more.
@@ -74,7 +87,7 @@ mod tests {
     #[test]
     fn the_true_time_of_an_instant_is_the_first_at_which_the_clock_shows_it() {
         for drift_ppb in [-200_000, 0, 1, 200_000] {
-            let clock = Clock { offset_us: -5, drift_ppb, suspended_ns: 77, tick_us: 1 };
+            let clock = Clock { offset_us: -5, drift_ppb, suspended_ns: 77, tick_us: 1, jumped_us: 0 };
             for local in [1_000_000_001, 1_000_000_007, 61_123_456_789] {
                 let at = clock.true_time_of(Instant(local));
                 assert!(clock.read(at).monotonic >= Instant(local));
@@ -92,7 +105,7 @@ mod tests {
 
     #[test]
     fn a_coarse_wall_clock_shows_the_same_time_until_its_next_tick() {
-        let clock = Clock { offset_us: 0, drift_ppb: 0, suspended_ns: 0, tick_us: 1_000 };
+        let clock = Clock { offset_us: 0, drift_ppb: 0, suspended_ns: 0, tick_us: 1_000, jumped_us: 0 };
         let walls = [0, 999_999, 1_000_000, 2_500_000].map(|ns| clock.read(ns).wall.0 - EPOCH_US as u64);
         assert_eq!(walls, [0, 0, 1_000, 2_000]);
         assert_eq!(clock.read(999_999).monotonic, Instant(1_000_999_999), "timers go by the other one");

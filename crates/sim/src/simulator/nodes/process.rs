@@ -85,6 +85,7 @@ impl Process {
                 drift_ppb: clock.between(0, 2 * drift_max) as i64 - drift_max as i64,
                 suspended_ns: 0,
                 tick_us: (scenario.clock.tick.ns() / 1_000).max(1) as i64,
+                jumped_us: 0,
             },
             peer_clocks: PeerClocks::default(),
             connections: Connections::default(),
