@@ -78,9 +78,10 @@ mod tests {
         let actual = scenario("3s");
         for (promised, is_found) in [("3s", false), ("6s", true)] {
             let mut simulator = Simulator::new(&actual, 1, Observers::default());
-            simulator.oracle.retention = RetentionOracle::new(&scenario(promised));
+            simulator.inform(|oracle, _| oracle.retention = RetentionOracle::new(&scenario(promised)));
             simulator.run();
-            assert_eq!(!simulator.oracle.findings.examples(Promise::HandoffSafe).is_empty(), is_found);
+            let violations = simulator.inform(|oracle, _| oracle.findings.violations(Promise::HandoffSafe));
+            assert_eq!(violations.count > 0, is_found);
         }
     }
 }
