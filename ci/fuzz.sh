@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs many seeds of the scenarios, of the general swarm, and of the swarm with data types. Then checks that the swarm finds a
+# Runs many seeds of the scenarios, of the general swarm, of the swarm with data types, and of mutants. Then checks that the swarm finds a
 # planted bug, that the digests are the committed ones, and that no exemption has grown.
 #
 #   ci/fuzz.sh [SEEDS|short]
@@ -16,12 +16,14 @@ if [ "$seeds" = short ]; then
   "$cartwheel" fuzz --scenario sim-scenarios/shopping-cart.toml --seeds 0..50
   "$cartwheel" fuzz --data-types --seeds 0..150
   "$cartwheel" fuzz --large-data-types --seeds 0..100
+  "$cartwheel" fuzz --corpus "$work/corpus" --seeds 500..692
 else
   threads=1
   "$cartwheel" fuzz --scenario sim-scenarios/shopping-cart.toml --seeds "$seeds"
   "$cartwheel" fuzz --seeds "$seeds"
   "$cartwheel" fuzz --data-types --seeds "$seeds"
   "$cartwheel" fuzz --large-data-types --seeds "$seeds"
+  "$cartwheel" fuzz --corpus "$work/corpus" --seeds "$seeds"
   for file in sim-scenarios/{.,claims,faults,judges,membership,museum,real,regressions,studies,workloads}/*.toml; do
     if [[ $file == */lost-disk-says-nothing-too-early.toml ]]; then
       # No client gets to write here, so only oracles have a case, and `fuzz` fails a campaign that has checked no guarantee.

@@ -92,7 +92,7 @@ pub(crate) struct Env {
 }
 
 impl Env {
-    pub fn new(config: NodeConfig, mut boot: Boot, started_at: WallTime) -> Self {
+    pub fn new(config: NodeConfig, mut boot: Boot, now: Now) -> Self {
         // Without this state, the store counts as one that has lost data, so the node fetches its data from the cluster.
         boot.cluster = boot.cluster.filter(|saved| !saved.is_only_assumed());
         let lone_writes = LoneWrites::new(boot.cluster.as_mut().and_then(Cluster::take_lone_boots));
@@ -131,9 +131,9 @@ impl Env {
             marks: StoreMarks::default(),
             confirmed_by: BTreeSet::new(),
             lone_writes,
-            write_barrier: WriteBarrier::default(),
+            write_barrier: WriteBarrier::new(now.monotonic),
             clocks: Clocks::default(),
-            started_at,
+            started_at: now.wall,
             rng,
             background,
             retry_budget: RetryBudget::default(),

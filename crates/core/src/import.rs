@@ -5,7 +5,8 @@
 //!
 //! There is one exception. The homes of a key do not reap its tombstone at the same moment, so a home that has not answered may
 //! still have one, which would delete the imported versions. They get other dots then. Nor is a get of all homes a snapshot:
-//! a repair can move the tombstone past it. So versions that this cluster has written always get other dots if their key is missing.
+//! a repair can move the tombstone past it. So a missing key also gets other dots if this cluster has written its versions, or has
+//! lately reaped it.
 
 #[cfg(test)]
 mod laws;
@@ -28,6 +29,8 @@ pub struct Target {
     /// The cluster's fence. Each member has raised it between a delete and the reaping of its tombstone.
     pub(crate) fence: u64,
     pub(crate) has_suspected_home: bool,
+    /// Whether a request or a message may still carry a reaped tombstone of the key.
+    pub(crate) was_reaped_lately: bool,
     /// The stores of all present and former members.
     pub(crate) stores: Vec<StoreId>,
 }
@@ -95,6 +98,19 @@ impl Target {
         (held, homes): (&Answer, Homes),
         deletes: Deletes,
     ) -> (Outcome, Option<Siblings>) {
+        let (outcome, state) = self.choose_versions(exported, (held, homes), deletes);
+        // A home may not have stored the expiry of a data type yet, which would then live on beside the imported one.
+        let expired = held.siblings.versions().iter().filter(|version| version.has_expired());
+        let expired = Siblings::from_versions(expired.cloned().collect());
+        (outcome, state.map(|state| state.merge(&expired, self.policy)))
+    }
+
+    fn choose_versions(
+        &self,
+        exported: &Siblings,
+        (held, homes): (&Answer, Homes),
+        deletes: Deletes,
+    ) -> (Outcome, Option<Siblings>) {
         let (count, known) = (exported.versions().len(), held.context());
         if !exported.expired(self.now).is_found() {
             return (Outcome::Expired, None);
@@ -124,7 +140,7 @@ impl Target {
             true if merged.is_same_set(&held.siblings) => (Outcome::Unchanged, Some(state)),
             // While the homes remember the history of the export, none has reaped it.
             true if earlier.is_some()
-                || (homes == Homes::All && !self.has_written(exported))
+                || (homes == Homes::All && !self.was_reaped_lately && !self.has_written(exported))
                 || self.fence == 0 =>
             {
                 (Outcome::Imported, Some(state))

@@ -78,7 +78,7 @@ impl Node {
         if let Err(error) = config.validate() {
             panic!("invalid configuration: {error}");
         }
-        let mut env = Env::new(config, boot, now.wall);
+        let mut env = Env::new(config, boot, now);
         let seed = env.split_seed();
         let last_boot = LastBoot::new(env.number_among_members(), env.boot.life());
         let machines = Machines {
@@ -209,6 +209,11 @@ impl<'a> Status<'a> {
                 .iter()
                 .flat_map(|(_, member)| member.boots.keys().copied())
                 .collect(),
+            was_reaped_lately: self.node.env.write_barrier.may_have_reaped(
+                key,
+                4 * self.node.env.config.request_timeout,
+                now.monotonic,
+            ),
             has_suspected_home: self.homes_among(key, &[self.suspected(), self.down()].concat()) > 0,
         }
     }

@@ -33,6 +33,14 @@ struct Versions {
 pub struct Charge {
     bytes: u64,
     large: Vec<Family>,
+    large_bytes: u64,
+}
+
+impl Charge {
+    /// Returns the total that remains once all other entries are removed.
+    pub fn bytes_alone(&self) -> u64 {
+        self.bytes + self.large_bytes
+    }
 }
 
 impl QueuedValues {
@@ -51,12 +59,12 @@ impl QueuedValues {
     /// Adds an entry that shares nothing with the others.
     pub fn add_bytes(&mut self, bytes: u64) -> Charge {
         self.bytes += bytes;
-        Charge { bytes, large: Vec::new() }
+        Charge { bytes, ..Charge::default() }
     }
 
     /// Adds an entry with the values of `state`.
     pub fn add_state(&mut self, state: &Siblings) -> Charge {
-        let mut charge = Charge { bytes: state.value_bytes(), large: Vec::new() };
+        let mut charge = Charge { bytes: state.value_bytes(), ..Charge::default() };
         for version in state.versions() {
             if let Value::DataType(value) = &version.value
                 && value.is_large()
@@ -65,6 +73,7 @@ impl QueuedValues {
                 let family = (actor, if self.is_by_memory { value.origin() } else { 0 });
                 charge.bytes -= value.value_bytes();
                 charge.large.push(family);
+                charge.large_bytes += value.value_bytes();
                 self.bytes += value.value_bytes();
                 let mut count = 1;
                 if let Some(earlier) = self.large.remove(&family) {

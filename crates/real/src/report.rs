@@ -128,7 +128,8 @@ impl Report {
             .iter()
             .map(|(name, times)| format!("{times} {name} found no running node or no link"));
         let late = scenario.fault.iter().filter(|fault| fault.at() >= scenario.duration);
-        let late = late.map(|fault| format!("{} was due after the end of the run", fault.name()));
+        let late = late
+            .map(|fault| format!("the {} at {} was due after the end of the run", fault.name(), fault.at()));
         let availability_min = scenario.expect.availability_min.value();
         Self {
             judgement,

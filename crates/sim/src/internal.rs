@@ -3,6 +3,7 @@
 //! Most are types that must be able to grow, and the functions that take them. The public item of the same name is in `compat`.
 
 pub use crate::explanation::cause;
+pub use crate::explanation::report::states::{ReachedStates, Situation, State};
 pub use crate::explanation::trace::describe::fault as fault_in_words;
 pub use crate::explanation::trace::fault_name::fault_name;
 pub use crate::scenario::counter::Counter;

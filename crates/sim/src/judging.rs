@@ -70,7 +70,7 @@ impl Evidence<'_> {
         }
         self.meter.set_counts(self.clients.counts().clone());
         let ring = self.nodes.latest_ring();
-        let snapshot = self.nodes.snapshot(self.agenda.now(), self.clients.truth(), self.network);
+        let snapshot = self.nodes.snapshot(self.agenda, self.clients.truth(), self.network);
         self.oracle.finish(&snapshot, &ring, (&history, &copies), &verdict);
         verdict
     }

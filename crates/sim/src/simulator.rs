@@ -236,10 +236,11 @@ impl<'a> Simulator<'a> {
                 }
             }
             Event::CheckHealing => {
-                let Self { faults, agenda, meter, nodes, clients, operator, .. } = self;
-                faults.check_healing(agenda, meter, nodes, clients, operator);
+                let Self { faults, agenda, meter, nodes, clients, network, operator, .. } = self;
+                faults.check_healing(agenda, meter, nodes, clients, network, operator);
             }
             Event::NemesisFault => self.inject_random_fault(),
+            Event::CoincidingFault { node, peer } => self.inject_coinciding_fault(node, peer),
             Event::FaultEnd(end) => self.end_fault(end),
             Event::AllFaultsEnd => self.end_all_faults(),
             Event::CheckConvergence => self.check_convergence(),
@@ -262,12 +263,12 @@ impl<'a> Simulator<'a> {
     }
 
     pub fn inform<T>(&mut self, event: impl FnOnce(&mut Oracle, &ClusterSnapshot<'_>) -> T) -> T {
-        event(&mut self.oracle, &self.nodes.snapshot(self.agenda.now(), self.clients.truth(), &self.network))
+        event(&mut self.oracle, &self.nodes.snapshot(&self.agenda, self.clients.truth(), &self.network))
     }
 
     fn record(&mut self, event: impl FnOnce(&mut Recorder, &ClusterSnapshot<'_>)) {
         if let Some(recorder) = self.audience.recorder() {
-            event(recorder, &self.nodes.snapshot(self.agenda.now(), self.clients.truth(), &self.network));
+            event(recorder, &self.nodes.snapshot(&self.agenda, self.clients.truth(), &self.network));
         }
     }
 

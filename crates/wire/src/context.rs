@@ -43,18 +43,26 @@ impl ContextFormat {
     }
 
     /// The same context always has the same encoding.
-    pub fn encode(self, Context(vector): &Context) -> Bytes {
-        let (format, body) = match self {
-            Self::Packed if vector.entries().len() > PLAIN_ENTRIES_MAX => (PACKED, packed::encode(vector)),
-            _ => (PLAIN, proto::VersionVector::from(vector).encode_to_vec()),
-        };
-        [&[format][..], &checksum(format, &body).to_le_bytes(), &body].concat().into()
+    pub fn encode(self, context: &Context) -> Bytes {
+        match self {
+            Self::Packed if context.0.entries().len() > PLAIN_ENTRIES_MAX => encode_packed_context(context),
+            _ => encode_context(context),
+        }
     }
 }
 
 /// Encodes a context so that every release reads it.
-pub fn encode_context(context: &Context) -> Bytes {
-    ContextFormat::Plain.encode(context)
+pub fn encode_context(Context(vector): &Context) -> Bytes {
+    with_header(PLAIN, &proto::VersionVector::from(vector).encode_to_vec())
+}
+
+/// Encodes a context of any length in format 2.
+pub fn encode_packed_context(Context(vector): &Context) -> Bytes {
+    with_header(PACKED, &packed::encode(vector))
+}
+
+fn with_header(format: u8, body: &[u8]) -> Bytes {
+    [&[format][..], &checksum(format, body).to_le_bytes(), body].concat().into()
 }
 
 /// # Errors

@@ -36,7 +36,7 @@ pub use amendment::{
     encode_record_amendment, has_large_value, is_amendment,
 };
 pub use cluster::{decode_cluster, encode_cluster};
-pub use context::{ContextFormat, decode_context, encode_context};
+pub use context::{ContextFormat, decode_context, encode_context, encode_packed_context};
 pub use datatype::{decode_data_type, encode_data_type};
 pub use error::{DecodeError, EncodeError};
 pub use index::{decode_index_key, encode_index_key, index_key_fits, index_prefix};

@@ -13,7 +13,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use cartwheel_sim::internal::Scenario;
-use cartwheel_sim::internal::corpus::Corpus;
+use cartwheel_sim::internal::corpus::{Corpus, Mark};
 use cartwheel_sim::internal::fuzz::{Campaign, Shard};
 use cartwheel_sim::internal::text::{plural, row};
 use cartwheel_sim::scenario::PlantedBug;
@@ -59,8 +59,8 @@ pub struct Args {
     /// Plant a bug in every node, to check that the simulator finds it. Real systems of this family had these bugs.
     #[arg(long, value_parser = flaws())]
     flaw: Option<PlantedBug>,
-    /// Learn from earlier runs: save each run that reached something new as a scenario file in this directory, and mutate the faults of
-    /// saved runs for half of the seeds. The run of a seed then depends on the runs before it.
+    /// Learn from earlier runs: save each run that reached something new as a scenario file in this directory, and mutate the faults,
+    /// settings and workloads of saved runs for half of the seeds after the first 64. The run of a seed then depends on the runs before it.
     #[arg(long, value_name = "DIR", conflicts_with = "swarm")]
     corpus: Option<PathBuf>,
     /// The directory for failures. The first seed of each group is shrunk to a small scenario file there.
@@ -84,7 +84,8 @@ pub struct Args {
     /// Print only a line `SEED DIGEST` for each seed, in the order of the seeds. The sum of each exemption goes to standard error.
     #[arg(long, conflicts_with = "json")]
     digests: bool,
-    /// Also print the ruling of each judge, the speed, the counters that stayed at 0 in all runs, and the pairs of features that never met on one key or at one moment.
+    /// Also print the ruling of each judge, the speed, the counters that stayed at 0 in all runs, the states of the protocol that no run
+    /// reached, and the pairs of features that never met on one key or at one moment.
     #[arg(long)]
     details: bool,
     /// Print the findings as JSON.
@@ -100,7 +101,7 @@ pub fn run(args: &Args) -> CommandResult {
     args.scenario.iter().try_for_each(|path| files::protect_scenario(path, &args.junit))?;
     // The file is checked now, so that a wrong path is not reported only after hours of work.
     args.junit.as_deref().map_or(Ok(()), files::prepare)?;
-    let mut corpus = args.corpus.as_deref().map(Corpus::load).transpose()?;
+    let mut corpus = args.corpus.as_deref().map(load_corpus).transpose()?;
     for mistake in corpus.iter().flat_map(Corpus::skipped) {
         print_progress(&format!("skipped       a damaged file of the corpus: {mistake}"));
     }
@@ -204,6 +205,14 @@ fn write_mutants(args: &Args, campaign: &Campaign) -> Result<(), String> {
     Ok(())
 }
 
+fn load_corpus(dir: &Path) -> Result<Corpus, String> {
+    let mut requests = scenario::RequestFiles::in_folder(dir);
+    Corpus::load_with(dir, |file| {
+        let scenario = Scenario::load(file).map_err(|error| error.to_string())?;
+        requests.attach(scenario).map_err(|error| format!("{}: {error}", file.display()))
+    })
+}
+
 /// Returns a row for the summary.
 fn save_corpus(corpus: &Corpus, dir: &Path) -> Result<String, String> {
     let new = corpus.write_new(dir)?;
@@ -213,10 +222,12 @@ fn save_corpus(corpus: &Corpus, dir: &Path) -> Result<String, String> {
     {
         result.unwrap_or_else(|why| rerun::warn(&path, &why));
     }
-    let kept = plural(corpus.kept().len() as u64, "run", "runs");
-    let covered = plural(corpus.covered() as u64, "power", "powers");
+    let kept = plural(corpus.kept().len() as u64, "scenario", "scenarios");
+    let states = corpus.marks().filter(|mark| matches!(mark, Mark::State(..))).count();
+    let states = plural(states as u64, "combination", "combinations");
+    let directory = dir.display();
     Ok(row(
         "corpus",
-        format!("{kept} in {} ({new} new), whose counters reach {covered} of two", dir.display()),
+        format!("uses {kept} of {directory} ({new} new), with {states} of a state and a situation"),
     ))
 }

@@ -222,8 +222,10 @@ impl<'a> Case<'a> {
     fn lacks_time(&self, from: u32) -> bool {
         let Attempt { began_ns, ended_ns, .. } = *self.attempt;
         let has_run_out = ended_ns.saturating_sub(began_ns) >= self.failure.timeout_ns / 2;
-        has_run_out
-            && self.work_ns(from) + self.tries(from) * self.run.delays.try_ns > self.failure.timeout_ns
+        // A fallback gets a write only after the asked node has tried the homes, and then tries them itself.
+        let is_second = from != self.attempt.node && self.run.internals.is_some() && !self.is_home(from);
+        let tries = self.tries(from) + if is_second { self.tries(self.attempt.node) } else { 0 };
+        has_run_out && self.work_ns(from) + tries * self.run.delays.try_ns > self.failure.timeout_ns
     }
 
     /// Returns the time that the attempt needs if each step is as slow as the slowest one of that moment.

@@ -69,6 +69,8 @@ struct Coordinator {
     has_ended: bool,
     /// The dot that the node has issued, if it has named one.
     dot: Option<Dot>,
+    /// The homes that have answered a search without the write.
+    searched: Vec<NodeId>,
 }
 
 /// A put that this node must coordinate itself, because it is the next candidate.
@@ -166,6 +168,10 @@ impl ForwardedPuts {
     /// Waits for `from`, because the offer, the reply or a state for the homes is on its way.
     pub fn on_in_transit(&mut self, cx: &mut Cx, from: NodeId, op: OpId) {
         let Some(forward) = self.running.get_mut(&op) else { return };
+        // Searches repeat, so their replies would keep a put alive that nobody works on.
+        if forward.coordinator.as_ref().is_some_and(|chosen| chosen.searched.contains(&from)) {
+            return;
+        }
         if let Some(at) = cx.grant_time_for_transit(forward.caller, forward.started_at) {
             forward.put.expires_at = forward.put.expires_at.max(at);
         }
@@ -202,8 +208,8 @@ impl ForwardedPuts {
         let is_coordinator = forward.coordinator.as_ref().is_some_and(|chosen| chosen.node == from);
         match result {
             Ok(answer) => {
-                let caller = self.end(cx, op)?.caller;
-                answer_caller(cx, caller, Ok(answer));
+                let ForwardedPut { caller, put, .. } = self.end(cx, op)?;
+                answer_caller(cx, caller, put.acknowledgement(cx, answer));
                 None
             }
             Err(error) if is_coordinator => {
@@ -226,9 +232,16 @@ impl ForwardedPuts {
     }
 
     /// Ends the forward if `state`, which a home has sent, contains the write.
-    pub fn on_read_reply(&mut self, cx: &mut Cx, op: OpId, state: Siblings) -> OrphanedPut {
-        let forward = self.running.get(&op)?;
-        let dot = forward.put.write.dot_in(&state, forward.coordinator.as_ref()?.dot)?;
+    pub fn on_read_reply(&mut self, cx: &mut Cx, from: NodeId, op: OpId, state: Siblings) -> OrphanedPut {
+        let forward = self.running.get_mut(&op)?;
+        let coordinator = forward.coordinator.as_mut()?;
+        let Some(dot) = forward.put.write.dot_in(&state, coordinator.dot) else {
+            let may_work = from == coordinator.node && !coordinator.has_ended;
+            if !may_work && !coordinator.searched.contains(&from) {
+                coordinator.searched.push(from);
+            }
+            return None;
+        };
         let ForwardedPut { caller, put, .. } = self.end(cx, op)?;
         Some((caller, put, state, dot))
     }
@@ -348,7 +361,8 @@ impl ForwardedPut {
         self.undecided.retain(|other| *other != node);
         self.candidates.retain(|other| *other != node);
         let working_at = cx.time();
-        self.coordinator = Some(Coordinator { node, ticket, working_at, has_ended: false, dot: None });
+        self.coordinator =
+            Some(Coordinator { node, ticket, working_at, has_ended: false, dot: None, searched: Vec::new() });
         self.wait(cx, op);
     }
 

@@ -200,7 +200,7 @@ impl Gets {
 
     /// Refuses a get at once if this node is behind, and too many of the homes are refusing reads. The others would read in vain.
     pub fn admit(&self, cx: &Cx, key: &Key, needs: Needs) -> Result<(), ClientError> {
-        if !cx.has_backlog() {
+        if !cx.has_backlog() || cx.storage_is_stalled() {
             return Ok(());
         }
         let hold_time = cx.env.config.storage_wait_max.unwrap_or_default() / 8;

@@ -5,7 +5,8 @@
 //! a *lease*. A member grants it if it owes the node nothing. Until the lease ends, the member acknowledges no delete that the node has
 //! not stored. A node that has the leases of all members has therefore stored every acknowledged delete.
 //!
-//! A start, a pause or a partition needs no rule of its own: the leases run out.
+//! A start, a pause or a partition needs no rule of its own: the leases run out. They do so by both clocks, because the monotonic one stops
+//! while a machine is suspended.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
@@ -14,7 +15,7 @@ use crate::cx::Cx;
 use crate::id::{NodeId, OpId};
 use crate::internal::Message;
 use crate::membership::Feature;
-use crate::time::Instant;
+use crate::time::{Instant, Now, WallTime};
 
 /// The request for a lease, and its answer. A member that does not grant the lease stays silent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -27,7 +28,7 @@ pub enum LeaseMessage {
 pub(crate) struct Leases {
     round: Option<Round>,
     /// This node is caught up until this time.
-    held_until: Instant,
+    held_until: (Instant, WallTime),
     /// Whether the last round that has ended lacked a grant.
     has_failed: bool,
     /// The end of the last lease that each peer may have got from this node.
@@ -39,7 +40,7 @@ pub(crate) struct Leases {
 #[derive(Debug)]
 struct Round {
     op: OpId,
-    began_at: Instant,
+    began_at: Now,
     unanswered: BTreeSet<NodeId>,
 }
 
@@ -51,7 +52,7 @@ fn term(cx: &Cx) -> Duration {
 impl Leases {
     /// Asks all members for a new lease, unless this node has just done so.
     pub fn renew(cx: &mut Cx) {
-        let is_due = |round: &Round| cx.time().since(round.began_at) >= term(cx) / 2;
+        let is_due = |round: &Round| cx.time().since(round.began_at.monotonic) >= term(cx) / 2;
         // Without hints, no member knows what another one has missed.
         if !cx.env.leases.round.as_ref().is_none_or(is_due)
             || !cx.env.config.healing.hints
@@ -65,7 +66,7 @@ impl Leases {
         for &peer in &peers {
             cx.send(peer, Message::Lease(LeaseMessage::Ask { op }));
         }
-        let round = Round { op, began_at: cx.time(), unanswered: peers };
+        let round = Round { op, began_at: cx.now, unanswered: peers };
         let last = cx.env.leases.round.replace(round);
         cx.env.leases.has_failed = last.is_some_and(|round| !round.unanswered.is_empty());
         Self::on_grant(cx, me, op);
@@ -78,13 +79,16 @@ impl Leases {
         let Some(round) = leases.round.as_mut().filter(|round| round.op == op) else { return };
         round.unanswered.remove(&from);
         if round.unanswered.is_empty() {
-            leases.held_until = round.began_at + usable;
+            let Now { monotonic, wall } = round.began_at;
+            leases.held_until =
+                (monotonic + usable, WallTime(wall.0.saturating_add(usable.as_micros() as u64)));
             leases.has_failed = false;
         }
     }
 
-    pub fn is_caught_up(&self, now: Instant) -> bool {
-        now < self.held_until
+    pub fn is_caught_up(&self, now: Now) -> bool {
+        let (monotonic, wall) = self.held_until;
+        now.monotonic < monotonic && now.wall < wall
     }
 
     /// Returns whether a member may have writes that this node will not get soon.

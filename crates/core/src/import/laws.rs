@@ -21,13 +21,21 @@ struct History {
     replicas: [Siblings; 3],
     now: u64,
     stores: Vec<StoreId>,
+    has_reaped: bool,
 }
 
 impl History {
     fn new(kind: u8) -> Self {
         let policies = [Policy::LastWriteWins, Policy::OneValue];
         let policy = policies.get(usize::from(kind % 6)).copied().unwrap_or_default();
-        Self { kind: kind % 6, policy, replicas: Default::default(), now: 0, stores: Vec::new() }
+        Self {
+            kind: kind % 6,
+            policy,
+            replicas: Default::default(),
+            now: 0,
+            stores: Vec::new(),
+            has_reaped: false,
+        }
     }
 
     /// In each step, a replica merges another one, and writes. At the end all agree, and the function returns their export.
@@ -99,8 +107,14 @@ impl History {
     ) -> (Outcome, Siblings) {
         self.now += 10;
         let (policy, now) = (self.policy, WallTime(self.now));
-        let target =
-            Target { policy, now, fence: self.now, has_suspected_home: false, stores: self.stores.clone() };
+        let target = Target {
+            policy,
+            now,
+            fence: self.now,
+            has_suspected_home: false,
+            was_reaped_lately: self.has_reaped,
+            stores: self.stores.clone(),
+        };
         let (outcome, state) =
             target.decide(file, (&Answer::new(held, policy, None, Vec::new()), homes), deletes);
         (outcome, held.merge(&state.unwrap_or_default(), policy))
@@ -156,6 +170,14 @@ cartwheel_laws::laws! {
         let missed = history.delete(&file);
         let (_, state) = history.import(&file, &Siblings::default(), Homes::All, Deletes::Keep);
         history.content(&state.merge(&missed, history.policy)) == history.content(&file)
+    }
+
+    fn a_foreign_export_outlives_the_tombstone_of_its_earlier_import(kind: u8, steps: Steps) -> bool {
+        let mut history = History { has_reaped: true, ..History::new(kind) };
+        let file = history.play(steps);
+        let in_flight = history.delete(&file);
+        let (_, state) = history.import(&file, &Siblings::default(), Homes::All, Deletes::Keep);
+        history.content(&state.merge(&in_flight, history.policy)) == history.content(&file)
     }
 
     fn a_repeated_import_changes_nothing(kind: u8, steps: Steps, first: bool, second: bool) -> bool {
@@ -217,4 +239,25 @@ cartwheel_laws::laws! {
         let (file, nothing) = (Siblings::from_versions(versions), Siblings::default());
         history.import(&file, &nothing, Homes::All, Deletes::Undo) == (Outcome::Expired, nothing)
     }
+}
+
+#[test]
+fn an_import_does_not_revive_a_counter_whose_expiry_no_home_has_stored() {
+    let mut history = History::new(3);
+    let exported = history.write(&Siblings::default(), 0);
+    let changed = history.write(&exported, 0);
+    let with_expiry = |version: &Version| Version { expiry: Expiry(WallTime(25)), ..version.clone() };
+    let stored = Siblings::from_versions(changed.versions().iter().map(with_expiry).collect());
+    let read = Answer::new(&stored.expired(WallTime(30)), history.policy, None, Vec::new());
+    let target = Target {
+        policy: history.policy,
+        now: WallTime(30),
+        fence: 1,
+        has_suspected_home: false,
+        was_reaped_lately: false,
+        stores: Vec::new(),
+    };
+    let (outcome, state) = target.decide(&exported, (&read, Homes::All), Deletes::Undo);
+    assert_eq!(outcome, Outcome::Undeleted);
+    assert_eq!(history.content(&stored.merge(&state.unwrap(), history.policy)), "1");
 }

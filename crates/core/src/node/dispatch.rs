@@ -406,7 +406,7 @@ impl Machines {
                 self.on_put_checked(cx, checked);
             }
             Some(Requester::Forwards) => {
-                let orphan = result.ok().and_then(|state| self.forwards.on_read_reply(cx, op, state));
+                let orphan = result.ok().and_then(|state| self.forwards.on_read_reply(cx, from, op, state));
                 if let Some((caller, put, state, dot)) = orphan {
                     self.puts.adopt(cx, caller, put, state, dot);
                 }

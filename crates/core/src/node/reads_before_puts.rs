@@ -26,7 +26,7 @@ impl Machines {
                 && matches!(&mutation.op, Op::Map(op) if op.only_assigns()))
         {
             Leases::renew(cx);
-            if !cx.env.leases.is_caught_up(cx.time()) && cx.is_home(&put.key) && !self.puts.knows(&put) {
+            if !cx.env.leases.is_caught_up(cx.now) && cx.is_home(&put.key) && !self.puts.knows(&put) {
                 // The put goes on without the read if it must, so most of its time stays for that.
                 let give_up_at = cx.time() + put.expires_at.since(cx.time()) / 4;
                 let waiting = ConditionalPut::new(caller, ReadPurpose::CatchUp, put.clone());

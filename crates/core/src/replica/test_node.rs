@@ -44,7 +44,7 @@ impl TestNode {
         let (store, number) = (StoreId(1), 1);
         let boot =
             Boot { store, number, continuous_since: 1, owed: Vec::new(), cluster: None, seed: [1; 32] };
-        let env = Env::new(config.into(), boot, WallTime(0));
+        let env = Env::new(config.into(), boot, Now { monotonic: Instant(0), wall: WallTime(0) });
         let now = Instant(1_000_000_000);
         let mut node = Self { env, now, sent: Vec::new(), storage_ops: Vec::new(), events: Vec::new() };
         node.confirm_ring_on_all_members();

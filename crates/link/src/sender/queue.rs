@@ -173,7 +173,7 @@ impl Queue {
         let waiting = self.lanes.iter().flatten().filter(|entry| entry.transfer.is_none());
         // A message that has begun cannot be dropped, so the others must not suffer for it either.
         let begun = self.lanes.iter().filter_map(VecDeque::front).filter(|entry| entry.transfer.is_some());
-        let size = |entry: &Entry| value_bytes(&entry.message);
+        let size = |entry: &Entry| entry.charge.bytes_alone();
         excess > waiting.map(size).max().unwrap_or(0) + begun.map(size).sum::<u64>()
     }
 

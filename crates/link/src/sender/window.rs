@@ -15,7 +15,7 @@ const DELAY_MIN: Duration = Duration::from_millis(10);
 const DELAY_MAX: Duration = Duration::from_millis(50);
 const WINDOW_BYTES_MAX: u64 = 64 << 20;
 const CHUNK_BYTES_MAX: u64 = 256 << 10;
-/// After this time without chunks the window starts small again, as that of TCP does.
+/// After this time without chunks in flight, the window starts small again, as that of TCP does.
 const IDLE_TIME: Duration = Duration::from_millis(250);
 
 #[derive(Debug)]
@@ -23,7 +23,8 @@ pub(super) struct Window {
     bytes: u64,
     bytes_min: u64,
     in_flight: u64,
-    last_chunk_at: Instant,
+    /// The last time at which a chunk was in flight.
+    busy_at: Instant,
     /// The time and the size of each chunk and probe that is not acknowledged.
     unacknowledged: VecDeque<(Instant, u64)>,
     acknowledged: u64,
@@ -39,7 +40,7 @@ impl Window {
             bytes: bytes_min,
             bytes_min,
             in_flight: 0,
-            last_chunk_at: Instant::default(),
+            busy_at: Instant::default(),
             unacknowledged: VecDeque::new(),
             acknowledged: 0,
             base: Duration::MAX,
@@ -53,7 +54,7 @@ impl Window {
 
     /// Returns the size of the next chunk.
     pub fn chunk_bytes(&mut self, now: Instant) -> usize {
-        if self.in_flight == 0 && now.since(self.last_chunk_at) >= IDLE_TIME {
+        if self.in_flight == 0 && now.since(self.busy_at) >= IDLE_TIME {
             self.bytes = self.bytes_min;
         }
         (self.bytes / 8).max(self.bytes_min.div_ceil(4)).min(CHUNK_BYTES_MAX) as usize
@@ -64,7 +65,6 @@ impl Window {
         self.unacknowledged.push_back((now, bytes));
         if bytes > 0 {
             self.in_flight += bytes;
-            self.last_chunk_at = now;
             if !self.has_room() {
                 self.measured_frame.get_or_insert(self.acknowledged + self.unacknowledged.len() as u64);
             }
@@ -84,6 +84,9 @@ impl Window {
         let longest = now.since(self.unacknowledged[0].0);
         let shortest = now.since(self.unacknowledged[new - 1].0);
         let was_full = !self.has_room();
+        if self.in_flight > 0 {
+            self.busy_at = now;
+        }
         self.in_flight -= self.unacknowledged.drain(..new).map(|(_, bytes)| bytes).sum::<u64>();
         self.acknowledged = count;
         self.base = self.base.min(shortest);

@@ -63,6 +63,17 @@ fn a_very_slow_connection_is_kept_and_a_silent_one_gets_more_time_with_each_stal
 }
 
 #[test]
+fn the_window_grows_although_a_round_trip_is_longer_than_an_idle_time() {
+    let mut path = path();
+    path.latency = ms(200);
+    path.bytes_per_ms = 100_000;
+    let large = write(1, 2_000_000);
+    path.sender.push(large.clone(), Foreground);
+    let round_trips = path.wait_for(&large).as_millis() / 400;
+    assert!(round_trips <= 12, "{round_trips}");
+}
+
+#[test]
 fn a_sender_that_has_stood_still_first_reads_its_acknowledgements() {
     let mut path = path();
     path.sender.push(PING, Foreground);

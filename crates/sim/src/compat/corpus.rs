@@ -6,16 +6,16 @@ use std::sync::Arc;
 
 use cartwheel_core::internal::Frozen;
 
-use super::checks::{Counter, open_counts};
+use super::checks::Counter;
 #[expect(deprecated, reason = "programs for earlier releases use the old name")]
 #[doc(hidden)]
 pub use super::former_names::Kept;
 use super::scenario::Scenario;
-use crate::internal::corpus;
 pub use crate::internal::corpus::GENERATION;
+use crate::internal::corpus::{self, Mark};
 use crate::streams::Stream;
 
-/// The scenarios whose runs were the first to bring a counter to some power of two.
+/// The scenarios whose runs were the first to reach a rare state, or to bring a counter to some power of two.
 #[derive(Clone, Debug, Default)]
 pub struct Corpus {
     open: corpus::Corpus,
@@ -25,7 +25,7 @@ pub struct Corpus {
 /// A scenario of a [`Corpus`].
 #[derive(Clone, Debug)]
 pub struct KeptScenario {
-    /// The explicit form of the run, which lists all visits and faults with their times.
+    /// The scenario of the run, with its seed.
     pub scenario: Arc<Scenario>,
     /// A counter and an exponent: the counter reached at least this power of two.
     pub first_to: (Counter, u32),
@@ -35,7 +35,8 @@ pub struct KeptScenario {
 
 impl KeptScenario {
     fn of(kept: &corpus::KeptScenario) -> Option<Self> {
-        let first_to = (Counter::from_open(kept.first_to.0)?, kept.first_to.1);
+        let Mark::Count(counter, power) = kept.first_to else { return None };
+        let first_to = (Counter::from_open(counter)?, power);
         Some(Self {
             scenario: Arc::new(Scenario::of((*kept.scenario).clone())),
             first_to,
@@ -45,7 +46,7 @@ impl KeptScenario {
 
     /// Returns the name under which [`Corpus::write_new`] saves the scenario.
     pub fn file_name(&self) -> String {
-        corpus::file_name(self.first_to.0.into_open(), self.first_to.1)
+        Mark::Count(self.first_to.0.into_open(), self.first_to.1).file_name()
     }
 }
 
@@ -69,7 +70,7 @@ impl Corpus {
 
     /// Returns the number of pairs of a counter and a power of two that have been reached.
     pub fn covered(&self) -> usize {
-        self.open.covered()
+        self.open.marks().filter(|mark| matches!(mark, Mark::Count(..))).count()
     }
 
     /// Writes the scenarios that this campaign has found to `dir`, and returns their number.
@@ -92,8 +93,12 @@ impl Corpus {
 
     #[deprecated(since = "0.1.2", note = "runs without further keys; use `fuzz::fuzz_files_with_corpus`")]
     pub fn learn(&mut self, ran: &BTreeMap<u64, BTreeMap<Counter, u64>>, of_seed: impl Fn(u64) -> Scenario) {
-        let ran = ran.iter().map(|(seed, counts)| (*seed, open_counts(counts))).collect();
-        self.grow(|corpus| corpus.learn(&ran, |seed| of_seed(seed).into_open()));
+        let run = |seed: &u64| {
+            let scenario = of_seed(*seed).into_open();
+            let report = scenario.run(*seed);
+            (scenario, report)
+        };
+        self.grow(|corpus| corpus.learn(ran.keys().map(run)));
     }
 
     pub(super) fn grow<T>(&mut self, change: impl FnOnce(&mut corpus::Corpus) -> T) -> T {

@@ -4,6 +4,7 @@ mod measurements;
 pub mod page;
 mod pairs;
 mod requests;
+pub(crate) mod states;
 pub(crate) mod text;
 
 use std::collections::BTreeMap;

@@ -7,8 +7,6 @@
 //!
 //! A forgotten write that turns up on a disk breaks `NoResurrect`. Checkpoints draw no random numbers and schedule no events.
 
-mod payload;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
@@ -17,9 +15,9 @@ use cartwheel_core::Key;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Siblings;
 
-use self::payload::Payload;
 use super::Evidence;
 use super::oracle::Oracle;
+use super::oracle::Payload;
 use crate::explanation::report::Violations;
 use crate::explanation::words::seconds;
 use crate::internal::{Counter, Promise};
@@ -114,14 +112,16 @@ impl Checkpoint {
             return false;
         }
         let truth = run.clients.truth();
-        for payload in Payload::under_way(run.agenda, run.nodes) {
+        for payload in run.nodes.snapshot(run.agenda, truth, run.network).payloads() {
             match payload {
                 Payload::Request(request) if has_begun(&self.requests_begun, request) => {
                     self.quiet_ns = now_ns;
                     return false;
                 }
                 Payload::Request(_) => {}
-                Payload::State(state) => truth.of_siblings(state).for_each(|write| self.keep(truth, write)),
+                Payload::State(_, state) => {
+                    truth.of_siblings(state).for_each(|write| self.keep(truth, write));
+                }
             }
         }
         true

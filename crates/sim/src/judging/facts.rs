@@ -186,7 +186,10 @@ impl Facts {
         }
         let Input::Peer { from, message } = input else { return };
         let from = NodeIndex::from_id(*from);
-        self.end_suspicion(now_ns, node, from);
+        // The node's own link reports under the name of the peer.
+        if !matches!(message, Message::Link(_)) {
+            self.end_suspicion(now_ns, node, from);
+        }
         if let Message::Replica(ReplicaMessage::ReadReply { .. } | ReplicaMessage::DigestReply { .. }) =
             message
             && snapshot.processes[node.position()].starts > 1

@@ -5,17 +5,22 @@
 
 mod application;
 mod at_rest;
+mod cancels;
 mod change_log;
 mod client_view;
 mod cluster_snapshot;
+mod codecs;
 mod contexts;
+mod copies;
 mod data_types;
+mod deadlines;
 mod dots;
 mod durable;
 mod ending;
 #[cfg(test)]
 mod exemption_tests;
 mod expiry;
+mod fences;
 mod findings;
 mod forgetting;
 mod growth;
@@ -28,6 +33,7 @@ mod listing;
 mod losses;
 mod no_undo;
 mod node_outages;
+mod old_copies;
 mod once_per_request;
 mod one_value;
 mod operator_acts;
@@ -48,6 +54,7 @@ mod test_history;
 mod trees;
 mod updates;
 mod version_drops;
+mod watch;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,22 +64,30 @@ use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::internal::{Event, Input, Message, Output, StorageCompletion, StorageOp};
 use cartwheel_core::listing::ListingMessage;
+use cartwheel_core::membership::StoreMark;
 use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::version::Policy;
-use cartwheel_core::{Answer, ClientError, ClientOp, ClientReply, InvalidRequest, Key};
+use cartwheel_core::{
+    AdminOp, AdminRequest, Answer, ClientError, ClientOp, ClientReply, InvalidRequest, Key,
+};
 pub(crate) use cluster_snapshot::{ClusterSnapshot, Rings};
+pub(crate) use copies::Payload;
 pub use dots::NodeStart;
 pub(crate) use findings::Findings;
 
 use self::at_rest::RestOracle;
+use self::cancels::CancelOracle;
 use self::change_log::ChangeLog;
+use self::codecs::CodecOracle;
 use self::contexts::ContextOracle;
 use self::data_types::DataTypeOracle;
+use self::deadlines::DeadlineOracle;
 use self::dots::DotOracle;
 use self::durable::Claim;
 use self::expiry::ExpiryOracle;
+use self::fences::FenceOracle;
 use self::findings::found;
 use self::growth::GrowthOracle;
 use self::handoff::HandoffOracle;
@@ -82,6 +97,7 @@ use self::ledger::LedgerOracle;
 use self::listing::ListingOracle;
 use self::no_undo::UndoOracle;
 use self::node_outages::NodeOutages;
+use self::old_copies::OldCopyOracle;
 use self::once_per_request::OncePerRequestOracle;
 use self::operator_acts::OperatorActOracle;
 use self::overlap::OverlapOracle;
@@ -142,6 +158,13 @@ pub(crate) struct Oracle {
     contexts: ContextOracle,
     hints_suffice: HintsSufficeOracle,
     recovery: RecoveryOracle,
+    old_copies: OldCopyOracle,
+    cancels: CancelOracle,
+    fences: FenceOracle,
+    deadlines: DeadlineOracle,
+    codecs: CodecOracle,
+    /// The node is handling an operator's cancel.
+    pub is_cancelling: bool,
     /// A fault has restored an older copy of these disks, or has destroyed synced updates on them.
     outdated_disks: BTreeSet<NodeId>,
     /// The writes that each old copy held when it was restored.
@@ -178,6 +201,7 @@ impl Oracle {
             growth: GrowthOracle::new(scenario),
             once_per_request: OncePerRequestOracle::new(scenario),
             retention: RetentionOracle::new(scenario),
+            deadlines: DeadlineOracle::new(scenario),
             hints: HintOracle::new(DeliveryLimit::of(scenario)),
             data_types: DataTypeOracle::new(scenario),
             undo: UndoOracle::new(scenario),
@@ -193,7 +217,11 @@ impl Oracle {
         &self.known.reaped_tombstones
     }
 
-    pub fn on_start(&mut self, node: NodeIndex, start: NodeStart) {
+    pub fn on_start(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, start: NodeStart) {
+        let commits = snapshot.disk(node.id()).log.written();
+        self.old_copies.on_start(node.id(), StoreMark { store: start.store, boot: start.boot, commits });
+        self.is_cancelling = false;
+        self.fences.on_input();
         self.dots.on_start(node, start);
         self.once_per_request.on_start(node);
         self.ring_converge.on_start(start.store);
@@ -204,6 +232,7 @@ impl Oracle {
         let id = node.id();
         self.node_outages.on_stop(snapshot.at_ns, node);
         self.facts.on_stop(snapshot.at_ns, node);
+        self.old_copies.on_stop(id);
         self.quorums.on_crash(id);
         self.regular_reads.on_crash(id);
         self.overlap.on_crash(id);
@@ -219,7 +248,7 @@ impl Oracle {
         self.known.losses.on_disk_lost(snapshot.at_ns, node.id());
         self.growth.on_disk_lost(node);
         self.regular_reads.on_copy_lost(node.id(), None);
-        self.overlap.on_data_lost(|key| snapshot.homes(key).contains(&node.id()));
+        self.overlap.on_data_lost(node.id(), |key| snapshot.homes(key).contains(&node.id()));
         if !self.starting_over.remove(&node.id()) {
             self.new_losses.push(None);
         }
@@ -256,13 +285,28 @@ impl Oracle {
         });
     }
 
+    pub fn on_journal_replayed(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeIndex,
+        replay: &Result<(), String>,
+    ) {
+        self.findings.count(Promise::JournalTruth, 1);
+        if let Err(problem) = replay {
+            let facts = found(ViolationKind::Other, node.id(), snapshot.at_ns);
+            self.findings.add(Promise::JournalTruth, facts, || {
+                format!("at {}, the journal of {node} {problem}", seconds(snapshot.at_ns))
+            });
+        }
+    }
+
     /// A fault has taken a synced record, or its latest state, from the disk of `node`.
     pub fn on_key_lost(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, key: &Key) {
         self.outdated_disks.insert(node.id());
         self.growth.on_record_lost(node, key);
         self.known.losses.on_key_lost(snapshot.at_ns, node.id(), key);
         self.regular_reads.on_copy_lost(node.id(), Some(key));
-        self.overlap.on_data_lost(|of| of == key && snapshot.homes(key).contains(&node.id()));
+        self.overlap.on_data_lost(node.id(), |of| of == key && snapshot.homes(key).contains(&node.id()));
         self.new_losses.push(Some(key.clone()));
         self.listing.on_disk_changed(snapshot, node.id());
         self.check_trees(snapshot, node, "after a key was wiped");
@@ -274,6 +318,12 @@ impl Oracle {
     }
 
     pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
+        if let Some(ring) = snapshot.ring(node.id()).filter(|_| self.is_cancelling) {
+            self.cancels.on_cancel(ring.version());
+        }
+        if !self.overlap.is_contested() {
+            self.cancels.on_ring_changed(snapshot, node.id(), &mut self.findings);
+        }
         self.overlap.on_ring_changed(snapshot, node.id(), &mut self.findings);
         self.placement.on_ring_changed(snapshot, node.id(), &mut self.findings);
         self.ring_steps.on_ring_changed(
@@ -305,6 +355,8 @@ impl Oracle {
         self.facts.on_input(snapshot, node, input);
         let node = node.id();
         self.is_serving_peer = false;
+        self.is_cancelling = matches!(input, Input::Admin(AdminRequest { op: AdminOp::Cancel { .. }, .. }));
+        self.watch_input(snapshot, node, input);
         match input {
             Input::GetForWrite(_) | Input::Clock(_) => unreachable!("oracles get the traced form of inputs"),
             Input::Client(request) if self.ledger.judges(&request.key) => {
@@ -358,7 +410,7 @@ impl Oracle {
             Input::Storage(StorageCompletion::Found { result: Err(_), .. }) => self.listing.on_refusal(node),
             Input::Coverage(request) => self.listing.on_request(snapshot, node, request, &self.recovery),
             Input::Admin(request) => {
-                self.operator_acts.on_request(node, request);
+                self.operator_acts.on_request(snapshot, node, request);
                 self.facts.service.log.loads = None;
                 self.expiry.on_admin_request(&request.op);
                 self.findings.one_value.on_request(snapshot.at_ns, &request.op);
@@ -387,6 +439,7 @@ impl Oracle {
     pub fn on_output(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, output: &Output) {
         self.facts.on_output(snapshot, node, output);
         let node = node.id();
+        self.watch_output(snapshot, node, output);
         self.rest.on_output(snapshot.at_ns, node, output);
         self.quorums.end_waits(snapshot, node);
         self.saved_state.on_output(snapshot, node, output, &mut self.findings);
@@ -458,6 +511,7 @@ impl Oracle {
 
     fn on_partition_recovered(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, partition: Partition) {
         self.recovery.on_partition_recovered(node, partition);
+        self.check_recovered_partition(snapshot, node, partition);
         let own = snapshot.status(node).and_then(|status| status.cluster().members.get(&node));
         if own.is_some_and(|own| own.lost.value)
             && !self.known.losses.has_lost(node)
@@ -507,6 +561,11 @@ impl Oracle {
         {
             self.recovery.on_empty_reply(snapshot, node, to, &request.key, &mut self.findings);
         }
+    }
+
+    /// Returns whether a read of a majority can be stale, because an old disk or a split has brought a second ring.
+    pub fn has_rival_rings(&self) -> bool {
+        self.overlap.is_contested()
     }
 
     fn on_client_reply(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, reply: &ClientReply) {
@@ -575,6 +634,10 @@ impl Oracle {
         self.inspections += 1;
         self.findings.one_value.inspect(snapshot);
         self.facts.inspect(snapshot);
+        let is_recovering = |node| snapshot.status(node).is_some_and(|status| status.recovering() > 0);
+        let serves = |node| snapshot.status(node).is_some_and(|status| status.serves());
+        self.old_copies.inspect(is_recovering, serves, &mut self.findings);
+        self.deadlines.forget_old(snapshot.at_ns);
         self.overlap.inspect(snapshot);
         self.hints.inspect(snapshot, &mut self.findings);
         self.hints_suffice.finish_old_puts(snapshot);

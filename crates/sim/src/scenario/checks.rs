@@ -193,10 +193,12 @@ impl Scenario {
             self.check_fault(fault).map_err(|(key, message)| (format!("fault[{index}]{key}"), message))?;
         }
         let Some(nemesis) = &self.nemesis else { return Ok(()) };
-        let weights = nemesis.weights();
-        if weights.iter().all(|(_, _, weight)| *weight == 0) {
-            let names = Vec::from_iter(weights.iter().map(|(_, name, _)| *name)).join(", ");
-            return Err(("nemesis".into(), format!("no fault has a weight; allowed: {names} above 0")));
+        if nemesis.is_idle() {
+            let names = Vec::from_iter(nemesis.weights().iter().map(|(_, name, _)| *name)).join(", ");
+            return Err((
+                "nemesis".into(),
+                format!("no fault has a weight; allowed: {names} or coincide above 0"),
+            ));
         }
         check_interval("nemesis.every", nemesis.every)?;
         positive("nemesis.lasts", nemesis.lasts)

@@ -160,6 +160,8 @@ pub enum Counter {
     ConnectionsClosed,
     /// The queue for a peer has dropped a message, because it was full.
     QueueOverflows,
+    /// The nemesis has drawn a fault because a rare state of the protocol had just begun.
+    CoincidingFaults,
 }
 
 impl Counter {
@@ -214,6 +216,7 @@ impl Counter {
         Self::NRaises,
         Self::Cancellations,
         Self::AimedFaults,
+        Self::CoincidingFaults,
     ];
 
     /// Returns the name of the counter in scenario files and reports.

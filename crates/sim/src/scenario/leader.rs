@@ -113,6 +113,7 @@ impl Scenario {
             ("workload.conditional_every", workload.conditional_every.is_some_and(|every| every > 0)),
             ("workload.ledger_every", is_on(workload.ledger_every)),
             ("nemesis.follow_up", self.nemesis.is_some_and(|nemesis| nemesis.follow_up.value() > 0.0)),
+            ("nemesis.coincide", self.nemesis.is_some_and(|nemesis| nemesis.coincide.value() > 0.0)),
             ("rest", !self.rest.is_zero()),
             ("listing", self.listing.is_some()),
             ("expiry", self.expiry.is_some()),

@@ -28,6 +28,9 @@ macro_rules! random_faults {
             /// If `true`, a loss of data for which the budget is used up waits until the cluster has healed.
             #[serde(default)]
             pub losses_after_healing: bool,
+            /// The probability that a fault strikes a node or its peer just when a rare state of the protocol begins there.
+            #[serde(default, skip_serializing_if = "is_zero")]
+            pub coincide: Probability,
         }
 
         /// The nemesis draws each kind in proportion to its weight (see [`NemesisSpec::weights`]).
@@ -56,4 +59,20 @@ random_faults! {
     CopyBeside copy_beside, DamageDisk damage_disk, SyncErrors sync_errors, Kill kill, PowerCut power_cut,
     RestoreCluster restore_cluster, CopyStopped copy_stopped, RollBack roll_back, DiskStall disk_stall,
     Reshare reshare, After after,
+}
+
+impl NemesisSpec {
+    /// Returns whether faults strike at random times.
+    pub(crate) fn has_weights(&self) -> bool {
+        self.weights().iter().any(|(.., weight)| *weight > 0)
+    }
+
+    /// Returns whether no fault can strike.
+    pub(crate) fn is_idle(&self) -> bool {
+        !self.has_weights() && is_zero(&self.coincide)
+    }
+}
+
+fn is_zero(probability: &Probability) -> bool {
+    probability.value() == 0.0
 }

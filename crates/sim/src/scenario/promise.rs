@@ -38,6 +38,9 @@ pub enum Promise {
     Expires,
     Bounded,
     LinksFlow,
+    Deadline,
+    JournalTruth,
+    CodecTruth,
 }
 
 impl Promise {
@@ -45,9 +48,19 @@ impl Promise {
     pub const ALL: &'static [Self] = Self::VARIANTS;
 
     /// Returns whether every run has this promise. `Merged` is only for data types, `NoUndo` for buckets with a single value,
-    /// `Expires` for scenarios with expiry, and `LinksFlow` for those with connections.
+    /// `Expires` for scenarios with expiry, `LinksFlow` for those with connections, and `Deadline` for those without. `JournalTruth`
+    /// and `CodecTruth` are about the formats, and not about the protocol.
     pub fn is_universal(self) -> bool {
-        !matches!(self, Self::Merged | Self::NoUndo | Self::Expires | Self::LinksFlow)
+        !matches!(
+            self,
+            Self::Merged
+                | Self::NoUndo
+                | Self::Expires
+                | Self::LinksFlow
+                | Self::Deadline
+                | Self::JournalTruth
+                | Self::CodecTruth
+        )
     }
 
     /// Returns whether the promise applies to all keys of a bucket with `policy`. Otherwise, it has an exemption for the
@@ -92,6 +105,9 @@ impl Promise {
             Self::NewHomesWhole => "no ring change moved a record",
             Self::Expires => "no value expired",
             Self::LinksFlow => "needs `connections` with a limited bandwidth, or a full queue",
+            Self::Deadline => "needs a write, and no `connections`",
+            Self::JournalTruth => "no node stopped",
+            Self::CodecTruth => "no node ran",
             Self::AtRest => "needs `rest`, and a cluster that converges",
         }
     }
@@ -138,6 +154,11 @@ impl Promise {
             Self::NewHomesWhole => "Gets switched to a new home that lacks data of the old ones",
             Self::Expires => "A value expired too early or too late, or came back after it had expired",
             Self::LinksFlow => "The link between two nodes held a message back, or dropped it, without need",
+            Self::Deadline => "A node began a write after its time was up",
+            Self::JournalTruth => {
+                "A journal returned other data than was written, or reported its damage wrongly"
+            }
+            Self::CodecTruth => "Data changed when it was encoded for a peer, a disk or a client",
             Self::Bounded => "The metadata of a key grows with its use",
             Self::AtRest => "Nodes keep changing or sending data although there is nothing left to do",
         }

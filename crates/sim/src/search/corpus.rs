@@ -1,41 +1,56 @@
 //! Lets a fuzzing campaign learn from its runs: it keeps scenarios that reached something new, and mutates them.
 //!
-//! The campaign measures what a run reaches in pairs: a counter, and its value rounded down to a power of two. The
-//! scenario of a run that is the first to reach a pair is kept. From then on, every second seed on average mutates the
-//! faults of a kept scenario, because situations close to a rare one are worth trying.
+//! The scenario of a run is kept if the run is the first to reach a [`Mark`]. From then on, every second seed on average runs a mutant of a
+//! kept scenario. Those with the states that the fewest runs have reached are chosen most often.
+//!
+//! A kept scenario still draws its visits and random faults, so each mutant has new ones. That is worth more than repeating the timing
+//! of one run: a rare state is usually common in its own scenario.
 //!
 //! The campaign works in generations. The scenario of a seed depends only on the seeds of earlier generations.
 
 mod mutate;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use mutate::is_within_budget;
 pub use mutate::mutate;
 
+use super::swarm;
 use crate::explanation::report::Report;
-use crate::internal::{Counter, Scenario};
+use crate::internal::{Counter, ExpectSpec, Scenario, Situation, State};
 use crate::simulator::streams::{Component, Streams};
 
 pub const GENERATION: usize = 64;
+
+/// A scenario whose run has this many events is chosen half as often as a very short one.
+const COSTLY_EVENTS: u64 = 100_000;
 
 #[derive(Clone, Debug, Default)]
 pub struct Corpus {
     kept: Vec<KeptScenario>,
     /// Each kept scenario repeats the run at the same place of this list.
     origins: Vec<Arc<Origin>>,
-    covered: BTreeSet<(Counter, u32)>,
+    /// How often each kept scenario is chosen.
+    weights: Vec<u64>,
+    /// The number of runs that have reached each mark.
+    reached: BTreeMap<Mark, u64>,
     skipped: Vec<String>,
+}
+
+/// Something that a run can reach.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Mark {
+    /// A counter of the protocol has reached 2 to this power. Counters of faults do not count, because mutants raise them at will.
+    Count(Counter, u32),
+    State(State, Situation),
 }
 
 #[derive(Clone, Debug)]
 pub struct KeptScenario {
-    /// The explicit form of the run, which lists all visits and faults with their times.
+    /// This scenario has the seed of the run.
     pub scenario: Arc<Scenario>,
-    /// A counter and an exponent: the counter reached at least this power of two.
-    pub first_to: (Counter, u32),
+    pub first_to: Mark,
     /// This campaign has found the scenario, rather than an earlier campaign.
     pub is_new: bool,
 }
@@ -46,14 +61,22 @@ struct Origin {
     report: Report,
 }
 
-/// Returns the name of the file for a scenario that was the first to bring `counter` to 2 to the `power`.
-pub(crate) fn file_name(counter: Counter, power: u32) -> String {
-    format!("{}-{}.toml", counter.name(), 1_u64 << power)
-}
+impl Mark {
+    fn all_of(report: &Report) -> impl Iterator<Item = Self> {
+        let counts = report.counts().into_iter().filter(|(counter, _)| !Counter::FAULTS.contains(counter));
+        let counts = counts.filter_map(|(counter, count)| Some(Self::Count(counter, count.checked_ilog2()?)));
+        counts
+            .chain(report.measurements.states.iter().map(|(state, situation)| Self::State(state, situation)))
+    }
 
-impl KeptScenario {
-    pub fn file_name(&self) -> String {
-        file_name(self.first_to.0, self.first_to.1)
+    /// Returns the name of the file for the scenario that was the first to reach this mark.
+    pub(crate) fn file_name(self) -> String {
+        match self {
+            Self::Count(counter, power) => format!("{}-{}.toml", counter.name(), 1_u64 << power),
+            Self::State(state, situation) => {
+                format!("{}-{}.toml", <&str>::from(state), <&str>::from(situation))
+            }
+        }
     }
 }
 
@@ -61,6 +84,23 @@ impl Corpus {
     /// Loads the scenarios that an earlier campaign has kept in `dir`. Without this directory, the corpus is empty. Damaged
     /// files are [skipped](Self::skipped).
     pub fn load(dir: &Path) -> Result<Self, String> {
+        Self::load_with(dir, |file| {
+            let scenario = Scenario::load(file).map_err(|error| error.to_string())?;
+            if scenario.further.workload.file.is_some() {
+                return Err(format!(
+                    "{}: only the command `cartwheel` reads `workload.file`",
+                    file.display()
+                ));
+            }
+            Ok(scenario)
+        })
+    }
+
+    /// Works like [`Self::load`], and reads each file with `load`.
+    pub fn load_with(
+        dir: &Path,
+        mut load: impl FnMut(&Path) -> Result<Scenario, String>,
+    ) -> Result<Self, String> {
         let mut files: Vec<PathBuf> = match std::fs::read_dir(dir) {
             Ok(entries) => entries.filter_map(|entry| Some(entry.ok()?.path())).collect(),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
@@ -70,16 +110,15 @@ impl Corpus {
         files.sort();
         let mut corpus = Self::default();
         for file in files {
-            match Scenario::load(&file) {
+            match load(&file) {
                 Ok(scenario) => {
                     let report = scenario.run(scenario.seed.unwrap_or(1));
-                    corpus.keep(&report.counts(), false, || {
-                        (scenario.clone().into_variant(), Origin { scenario, report })
-                    });
+                    corpus.keep(scenario, report, false);
                 }
-                Err(error) => corpus.skipped.push(error.to_string()),
+                Err(error) => corpus.skipped.push(error),
             }
         }
+        corpus.weigh();
         Ok(corpus)
     }
 
@@ -93,62 +132,82 @@ impl Corpus {
         &self.kept
     }
 
-    /// Returns the number of pairs that have been reached.
-    pub fn covered(&self) -> usize {
-        self.covered.len()
+    /// Returns the marks that have been reached.
+    pub fn marks(&self) -> impl Iterator<Item = Mark> {
+        self.reached.keys().copied()
     }
 
-    /// Returns the scenario for `seed`: either `fresh`, or a mutation of a kept one.
+    /// Returns the scenario for `seed`: either `fresh`, or a mutant of a kept one.
     pub fn scenario(&self, seed: u64, fresh: Scenario) -> Scenario {
         let mut stream = Streams::new(seed).stream(Component::Mutation);
-        if self.kept.is_empty() || stream.below(2) == 0 {
-            return fresh;
-        }
-        let chosen = stream.index(self.kept.len());
+        // The directory may hold the scenarios of another campaign.
+        let weights = self.kept.iter().zip(&self.weights);
+        let chosen = stream
+            .weighted(weights.map(|(kept, weight)| weight * u64::from(kept.scenario.name == fresh.name)));
+        let Some(chosen) = chosen.filter(|_| stream.below(2) == 0) else { return fresh };
         let base = &self.kept[chosen].scenario;
-        // A run can exceed the budget safely by its timing, such as a loss after a join has ended. No mutant of it is known to be safe,
-        // so it gets none, unless the campaign's own scenario exceeds the budget anyway.
-        let is_meant_to_exceed = base.cluster == fresh.cluster && !is_within_budget(&fresh);
-        if !is_within_budget(base) && !is_meant_to_exceed {
+        let is_one_run = !base.visit.is_empty();
+        let is_meant_to_exceed = fresh.name != swarm::NAME && !fresh.is_within_budget();
+        let may_move_faults = base.is_within_budget() || is_meant_to_exceed;
+        // The swarm exceeds the budget only where the timing makes that safe, such as a loss after a join has ended.
+        let is_safe_as_it_is = fresh.name == swarm::NAME && !is_one_run;
+        let mut mutant = if may_move_faults && (base.nemesis.is_none() || stream.below(4) == 0) {
+            let donor = &self.kept[stream.index(self.kept.len())].scenario;
+            mutate(base, donor, &mut stream)
+        } else if may_move_faults || is_safe_as_it_is {
+            Scenario { seed: None, ..Scenario::clone(base) }
+        } else {
             return fresh;
+        };
+        // Expected events and figures rest on the faults and settings of the original.
+        mutant.expect = ExpectSpec {
+            lost_writes_max: mutant
+                .expect
+                .lost_writes_max
+                .or((mutant.expect.lost_writes_min > 0).then_some(u32::MAX.into())),
+            diverged_keys_max: mutant.expect.diverged_keys_max,
+            ..ExpectSpec::default()
+        };
+        if !is_one_run {
+            swarm::vary(&mut stream, &mut mutant);
         }
-        let donor = &self.kept[stream.index(self.kept.len())].scenario;
-        let mutant = mutate(base, donor, &mut stream);
         mutant.into_variant().with_bug(fresh.bug())
     }
 
-    /// Ends a generation: keeps the scenarios that reached something new, in the order of their seeds.
-    pub fn learn(&mut self, ran: &BTreeMap<u64, BTreeMap<Counter, u64>>, of_seed: impl Fn(u64) -> Scenario) {
-        for (seed, reached) in ran {
-            self.keep(reached, true, || {
-                let scenario = of_seed(*seed);
-                let (report, spelled_out) = scenario.run_and_spell_out(*seed);
-                (spelled_out.with_flaw(None), Origin { scenario, report })
-            });
+    /// Ends a generation: keeps the scenarios whose runs reached something new. The runs must be in the order of their seeds.
+    pub fn learn(&mut self, runs: impl IntoIterator<Item = (Scenario, Report)>) {
+        for (scenario, report) in runs {
+            self.keep(scenario, report, true);
+        }
+        self.weigh();
+    }
+
+    fn keep(&mut self, scenario: Scenario, report: Report, is_new: bool) {
+        let first_to = Mark::all_of(&report).find(|mark| !self.reached.contains_key(mark));
+        for mark in Mark::all_of(&report) {
+            *self.reached.entry(mark).or_default() += 1;
+        }
+        if let Some(first_to) = first_to {
+            let kept = Scenario { seed: Some(report.seed), ..scenario.clone() }.into_variant().with_bug(None);
+            self.kept.push(KeptScenario { scenario: Arc::new(kept), first_to, is_new });
+            self.origins.push(Arc::new(Origin { scenario, report }));
         }
     }
 
-    fn keep(
-        &mut self,
-        reached: &BTreeMap<Counter, u64>,
-        is_new: bool,
-        run: impl FnOnce() -> (Scenario, Origin),
-    ) {
-        let pairs = reached.iter().filter_map(|(counter, count)| Some((*counter, count.checked_ilog2()?)));
-        let new: Vec<(Counter, u32)> = pairs.filter(|pair| !self.covered.contains(pair)).collect();
-        if let Some(first_to) = new.first().copied() {
-            let (scenario, origin) = run();
-            self.origins.push(Arc::new(origin));
-            self.kept.push(KeptScenario { scenario: Arc::new(scenario), first_to, is_new });
-            self.covered.extend(new);
-        }
+    fn weigh(&mut self) {
+        let weight = |origin: &Arc<Origin>| {
+            let states = origin.report.measurements.states.iter();
+            let runs = states.map(|(state, situation)| self.reached[&Mark::State(state, situation)]).min();
+            1 + (1 << 40) / runs.unwrap_or(u64::MAX) / (COSTLY_EVENTS + origin.report.events)
+        };
+        self.weights = self.origins.iter().map(weight).collect();
     }
 
     /// Skips the scenarios of earlier campaigns, and returns the number of files.
     pub fn write_new(&self, dir: &Path) -> Result<usize, String> {
         for (kept, origin) in self.new_ones() {
             let text = kept.scenario.to_file_of(&origin.report);
-            let path = dir.join(kept.file_name());
+            let path = dir.join(kept.first_to.file_name());
             // If the process is killed, it must not leave half a scenario.
             let partial = path.with_extension("partial");
             let written = std::fs::create_dir_all(dir)
@@ -162,7 +221,7 @@ impl Corpus {
     /// Reads the files of [`Self::write_new`] back, and [checks](Scenario::check_copy) one at each step.
     pub fn check_new(&self, dir: &Path) -> impl Iterator<Item = (PathBuf, Result<(), String>)> {
         self.new_ones().map(move |(kept, origin)| {
-            let path = dir.join(kept.file_name());
+            let path = dir.join(kept.first_to.file_name());
             let text = std::fs::read_to_string(&path).map_err(|error| format!("cannot read it: {error}"));
             (path, text.and_then(|text| origin.scenario.check_copy(&text, &origin.report)))
         })

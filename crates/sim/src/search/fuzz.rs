@@ -127,22 +127,20 @@ pub fn fuzz_with_corpus(
         }
         let known = corpus.clone();
         let of_seed = |seed| known.scenario(seed, fresh(seed));
-        let counters_by_seed = Mutex::new(BTreeMap::new());
+        let reports = Mutex::new(BTreeMap::new());
         let run = |seed| {
             let report = run(&of_seed(seed), seed);
             continues.fetch_and(report.is_some(), Ordering::Relaxed);
             report
         };
         let campaign = fuzz(generation.into_iter(), threads, on_failure, run, |report| {
-            counters_by_seed
-                .lock()
-                .expect("no thread has panicked with the lock")
-                .insert(report.seed, report.counts());
+            reports.lock().expect("no thread has panicked with the lock").insert(report.seed, report.clone());
             let continue_after = progress(report);
             continues.fetch_and(continue_after, Ordering::Relaxed);
             continue_after
         });
-        corpus.learn(&counters_by_seed.into_inner().expect("no thread has panicked with the lock"), of_seed);
+        let reports = reports.into_inner().expect("no thread has panicked with the lock");
+        corpus.learn(reports.into_iter().map(|(seed, report)| (of_seed(seed), report)));
         let has_failed = !campaign.failures.is_empty();
         for Report { seed, .. } in &campaign.failures {
             let scenario = of_seed(*seed);

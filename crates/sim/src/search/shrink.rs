@@ -26,7 +26,6 @@ pub use symptom::Symptom;
 use crate::explanation::report::Report;
 use crate::internal::{ExpectSpec, Scenario};
 use crate::scenario::{Probability, Span};
-use crate::simulator::nemesis::Budget;
 
 /// The smallest run that was found.
 #[derive(Clone, Debug)]
@@ -152,7 +151,7 @@ impl<'a> Search<'a> {
             trial,
             // A failure may need a fallback or a new node beside the homes.
             small: Size { nodes: Size::SMALL.nodes.max(usize::from(failing.cluster.n) + 1), ..Size::SMALL },
-            is_within_budget: Budget::new(&failing.cluster).covers(&failing),
+            is_within_budget: failing.is_within_budget(),
             settle: failing.settle,
             seed: report.seed,
             best: failing,
@@ -215,7 +214,7 @@ impl<'a> Search<'a> {
         let mut candidate = candidate.clone();
         candidate.forget_removed_visits();
         let candidate = &candidate;
-        let is_allowed = !self.is_within_budget || Budget::new(&candidate.cluster).covers(candidate);
+        let is_allowed = !self.is_within_budget || candidate.is_within_budget();
         if *candidate == self.best || candidate.check().is_err() || !is_allowed {
             return false;
         }

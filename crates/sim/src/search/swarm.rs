@@ -6,6 +6,7 @@
 
 mod buckets;
 mod cluster;
+mod coincidences;
 mod connections;
 mod damage;
 mod expiry;
@@ -25,11 +26,16 @@ mod shapes;
 mod shared_stream;
 mod small_limits;
 mod upheaval;
+mod variation;
 mod workload;
 
+pub(crate) use self::variation::vary;
 use crate::internal::Scenario;
 use crate::scenario::{Probability, TypeSpec};
 use crate::simulator::streams::{Component, Stream, Streams};
+
+/// The name of each scenario of the general swarm.
+pub(crate) const NAME: &str = "swarm";
 
 const DATA_TYPES: [TypeSpec; 3] = [TypeSpec::Counter, TypeSpec::Set, TypeSpec::Map];
 
@@ -79,6 +85,8 @@ fn draw(seed: u64, data_type: Option<TypeSpec>) -> Scenario {
     reaping::draw_limits(&mut streams.of_swarm_subject(16), &mut scenario);
     reaping::draw_many_deletes(&mut streams.of_swarm_subject(17), &mut scenario);
     small_limits::draw_limits(&mut streams.of_swarm_subject(20), &mut scenario);
+    damage::draw_journals(&mut streams.of_swarm_subject(24), &mut scenario);
+    coincidences::draw(&mut streams.of_swarm_subject(25), &mut scenario);
     scenario
 }
 

@@ -28,6 +28,7 @@ use crate::node_index::NodeIndex;
 /// - `Visit` begins nothing after the first phase. `BeginListing` recurs until then, each time on the next node.
 /// - `ClientCrash` has no effect after the response. On `ClientRestart`, the client repeats its request.
 /// - `Fault` has an index into the scenario's list. `NemesisFault` draws a fault, and the time of the next one.
+/// - `CoincidingFault` draws a fault of a node on which a rare state has just begun, or of its peer.
 /// - `PartOfFault` is a repetition, or a fault that has waited for an event. `CheckHealing` looks for one such event.
 /// - No fault begins after `AllFaultsEnd`.
 /// - `CopyDisks` serves the faults that restore an old copy later.
@@ -53,6 +54,7 @@ pub(crate) enum Event {
     PartOfFault(Origin, Box<Fault>),
     CheckHealing,
     NemesisFault,
+    CoincidingFault { node: NodeIndex, peer: Option<NodeIndex> },
     FaultEnd(FaultEnd),
     AllFaultsEnd,
     CheckConvergence,

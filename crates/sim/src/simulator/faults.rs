@@ -19,6 +19,7 @@ use super::nemesis::Nemesis;
 use super::network::LinkFault;
 use super::nodes::Nodes;
 use super::nodes::process::Process;
+use super::observers::states::Beginning;
 use super::streams::Streams;
 use crate::internal::{Fault, Scenario};
 use crate::node_index::NodeIndex;
@@ -77,7 +78,9 @@ impl Faults {
         for (index, fault) in scenario.fault.iter().enumerate() {
             agenda.schedule_at(fault.at().ns(), Event::Fault { index });
         }
-        if let Some(nemesis) = &mut self.nemesis {
+        if let Some(nemesis) = &mut self.nemesis
+            && scenario.nemesis.is_some_and(|spec| spec.has_weights())
+        {
             agenda.schedule_at(nemesis.pause(), Event::NemesisFault);
         }
         if scenario.may_restore_disks() {
@@ -101,7 +104,49 @@ impl Faults {
         if !agenda.is_fault_phase() {
             return None;
         }
-        let now = agenda.now();
+        let (up, down) = self.up_and_down(agenda.now(), nodes);
+        let nemesis = self.nemesis.as_mut()?;
+        let (kind, fault) = nemesis.draw(&up, down);
+        let pause = nemesis.pause();
+        agenda.schedule(pause, Event::NemesisFault);
+        let origin = self.log.drawn(kind);
+        let fault = fault.inspect_err(|reason| self.log.note(origin, Err(reason))).ok()?;
+        self.drawn.push(fault.clone().struck_at(Span::from_ns(agenda.now())));
+        Some((origin, fault))
+    }
+
+    /// Lets the nemesis decide whether a fault coincides with a state that has begun on `node`.
+    pub fn on_beginning(
+        &mut self,
+        agenda: &mut Agenda,
+        beginning: Beginning,
+        node: NodeIndex,
+        peer: Option<NodeIndex>,
+    ) {
+        if agenda.is_fault_phase()
+            && let Some(nemesis) = &mut self.nemesis
+            && let Some(delay_ns) = nemesis.delay_of_coinciding(beginning)
+        {
+            agenda.schedule(delay_ns, Event::CoincidingFault { node, peer });
+        }
+    }
+
+    fn draw_coinciding(
+        &mut self,
+        agenda: &Agenda,
+        nodes: &Nodes,
+        node: NodeIndex,
+        peer: Option<NodeIndex>,
+    ) -> Option<(Origin, Fault)> {
+        let (up, down) = self.up_and_down(agenda.now(), nodes);
+        let nemesis = self.nemesis.as_mut().filter(|_| agenda.is_fault_phase())?;
+        let (kind, fault) = nemesis.draw_coinciding(node.number(), peer.map(NodeIndex::number), &up, down)?;
+        self.drawn.push(fault.clone().struck_at(Span::from_ns(agenda.now())));
+        Some((self.log.drawn(kind), fault))
+    }
+
+    /// Returns the numbers of the nodes that run steadily, and how many others count as down for the budget.
+    fn up_and_down(&self, now: u64, nodes: &Nodes) -> (Vec<u32>, usize) {
         // Nodes that have left the cluster can still run. The nemesis ignores them.
         let is_steady = |process: &Process| {
             process.up_since(now).is_some() && process.crash_loop_until_ns <= now && !process.is_gone()
@@ -114,13 +159,6 @@ impl Faults {
         // A rolling restart can stop another node at any time, so it counts as one more node that is down.
         let restarting = usize::from(self.rolling_restart_until_ns > now);
         let down = nodes.iter().filter(|process| process.exists).count() - up.len() + restarting;
-        let nemesis = self.nemesis.as_mut()?;
-        let (kind, fault) = nemesis.draw(&up, down);
-        let pause = nemesis.pause();
-        agenda.schedule(pause, Event::NemesisFault);
-        let origin = self.log.drawn(kind);
-        let fault = fault.inspect_err(|reason| self.log.note(origin, Err(reason))).ok()?;
-        self.drawn.push(fault.clone().struck_at(Span::from_ns(now)));
-        Some((origin, fault))
+        (up, down)
     }
 }

@@ -1,5 +1,5 @@
 //! Simulates the *ledger*: a few keys beside the workload that get every kind of request, on every kind of value. Their owners write
-//! numbered entries, delete them, export them and import them again.
+//! numbered entries, delete them, export them and import them again. Some exports come from another cluster.
 //!
 //! An import brings old dots back, which the ground truth of the workload cannot express. So each key has one owner, who does one
 //! task at a time, and `oracle/ledger.rs` judges the entries alone.
@@ -21,7 +21,7 @@ use super::agenda::Event;
 use super::streams::{Component, Stream, Streams};
 use super::workload::AttemptFailure;
 use crate::explanation::report::Feature;
-use crate::internal::Scenario;
+use crate::internal::{Scenario, State};
 use crate::judging::oracle::ledger::Intent;
 use crate::node_index::NodeIndex;
 use crate::scenario::Span;
@@ -47,6 +47,8 @@ struct Owner {
     stream: Stream,
     entries: u8,
     export: Option<Siblings>,
+    /// The export comes from another cluster, and has not been sent to a node yet.
+    is_export_new: bool,
     is_listed: bool,
     step: Step,
     /// The last request, with its node and the number of that node's start.
@@ -85,6 +87,7 @@ impl Ledger {
             stream: streams.stream(Component::Client { client }),
             entries: 0,
             export: None,
+            is_export_new: false,
             is_listed: false,
             step: Step::Idle,
             sent: None,
@@ -199,6 +202,14 @@ impl Simulator<'_> {
                 );
             }
             (_, 0..8) if owner.export.is_some() => import(),
+            (_, 8..11) if owner.entries < ENTRIES_MAX => {
+                let import = import();
+                let now = process.clock.read(self.agenda.now()).wall;
+                owner.export = Some(entries::foreign_export(owner.kind, owner.entries, now));
+                owner.is_export_new = true;
+                owner.entries += 1;
+                import
+            }
             (_, 0..16) => Task::Export,
             (_, 16..23) => Task::Delete,
             (_, 23..27) if matches!(owner.kind, Some(Kind::Set | Kind::Map)) => Task::Remove,
@@ -229,7 +240,10 @@ impl Simulator<'_> {
         };
         let delete = |options| ClientOp::Put { context: read.context(), value: Value::Tombstone, options };
         let (intent, op, name, feature) = match (task, &owner.export) {
-            (Task::Export, _) if is_found => return owner.export = Some(read.siblings.clone()),
+            (Task::Export, _) if is_found => {
+                owner.is_export_new = false;
+                return owner.export = Some(read.siblings.clone());
+            }
             (Task::Delete, _) if is_found => (Intent::Delete, delete(options), None, None),
             (Task::BucketDelete, _) if is_found => {
                 (Intent::Delete, delete(WriteOptions::default()), None, Some(Feature::BucketDelete))
@@ -258,16 +272,23 @@ impl Simulator<'_> {
                 let deletes = if owner.stream.below(2) == 0 { Deletes::Keep } else { Deletes::Undo };
                 let (outcome, Some(siblings)) = target.decide(export, (read, homes), deletes) else { return };
                 let op = ClientOp::Merge { siblings, options: WriteOptions::default() };
-                (
-                    Intent::Import(entries::of(export), outcome),
-                    op,
-                    None,
-                    (outcome == Outcome::Undeleted).then_some(Feature::Undelete),
-                )
+                let intent = if std::mem::take(&mut owner.is_export_new) && outcome == Outcome::Imported {
+                    Intent::ForeignImport(entries::of(export))
+                } else if self.oracle.has_rival_rings()
+                    && matches!(outcome, Outcome::Imported | Outcome::Undeleted)
+                {
+                    Intent::DoubtfulImport(entries::of(export))
+                } else {
+                    Intent::Import(entries::of(export), outcome)
+                };
+                (intent, op, None, (outcome == Outcome::Undeleted).then_some(Feature::Undelete))
             }
             _ => return,
         };
         let key = owner.key.clone();
+        if let Intent::ForeignImport(_) = intent {
+            self.note_state(node, State::ForeignKeyImported, None);
+        }
         self.inform(|oracle, snapshot| oracle.ledger.on_write(snapshot, &key, read, intent, &op));
         self.send_ledger_request(
             index,

@@ -2,12 +2,13 @@
 
 mod aimed;
 mod budget;
+mod coinciding;
 mod follow_up;
 
 use std::ops::RangeInclusive;
 
 pub use self::budget::Budget;
-pub(super) use self::budget::lossy_nodes;
+pub(crate) use self::budget::lossy_nodes;
 use self::budget::{NO_LOSS_LEFT, fewest_homes};
 use self::follow_up::FollowUp;
 use crate::internal::{DiskDamage, Fault, FaultKind, NemesisSpec, Scenario, Stall, Trigger};
@@ -17,8 +18,10 @@ use crate::simulator::streams::{Component, Stream, Streams};
 /// The fault that was drawn, or the reason why there is none.
 type Draw = Result<Fault, &'static str>;
 
-const DAMAGES: [DiskDamage; 8] = [
+const DAMAGES: [DiskDamage; 10] = [
     DiskDamage::Page,
+    DiskDamage::Page,
+    DiskDamage::PageBeforeRecovery,
     DiskDamage::Segment,
     DiskDamage::BootFile,
     DiskDamage::ClusterFile,
@@ -73,10 +76,10 @@ impl Nemesis {
         }
     }
 
-    /// Adapts the limits to the buckets of `scenario`, which can have fewer homes than N.
+    /// Adapts the limits to `scenario`: its buckets can have fewer homes than N, and its listed faults use up a part of the budget.
     #[must_use]
     pub fn against(mut self, scenario: &Scenario) -> Self {
-        self.budget = Budget::of(scenario);
+        self.budget = Budget::left_by(scenario);
         self.node_confirms_max = self.node_confirms_max.min(fewest_homes(scenario));
         self
     }

@@ -7,7 +7,7 @@ mod device;
 pub(crate) mod disk;
 pub(super) mod disk_errors;
 mod driver;
-mod links;
+pub(crate) mod links;
 mod names;
 pub(crate) mod process;
 mod storage;
@@ -87,9 +87,16 @@ impl Nodes {
         self.iter().zip(self.indexes())
     }
 
-    pub fn snapshot<'a>(&'a self, at_ns: u64, truth: &'a Truth, network: &'a Network) -> ClusterSnapshot<'a> {
+    pub fn snapshot<'a>(
+        &'a self,
+        agenda: &'a Agenda,
+        truth: &'a Truth,
+        network: &'a Network,
+    ) -> ClusterSnapshot<'a> {
         ClusterSnapshot {
-            at_ns,
+            at_ns: agenda.now(),
+            agenda,
+            links: self.links.as_ref(),
             rings: &self.rings,
             n: self.rings.n,
             truth,

@@ -4,6 +4,7 @@ mod features;
 pub(crate) mod meter;
 pub(super) mod recorder;
 pub(super) mod snapshot;
+pub(super) mod states;
 
 use std::borrow::Borrow;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -3,6 +3,7 @@
 
 mod cause;
 mod chrome;
+mod coincidences;
 mod determinism;
 mod faults;
 mod figures;

@@ -1,6 +1,5 @@
-use cartwheel_sim::internal::corpus::mutate;
-use cartwheel_sim::internal::nemesis::Budget;
-use cartwheel_sim::internal::{Fault, Scenario, swarm};
+use cartwheel_sim::internal::corpus::{Corpus, Mark, mutate};
+use cartwheel_sim::internal::{Counter, Fault, Scenario, swarm};
 use cartwheel_sim::scenario::Span;
 use cartwheel_sim::streams::{Component, Streams};
 
@@ -8,12 +7,13 @@ use cartwheel_sim::streams::{Component, Streams};
 #[ignore = "second tier: slow"]
 fn a_mutated_scenario_is_valid_and_stays_within_the_fault_budget() {
     let spelled_out = |seed| swarm::scenario(seed).run_and_spell_out(seed).1;
-    let (base, donor) = (spelled_out(3), spelled_out(4));
+    let base = (3..).map(spelled_out).find(Scenario::is_within_budget).unwrap();
+    let donor = spelled_out(2);
     let mut changed = 0;
     for seed in 0..50 {
         let mut stream = Streams::new(seed).stream(Component::Mutation);
         let mutant = mutate(&base, &donor, &mut stream);
-        assert!(Budget::new(&mutant.cluster).covers(&mutant));
+        assert!(mutant.is_within_budget());
         assert_eq!(mutant.to_file().parse::<Scenario>().map(|read| read.fault), Ok(mutant.fault.clone()));
         changed += u32::from(mutant.fault != base.fault);
     }
@@ -39,4 +39,23 @@ fn a_mutant_gets_no_fault_that_its_cluster_cannot_undo() {
         let mutant = mutate(&base, &donor, &mut Streams::new(seed).stream(Component::Mutation));
         assert_eq!(mutant.fault, [], "seed {seed}");
     }
+}
+
+#[test]
+fn a_corpus_rewards_states_of_the_protocol_and_mutates_settings_and_workload() {
+    let text = "name = 'crashes'\nabout = ''\nduration = '1s'\nsettle = '60s'\ncluster = { nodes = 4, partitions = 8 }
+        workload.registers = { keys = 4, clients = 1, rate = 20 }
+        nemesis = { every = '200ms', lasts = '200ms', crash = 1 }";
+    let base = Scenario::parse("crashes", text).unwrap();
+    let report = base.run(1);
+    assert!(report.count_of(Counter::Crashes) > 0);
+    let mut corpus = Corpus::default();
+    corpus.learn([(base.clone(), report)]);
+    assert!(corpus.marks().any(|mark| matches!(mark, Mark::State(..))));
+    assert!(corpus.marks().all(|mark| !matches!(mark, Mark::Count(Counter::Crashes, _))));
+    let mutants: Vec<Scenario> = (0..100).map(|seed| corpus.scenario(seed, base.clone())).collect();
+    assert!(mutants.iter().all(|mutant| mutant.to_file().parse::<Scenario>().is_ok()));
+    assert!(mutants.iter().any(|mutant| mutant.cluster != base.cluster));
+    assert!(mutants.iter().any(|mutant| mutant.workload != base.workload));
+    assert!(mutants.iter().any(|mutant| mutant.nemesis != base.nemesis));
 }

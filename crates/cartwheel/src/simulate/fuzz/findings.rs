@@ -227,6 +227,7 @@ impl<'a> Findings<'a> {
             "missed_faults": self.totals.missed_faults,
             "linearizable": (cases > 0).then(|| serde_json::json!({ "cases": cases, "violations": violations })),
             "missing_pairs": self.totals.pairs.missing(),
+            "missing_states": self.totals.states.missing(),
             "nothing_checked": self.nothing_checked(),
             "failures": self.failures,
             "groups": Vec::from_iter(self.groups.iter().map(|group| self.group_to_json(group))),

@@ -9,7 +9,7 @@ use cartwheel_sim::internal::corpus::Corpus;
 use cartwheel_sim::internal::fuzz::{Campaign, FailurePolicy, Shard, fuzz, fuzz_with_corpus};
 use cartwheel_sim::internal::text::row;
 use cartwheel_sim::internal::triage::FailureKind;
-use cartwheel_sim::internal::{Counter, Scenario};
+use cartwheel_sim::internal::{Counter, ReachedStates, Scenario};
 use cartwheel_sim::report::FeaturePairs;
 
 use super::Args;
@@ -24,6 +24,7 @@ pub struct Totals {
     failures: u64,
     counters: BTreeSet<Counter>,
     pub pairs: FeaturePairs,
+    pub states: ReachedStates,
     /// The number of seeds in which each fault of the scenario never struck.
     pub missed_faults: BTreeMap<String, u64>,
     /// With a leader, the keys whose histories were checked, and those that were not linearizable.
@@ -107,6 +108,7 @@ impl Totals {
         }
         self.lost_writes += report.lost_writes;
         self.pairs.add(&report.measurements.pairs);
+        self.states.add(&report.measurements.states);
         self.counters.extend(report.counts().into_keys());
         self.requests += report.operations();
         self.requests_succeeded += report.gets.succeeded + report.puts.succeeded;

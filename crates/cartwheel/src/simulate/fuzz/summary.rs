@@ -1,7 +1,7 @@
 //! Prints the findings of a campaign for people: the result, then each group of failures, then the totals.
 
-use cartwheel_sim::internal::Counter;
 use cartwheel_sim::internal::text::{self, milliseconds, plural, row};
+use cartwheel_sim::internal::{Counter, ReachedStates};
 use cartwheel_sim::report::{FeaturePairs, Guarantee, Judge, Ruling, percent};
 use cartwheel_sim::{BUILD, Report};
 
@@ -176,6 +176,13 @@ fn linearizability(findings: &Findings<'_>) -> Option<Ruling> {
 fn coverage(findings: &Findings<'_>) -> Vec<String> {
     let unreached = Vec::from_iter(findings.campaign.never_happened().map(Counter::name));
     let mut rows = Vec::from_iter((!unreached.is_empty()).then(|| row("never", unreached.join(", "))));
+    let unreached = findings.totals.states.missing();
+    let all = ReachedStates::default().missing().len();
+    rows.push(row(
+        "states",
+        format!("{} of {all} states of the protocol were reached", all - unreached.len()),
+    ));
+    rows.extend((!unreached.is_empty()).then(|| row("not reached", unreached.join(", "))));
     let missing = findings.totals.pairs.missing();
     let allowed = FeaturePairs::default().missing().len();
     rows.push(row("pairs", format!("{} of {allowed} pairs of features have met", allowed - missing.len())));

@@ -68,6 +68,17 @@ fn a_timeout_is_short_only_for_the_messages_and_disks_of_that_moment() {
 }
 
 #[test]
+fn only_a_fallback_that_coordinates_may_wait_for_a_dead_home_again() {
+    let mut story = Story::new();
+    story.outages.push(outage(Part::Node(2), 4_900, 9_000));
+    story.failure.timeout_ns = 30 * MS;
+    story.failure.offered_to = vec![3];
+    assert_eq!(story.excuse_of_write(), None);
+    story.failure.offered_to = vec![5];
+    assert_eq!(story.excuse_of_write(), Some(ShortTimeout));
+}
+
+#[test]
 fn only_a_node_that_coordinated_can_fail_as_the_coordinator() {
     let mut story = Story::new();
     story.outages.push(outage(Part::Node(2), 5_100, 9_000));

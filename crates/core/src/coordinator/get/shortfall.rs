@@ -91,13 +91,20 @@ impl Get {
         op: OpId,
     ) -> Option<Result<Answer, ClientError>> {
         let homes = || self.reads.iter().filter(|read| read.role == Role::Home);
-        let refusals = homes().filter(|read| read.reply == Some(Err(ReplicaError::Overloaded))).count();
-        // One of several homes may only be starting. So may the only one, if the backlog here is no sign of load.
-        let may_be_replaced = refusals == 1 && (self.tally.needs().n > 1 || cx.storage_is_stalled());
+        let refusing = || homes().filter(|read| read.reply == Some(Err(ReplicaError::Overloaded)));
+        let refusals = refusing().count();
+        // One of several homes may only be starting. And if the disk here hangs, its backlog is no sign of load.
+        let may_be_replaced = |cx: &mut Cx| {
+            if cx.storage_is_stalled() {
+                refusing().filter(|read| read.node != cx.me()).count() <= 1
+            } else {
+                refusals == 1 && self.tally.needs().n > 1 && cx.take_extra_work()
+            }
+        };
         if !self.tally.is_met()
             && are_too_many(refusals, self.tally.needs())
             && cx.has_backlog()
-            && !(may_be_replaced && cx.take_extra_work())
+            && !may_be_replaced(cx)
         {
             return Some(Err(cx.too_many_values()));
         }

@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 
-use crate::boundary::{ClientError, QuorumKind};
+use crate::boundary::{Answer, ClientError, QuorumKind};
 use crate::coordinator::quorum::Needs;
 use crate::cx::Cx;
 use crate::flaw::Flaw;
@@ -51,6 +51,17 @@ impl PutRequest {
     /// Returns the error for a put whose outcome is unknown.
     pub fn timeout(&self) -> ClientError {
         ClientError::Timeout { needed: self.needs.total, got: 0 }
+    }
+
+    /// Returns `answer`, unless gets have come to rely on a higher N than the put's quorum was computed for, and it has too few copies.
+    ///
+    /// The cluster waits for such puts before it raises N, but not for those of a node that later starts from an old copy.
+    pub fn acknowledgement(&self, cx: &Cx, answer: Answer) -> Result<Answer, ClientError> {
+        let n = cx.props_of_get(&self.key).n;
+        let raise = self.cluster_n.map_or(0, |old| n.saturating_sub(old));
+        let needed = self.needs.total.saturating_add(raise);
+        let got = u8::try_from(answer.by.len()).unwrap_or(u8::MAX);
+        if raise > 0 && got < needed { Err(ClientError::Timeout { needed, got }) } else { Ok(answer) }
     }
 
     /// Returns `error`, unless it would wrongly tell the client that nothing was done. The client would not check the key then.

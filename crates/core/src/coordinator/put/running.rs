@@ -285,7 +285,7 @@ impl Put {
     /// Callers that need more than the present quorums go on waiting.
     pub fn acknowledge(&mut self, cx: &mut Cx, answer: &Answer) {
         for waiting in self.callers.extract_if(.., |waiting| self.request.needs.implies(waiting.needs)) {
-            answer_caller(cx, waiting.caller, Ok(answer.clone()));
+            answer_caller(cx, waiting.caller, self.request.acknowledgement(cx, answer.clone()));
         }
     }
 

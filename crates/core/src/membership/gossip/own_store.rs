@@ -169,7 +169,7 @@ impl Gossip {
         if self.startup_state() != StartupState::Yielding {
             cx.env.lone_writes.on_old_copy();
             // Another boot has answered rounds of reaping that this one does not know.
-            cx.env.write_barrier = WriteBarrier::default();
+            cx.env.write_barrier = WriteBarrier::new(cx.time());
             // Other changes of the state must not be saved, because they could hide that the disk is old.
             if self.saved.digest == cx.env.cluster_digest
                 && self.saved.lone_boots != cx.env.lone_writes.to_save()

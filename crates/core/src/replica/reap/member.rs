@@ -91,7 +91,7 @@ impl Reaper {
         let ready = self.questions.extract_if(.., |_, question| is_saved(question.fence));
         for (from, Question { op, keys, fence }) in ready {
             let names: Vec<Key> = keys.iter().map(|(key, _)| key.clone()).collect();
-            cx.env.write_barrier.raise(&cx.env.cluster, &names, fence);
+            cx.env.write_barrier.raise(&cx.env.cluster, &names, fence, cx.now.monotonic);
             cx.storage(StorageOp::Names { keys: names }, Waiter::ReapAnswer { from, op, keys });
         }
     }

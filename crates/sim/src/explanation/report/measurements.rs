@@ -56,6 +56,9 @@ pub struct Measurements {
     /// Only campaigns report these.
     #[serde(skip)]
     pub pairs: super::FeaturePairs,
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub states: super::states::ReachedStates,
 }
 
 impl Measurements {

@@ -3,12 +3,15 @@ use std::cell::OnceCell;
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::Ring;
+use cartwheel_core::time::Instant;
 use cartwheel_core::version::Siblings;
 use cartwheel_core::{Key, Status};
 
 use crate::node_index::NodeIndex;
+use crate::simulator::agenda::Agenda;
 use crate::simulator::network::Network;
 use crate::simulator::nodes::disk::Disk;
+use crate::simulator::nodes::links::Links;
 use crate::simulator::nodes::process::Process;
 use crate::simulator::workload::{Truth, WriteSet};
 
@@ -16,7 +19,7 @@ use crate::simulator::workload::{Truth, WriteSet};
 const RINGS_REMEMBERED_NS: u64 = 5_000_000_000;
 
 /// The state of the simulation that oracles may read, in addition to the events that they receive.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub(crate) struct ClusterSnapshot<'a> {
     /// The true time, which no node knows exactly.
     pub at_ns: u64,
@@ -26,6 +29,8 @@ pub(crate) struct ClusterSnapshot<'a> {
     pub truth: &'a Truth,
     pub processes: &'a [Process],
     pub network: &'a Network,
+    pub agenda: &'a Agenda,
+    pub links: Option<&'a Links>,
 }
 
 /// The ring versions that nodes use or have used recently, each with the last time that it was in use.
@@ -78,6 +83,10 @@ impl<'a> ClusterSnapshot<'a> {
         self.processes.get(NodeIndex::from_id(node).position())?.status()
     }
 
+    pub fn monotonic_time(&self, node: NodeId) -> Instant {
+        self.processes[NodeIndex::from_id(node).position()].clock.read(self.at_ns).monotonic
+    }
+
     /// Skips nodes that are down.
     pub fn statuses(&self) -> impl Iterator<Item = Status<'a>> + use<'a> {
         self.processes.iter().filter_map(Process::status)
@@ -119,25 +128,6 @@ impl<'a> ClusterSnapshot<'a> {
 
     pub fn ring(&self, node: NodeId) -> Option<&'a Ring> {
         Some(&self.status(node)?.cluster().ring)
-    }
-
-    /// Returns two copies of `key` for each disk of the cluster: the current state, and the one after a crash now.
-    pub fn copies(&self, key: &Key) -> impl Iterator<Item = (NodeId, &'a Siblings)> {
-        let there = self
-            .processes
-            .iter()
-            .zip(NodeIndex::all(self.processes.len()))
-            .filter(|(process, _)| process.exists);
-        there.flat_map(move |(process, node)| {
-            [process.disk.read(key), process.disk.durable(key)].map(|held| (node.id(), held))
-        })
-    }
-
-    /// Returns the durable state of `key` on each disk of the cluster that can read it.
-    pub fn readable_copies(&self, key: &Key) -> impl Iterator<Item = &'a Siblings> {
-        let disks = self.processes.iter().filter(|process| process.exists).map(|process| &process.disk);
-        // A copy that its node has dropped goes with the next sync.
-        disks.filter(|disk| !disk.is_damaged(key) && !disk.read(key).is_empty()).map(|disk| disk.durable(key))
     }
 
     /// Returns everything that the clients of the writes in `state` had seen, except the writes in `state` themselves.

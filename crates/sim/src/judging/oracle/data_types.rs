@@ -149,7 +149,10 @@ impl DataTypeOracle {
             let is_lost = || change.is_acked && !self.dots(change).any(|dot| effective.contains(dot));
             effective.contains(execution.dot) || is_lost()
         };
-        let (history, executions) = self.history(changes.into_iter(), counts);
+        // An attempt without a trace may also have been lost in a crash, or undone by a restore.
+        let is_certain =
+            |change: &Change, execution: &Execution| change.is_acked || known.contains(execution.dot);
+        let (history, executions) = self.history(changes.into_iter(), counts, is_certain);
         let reading = history::reading(MergedValue::of_any(state).as_deref());
         for mismatch in history.check(&reading, &(0..=history::end_time(state))) {
             let suspects = mismatch.writes.iter().map(|&id| executions[id].0);
@@ -172,6 +175,7 @@ impl DataTypeOracle {
         &'a self,
         changes: impl Iterator<Item = &'b Change>,
         counts: impl Fn(&Change, &Execution) -> bool,
+        is_certain: impl Fn(&Change, &Execution) -> bool,
     ) -> (History, Vec<(&'a Change, &'a Execution)>) {
         let mut executions = Vec::new();
         for change in changes {
@@ -182,7 +186,7 @@ impl DataTypeOracle {
         }
         executions.sort_by_key(|(_, execution)| execution.number);
         let mut history = self.settings.clone();
-        history::write_down(&mut history, &executions);
+        history::write_down(&mut history, &executions, is_certain);
         (history, executions)
     }
 

@@ -24,7 +24,7 @@ impl Oracle {
             .filter(|(_, it)| !it.exists && it.starts > 0)
         {
             if self.known.losses.on_node_destroyed(snapshot.at_ns, node.id()) {
-                self.overlap.on_data_lost(|key| snapshot.homes(key).contains(&node.id()));
+                self.overlap.on_data_lost(node.id(), |key| snapshot.homes(key).contains(&node.id()));
             }
         }
         let existing = NodeIndex::all(snapshot.processes.len())

@@ -13,10 +13,10 @@ use std::fmt;
 
 use cartwheel_check::{Violation, ViolationKind, WriteId};
 use cartwheel_core::id::{NodeId, RequestId};
-use cartwheel_core::internal::{Message, Output};
-use cartwheel_core::replica::Write;
+use cartwheel_core::internal::{Message, Output, StorageOp};
+use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Expiry, Siblings, Value, Version};
+use cartwheel_core::version::{Dot, Expiry, Siblings, Value, Version};
 use cartwheel_core::{AdminOp, ClientOp, ClientRequest, Key};
 
 use self::clock_errors::{ClockErrors, Leads};
@@ -44,6 +44,8 @@ pub struct ExpiryOracle {
     /// No node had a reason to assume a later time.
     pub latest_wall: WallTime,
     lives: Lookup<Mortal, Life>,
+    /// A time that each coordinator knew to have passed when it began a change of a data type.
+    changes: Lookup<(NodeId, RequestId), WallTime>,
     /// Until this time, a node has a put whose timeout is too short for the whole wait for clocks.
     hurried_until_ns: BTreeMap<NodeId, u64>,
     /// The writes that a disk or a response has shown as expired.
@@ -109,6 +111,17 @@ fn gap_ns(behind: Option<Leads>, ahead: Option<Leads>) -> u64 {
     (u64::try_from(gap_us).unwrap_or(0) + 1) * 1_000
 }
 
+/// Returns a change in `before` that `version` contains, although the data type had expired by the time `passed`.
+fn revived_change(before: &Siblings, version: &Version, passed: WallTime) -> Option<Dot> {
+    let Value::DataType(value) = &version.value else { return None };
+    let held = || {
+        let with_value = before.versions().iter().filter(|held| !held.has_expired());
+        with_value.filter(|held| matches!(held.value, Value::DataType(_)))
+    };
+    let has_expired = held().all(|held| held.expiry.is_due(passed));
+    held().map(|held| held.dot).find(|dot| has_expired && value.clock().contains(*dot))
+}
+
 impl ExpiryOracle {
     pub fn new(scenario: &Scenario) -> Self {
         Self { bucket_ttl: scenario.expiry.as_ref().map(|expiry| expiry.bucket_ttl), ..Self::default() }
@@ -151,6 +164,9 @@ impl ExpiryOracle {
             errors.of_reads.add_to(&mut self.of_tombstones);
             self.note_time(at_ns, errors.of_reads);
         }
+        let passed = (at_ns / 1_000).saturating_add_signed(errors.of_reads.least);
+        let is_sure = errors.has_majority && !status.awaits_clocks(now);
+        self.note_changes(status.node(), outputs, WallTime(if is_sure { passed } else { 0 }));
         // A node that says that it begins no requests needs no excuse for any.
         let takes_part = status.serves() || process.takes_part(at_ns);
         let is_hurried = self.hurried_until_ns.get(&status.node()).is_some_and(|&until| at_ns <= until);
@@ -159,6 +175,40 @@ impl ExpiryOracle {
             errors.of_reads.add_to(&mut self.of_listings);
             errors.of_writes.add_to(&mut self.of_writes);
             self.note_time(at_ns, errors.of_writes);
+        }
+    }
+
+    fn note_changes(&mut self, node: NodeId, outputs: &[Output], passed: WallTime) {
+        for output in outputs {
+            if let Output::Storage(request) = output
+                && let StorageOp::Apply { update, .. } = &request.op
+                && let Some(write) = update.write()
+                && matches!(write.value, WriteContent::Changed(_))
+            {
+                let earliest = self.changes.get_or_insert_with((node, write.request), || passed);
+                *earliest = passed.min(*earliest);
+            }
+        }
+    }
+
+    /// A coordinator that held `before` has changed a data type to `version`. That must not take over a value which had expired.
+    pub fn on_changed(
+        &mut self,
+        (snapshot, node): (&ClusterSnapshot<'_>, NodeId),
+        key: &Key,
+        before: &Siblings,
+        version: &Version,
+        findings: &mut Findings,
+    ) {
+        let Some(passed) = self.changes.remove(&(node, version.request)) else { return };
+        if let Some(dot) = revived_change(before, version, passed) {
+            let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
+            findings.add(Promise::Expires, facts, || {
+                let at = seconds(snapshot.at_ns);
+                format!(
+                    "{key} had expired when {node} changed it at {at}, but the new value still contains {dot}"
+                )
+            });
         }
     }
 
@@ -354,5 +404,23 @@ impl ExpiryOracle {
     pub fn retain(&mut self, keep: impl Fn(&WriteId) -> bool) {
         self.lives.retain(|write, _| !matches!(write, Mortal::Put(write) if !keep(write)));
         self.expired.retain(keep);
+        self.changes.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::simulator::ledger::entries::foreign_export;
+
+    #[test]
+    fn a_change_may_build_on_a_data_type_only_until_that_has_expired() {
+        let counter =
+            |number| foreign_export(Some(cartwheel_core::datatype::Kind::Counter), number, WallTime(1));
+        let old = Version { expiry: Expiry(WallTime(10)), ..counter(0).versions()[0].clone() };
+        let before = Siblings::from_versions(vec![old.clone()]);
+        assert_eq!(revived_change(&before, &old, WallTime(9)), None);
+        assert_eq!(revived_change(&before, &old, WallTime(10)), Some(old.dot));
+        assert_eq!(revived_change(&before, &counter(1).versions()[0], WallTime(10)), None);
     }
 }

@@ -15,6 +15,7 @@ impl Oracle {
         obsolete: &Obsolete,
         is_old: impl Fn(RequestId) -> bool,
     ) {
+        self.fences.forget();
         for (key, floor) in obsolete.floors.iter().map(|(key, floor)| (&keys[*key], *floor)) {
             self.regular_reads.forget_before(key, floor);
             self.overlap.forget_before(key, floor);

@@ -9,7 +9,7 @@
 use cartwheel_check::ViolationKind;
 use cartwheel_core::Key;
 use cartwheel_core::internal::{Change, RETRIES_MIN, Update, first_lane};
-use cartwheel_core::version::{Actor, Siblings};
+use cartwheel_core::version::{Actor, Policy, Siblings};
 
 use super::findings::found;
 use super::{Findings, Promise, seconds};
@@ -77,11 +77,12 @@ impl GrowthOracle {
 
         let version = change.siblings.versions().iter().find(|version| version.dot == dot);
         let retries = version.map_or(0, |version| version.past.attempt_entries().len());
-        if retries > self.retries_max {
-            report(format!(
-                "with {retries} retries in its past, although {} are the limit",
-                self.retries_max
-            ));
+        // Beside a hidden version, a write takes over the pasts of those that it replaces, and only the next write prunes that.
+        let has_hidden = matches!(update, Update::Coordinate { policy: Policy::OneValue, .. })
+            && change.siblings.versions().len() > 1;
+        let retries_max = self.retries_max * if has_hidden { 2 } else { 1 };
+        if retries > retries_max {
+            report(format!("with {retries} retries in its past, although {retries_max} are the limit"));
         }
     }
 }
@@ -94,7 +95,7 @@ mod tests {
     use cartwheel_core::internal::Record;
     use cartwheel_core::replica::Write;
     use cartwheel_core::time::WallTime;
-    use cartwheel_core::version::{Context, Expiry, Policy, Value};
+    use cartwheel_core::version::{Context, Expiry, Value};
 
     use super::*;
     use crate::judging::oracle::test_history::{dot, key};

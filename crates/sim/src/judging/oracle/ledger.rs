@@ -26,6 +26,10 @@ pub enum Intent {
     Remove(Entries),
     Delete,
     Import(Entries, Outcome),
+    /// The import rests on a read during a contest of rings, which may have missed a delete.
+    DoubtfulImport(Entries),
+    /// The entry comes from another cluster, so no write of this one can have replaced it.
+    ForeignImport(Entries),
 }
 
 #[derive(Debug, Default)]
@@ -83,12 +87,10 @@ impl LedgerOracle {
     ) {
         let Some(account) = self.0.get_mut(key) else { return };
         let (seen, shown) = (read.context().0, entries::of(&read.siblings));
-        let mut stored = snapshot.copies(key).flat_map(|(_, held)| held.versions());
+        let mut stored = snapshot.all_copies(key).flat_map(Siblings::versions);
         let is_current = !account.is_in_doubt && stored.all(|version| seen.contains(version.dot));
         let (claims, mut pending) = (&mut account.claims, Claims::default());
         if let ClientOp::Put { .. } = op {
-            account.is_pruned |= !account.is_data_type
-                && seen.entries().len() > snapshot.processes[0].config.past_entries_max as usize;
             // A stale context can contain an imported entry that its read does not show.
             claims.present &= !(shown | if seen.is_empty() { 0 } else { account.imported });
             pending.absent = if is_current { shown } else { 0 };
@@ -111,12 +113,19 @@ impl LedgerOracle {
             }
             Intent::Import(exported, Outcome::Imported | Outcome::Undeleted) => {
                 (claims.absent, account.imported) = (claims.absent & !exported, account.imported | exported);
-                // If a disk still has a value, the import may meet a delete that is under way.
-                let is_deleted =
-                    !account.is_in_doubt && !snapshot.copies(key).any(|(_, held)| held.is_found());
+                // If a value is still about, the import may meet a delete that is under way.
+                let is_deleted = !account.is_in_doubt && !snapshot.all_copies(key).any(Siblings::is_found);
                 let is_whole =
                     read.siblings.is_empty() || matches!(intent, Intent::Import(_, Outcome::Undeleted));
                 pending.present = if is_deleted && is_whole { exported } else { 0 };
+            }
+            Intent::DoubtfulImport(exported) => {
+                claims.absent &= !exported;
+                account.imported |= exported;
+            }
+            Intent::ForeignImport(entry) => {
+                account.imported |= entry;
+                pending.present = entry;
             }
             Intent::Import(..) | Intent::Delete => {}
         }
@@ -124,8 +133,10 @@ impl LedgerOracle {
             pending.present = 0;
             claims.present *= u64::from(!account.is_data_type);
         }
-        (claims.latest, pending.latest) =
-            (0, if is_current && pending.present.is_power_of_two() { pending.present } else { 0 });
+        let is_latest =
+            is_current && pending.present.is_power_of_two() && !matches!(intent, Intent::ForeignImport(_));
+        claims.latest = 0;
+        pending.latest = if is_latest { pending.present } else { 0 };
         account.pending = pending;
         account.seen = seen;
     }
@@ -165,6 +176,12 @@ impl LedgerOracle {
         }
     }
 
+    pub fn on_pruned(&mut self, key: &Key) {
+        if let Some(account) = self.0.get_mut(key) {
+            account.is_pruned |= !account.is_data_type;
+        }
+    }
+
     pub fn on_unknown_outcome(&mut self, key: &Key) {
         if let Some(account) = self.0.get_mut(key) {
             account.is_in_doubt = true;
@@ -193,9 +210,12 @@ impl LedgerOracle {
         findings: &mut Findings,
     ) {
         for (key, Account { claims, pending, .. }) in self.0.iter_mut().filter(|(key, _)| is_hit(key)) {
-            let left = entries::of(&merged(snapshot.readable_copies(key)));
+            let left =
+                entries::of(&merged(snapshot.readable_copies(key).chain(snapshot.copies_in_flight(key))));
+            let merged_entries = entries::of(&merged(snapshot.readable_copies(key)));
             // A fault does not excuse an entry that a merge removes.
-            let copied = snapshot.readable_copies(key).fold(left, |all, held| all | entries::of(held));
+            let copied =
+                snapshot.readable_copies(key).fold(merged_entries, |all, held| all | entries::of(held));
             if claims.present & !copied != 0 && findings.one_value.period(key).is_none() {
                 findings.exempt(Exemption::LastCopyDestroyed);
             }
@@ -250,7 +270,7 @@ impl LedgerOracle {
 }
 
 impl Account {
-    /// A tombstone that no disk had any more can still be in a message, or in a get that will repair the key with it. It is then
+    /// A tombstone that no disk or message had any more can still be in a get that will repair the key with it. It is then
     /// concurrent with the last write, and may win in a bucket with one value.
     fn on_merge(&mut self, incoming: &Siblings) {
         let is_unseen =

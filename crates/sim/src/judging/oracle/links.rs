@@ -6,6 +6,7 @@
 
 use cartwheel_check::ViolationKind;
 use cartwheel_core::internal::{Message, QueuedValues};
+use cartwheel_core::version::Siblings;
 use cartwheel_link::{Limits, Priority};
 use cartwheel_wire::{AmendmentWriter, encode_message};
 
@@ -62,7 +63,10 @@ impl LinkOracle {
         let due_ns = self.free_ns.max(now_ns);
         self.free_ns = due_ns + self.time_ns(bytes + OVERHEAD_BYTES);
         self.on_latency(self.free_ns - now_ns);
-        (!is_amendment).then_some(Turn { queued_ns: now_ns, due_ns })
+        // The link goes by the size that a data type has for its limits, which can be more than its encoding.
+        let value_bytes = AmendmentWriter::state_of(message).map_or(0, Siblings::value_bytes);
+        let is_small = !is_amendment && value_bytes <= self.limits.small_bytes_max;
+        is_small.then_some(Turn { queued_ns: now_ns, due_ns })
     }
 
     pub fn on_latency(&mut self, latency_ns: u64) {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use cartwheel_check::ViolationKind;
 use cartwheel_core::id::{CallId, NodeId};
-use cartwheel_core::membership::{Cluster, MemberStatus};
+use cartwheel_core::membership::{Change, Cluster, MemberStatus};
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
 
 use super::findings::found;
@@ -21,17 +21,37 @@ pub struct OperatorActOracle {
     /// The state that each node had saved when it acknowledged an act, with the time.
     acknowledged: Vec<(NodeId, u64, Arc<Cluster>)>,
     was_cancel_tried: bool,
+    /// The commits that let a member leave although their node knows that an earlier leave was cancelled. A later cancel voids them.
+    second_leaves: Vec<(NodeId, CallId, NodeId)>,
 }
 
 impl OperatorActOracle {
-    pub fn on_request(&mut self, node: NodeId, AdminRequest { call, op }: &AdminRequest) {
-        self.was_cancel_tried |= matches!(op, AdminOp::Cancel { .. });
+    pub fn on_request(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, request: &AdminRequest) {
+        let AdminRequest { call, op } = request;
+        match (op, snapshot.status(node).map(|status| status.cluster())) {
+            (AdminOp::Cancel { .. }, _) => {
+                self.was_cancel_tried = true;
+                self.second_leaves.clear();
+            }
+            (AdminOp::Commit { .. }, Some(cluster)) if cluster.ring.phase().is_none() => {
+                let stays = |member: &NodeId| {
+                    cluster.members.get(member).is_some_and(|entry| entry.status == MemberStatus::Leaving)
+                };
+                let staged = cluster.staged.value.iter();
+                let leaving = staged.filter(|(member, change)| **change == Change::Leave && stays(member));
+                self.second_leaves.extend(leaving.map(|(member, _)| (node, *call, *member)));
+            }
+            _ => {}
+        }
         if !matches!(op, AdminOp::Stage { .. } | AdminOp::StageN { .. } | AdminOp::Clear | AdminOp::Plan) {
             self.calls.insert((node, *call));
         }
     }
 
     pub fn on_reply(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, reply: &AdminReply) {
+        if reply.result.is_err() {
+            self.second_leaves.retain(|(at, call, _)| (*at, *call) != (node, reply.call));
+        }
         if self.calls.remove(&(node, reply.call)) && reply.result.is_ok() {
             self.acknowledged
                 .extend(snapshot.disk(node).cluster.clone().map(|saved| (node, snapshot.at_ns, saved)));
@@ -44,8 +64,19 @@ impl OperatorActOracle {
         let Some(last) = serving.next().map(|it| it.cluster()).filter(|it| it.ring.phase().is_none()) else {
             return;
         };
+        let is_lost = |node: NodeId| {
+            losses.has_lost(node) || !snapshot.processes[NodeIndex::from_id(node).position()].exists
+        };
+        for &(node, call, member) in &self.second_leaves {
+            let is_acknowledged = !self.calls.contains(&(node, call));
+            if is_acknowledged && !is_lost(node) && last.status(member) == Some(MemberStatus::Member) {
+                findings.add(Promise::RingConverge, found(ViolationKind::Other, node, snapshot.at_ns), || {
+                    format!("{node} acknowledged the second leave of {member}, but at the end that is still a member")
+                });
+            }
+        }
         for (node, at_ns, saved) in &self.acknowledged {
-            if losses.has_lost(*node) || !snapshot.processes[NodeIndex::from_id(*node).position()].exists {
+            if is_lost(*node) {
                 continue;
             }
             findings.count(Promise::RingConverge, 1);

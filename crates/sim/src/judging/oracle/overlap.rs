@@ -12,7 +12,9 @@
 //! Two kinds of writes are exempt. The first are those that were acknowledged before a fault took a copy of their key.
 //! The others are those that were acknowledged while rival rings were in use, or before: after the commits of two operators
 //! have collided, or an old copy of a disk has brought an old ring back. That ends when all nodes rest on one ring. Both
-//! are exempt only until all homes hold them again.
+//! are exempt only until all homes hold them again, or until the homes that lost them have [fetched their data](rebuilds).
+
+mod rebuilds;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -52,6 +54,8 @@ struct AckedWrites {
     by_homes: Vec<WriteSet>,
     /// The writes that a get may miss, by the reason.
     exempt: BTreeMap<Exemption, WriteSet>,
+    /// The homes that have lost their copy while writes were exempt, each with the number of its losses since it last fetched the key.
+    losses: BTreeMap<NodeId, u32>,
 }
 
 #[derive(Debug)]
@@ -154,19 +158,20 @@ impl OverlapOracle {
         });
     }
 
-    /// A fault has destroyed copies of the keys for which `is_lost` is true.
-    pub fn on_data_lost(&mut self, is_lost: impl Fn(&Key) -> bool) {
-        self.exempt(Exemption::CopyLost, is_lost);
-    }
-
-    fn exempt(&mut self, exemption: Exemption, is_selected: impl Fn(&Key) -> bool) {
+    /// A fault has destroyed the copies that `node` had of the keys for which `is_lost` is true.
+    pub fn on_data_lost(&mut self, node: NodeId, is_lost: impl Fn(&Key) -> bool) {
         self.acked.retain(|key, acked| {
-            if is_selected(key) {
-                let AckedWrites { by_homes, exempt, .. } = Arc::make_mut(acked);
-                by_homes.iter().for_each(|writes| exempt.entry(exemption).or_default().join(writes));
+            if is_lost(key) {
+                let acked = Arc::make_mut(acked);
+                acked.exempt_all(Exemption::CopyLost);
+                *acked.losses.entry(node).or_default() += 1;
             }
             true
         });
+    }
+
+    pub fn is_contested(&self) -> bool {
+        self.is_contested
     }
 
     /// A restored disk with the ring `saved` disturbs nothing if that is the latest one, and at rest.
@@ -185,9 +190,11 @@ impl OverlapOracle {
                 && writes.is_within(&snapshot.truth.known_in(snapshot.disk(*home).durable(key)))
         };
         if !self.gets.any(|get| get.key == *key) {
-            Arc::make_mut(acked)
-                .exempt
-                .retain(|_, writes| !snapshot.homes(key).iter().all(|home| holds(home, writes)));
+            let acked = Arc::make_mut(acked);
+            acked.exempt.retain(|_, writes| !snapshot.homes(key).iter().all(|home| holds(home, writes)));
+            if !acked.exempt.contains_key(&Exemption::CopyLost) {
+                acked.losses.clear();
+            }
         }
     }
 
@@ -200,7 +207,7 @@ impl OverlapOracle {
         let rings = snapshot.processes.iter().filter(|process| !process.is_gone()).map(resting_ring);
         if self.is_contested && matches!(Vec::from_iter(BTreeSet::from_iter(rings))[..], [Some(_)]) {
             self.is_contested = false;
-            self.exempt(Exemption::RivalRings, |_| true);
+            self.acked.change_each(|acked| Arc::make_mut(acked).exempt_all(Exemption::RivalRings));
         }
     }
 
@@ -268,6 +275,11 @@ impl OverlapOracle {
 }
 
 impl AckedWrites {
+    fn exempt_all(&mut self, exemption: Exemption) {
+        let exempt = self.exempt.entry(exemption).or_default();
+        self.by_homes.iter().for_each(|writes| exempt.join(writes));
+    }
+
     fn find_missing(&self, truth: &Truth, shown: &WriteSet, homes: usize) -> Option<WriteId> {
         let met = self.by_homes.iter().enumerate().filter(|(acked, _)| acked + homes > usize::from(self.n));
         let place = met.into_iter().find_map(|(_, writes)| writes.without(shown).next())?;

@@ -189,7 +189,7 @@ impl QuorumOracle {
         let state = &answer.siblings;
         let hides_versions = answer.seen.is_some() && findings.one_value.period(&key).is_some();
         let shown = (state, if hides_versions { Policy::OneValue } else { Policy::KeepSiblings });
-        let has_acknowledged = |by| replica_requests.has_acknowledged(at_ns, node, by, &key, shown);
+        let has_acknowledged = |by| replica_requests.has_acknowledged(node, by, &key, shown);
         let homes = snapshot.first_homes(&key, needs.n);
         // A node repeats its first response to a repeated request, even after the write was deleted and reaped.
         let write = snapshot.truth.of_request(request);

@@ -63,19 +63,16 @@ impl ReplicaRequests {
         }
     }
 
-    /// Returns whether `from` has acknowledged to `node` exactly what `policy` shows as `state` of `key`, for a request since
-    /// `since_ns`.
+    /// Returns whether `from` has acknowledged to `node` exactly what `policy` shows as `state` of `key`.
     pub fn has_acknowledged(
         &self,
-        since_ns: u64,
         node: NodeId,
         from: NodeId,
         key: &Key,
         (state, policy): (&Siblings, Policy),
     ) -> bool {
         let requests = self.0.get(node.0 as usize).into_iter().flat_map(|node| node.requests.iter().rev());
-        let mut recent = requests.flatten().take_while(|request| request.at_ns >= since_ns);
-        recent.any(|request| {
+        requests.flatten().any(|request| {
             request.acknowledged_by.contains(&from)
                 && request.key == *key
                 && request.state.as_ref().is_some_and(|sent| is_shown_as(&sent.visible(policy), state))

@@ -26,9 +26,44 @@ pub struct SiblingOracle {
     pub revived: BTreeSet<WriteId>,
 }
 
+/// Returns the dots that a coordinator has rightly pruned from the past of a write with `context`.
+///
+/// It must not prune the newest actor of a store, nor one with a version in the record, nor any other while it keeps an older one that has no
+/// version in the record.
+pub fn pruned_dots(
+    context: &VersionVector,
+    entries_max: usize,
+    before: &Siblings,
+    change: &Change,
+) -> Vec<Dot> {
+    let version = change.siblings.versions().iter().find(|version| Some(version.dot) == change.dot);
+    let Some(past) = version
+        .map(|version| &version.past)
+        .filter(|past| past.entries().len() - past.attempt_entries().len() >= entries_max)
+    else {
+        return Vec::new();
+    };
+    let is_parent = |actor| before.versions().iter().any(|version| version.dot.actor == actor);
+    let keeps_older = |pruned: Actor| {
+        let of_store = past.entries().iter().filter(|kept| kept.actor.store == pruned.store);
+        of_store.map(|kept| kept.actor).any(|kept| first_lane(kept) < first_lane(pruned) && !is_parent(kept))
+    };
+    // In a bucket with one value, a write also replaces versions that are not in its context.
+    let replaced = before.versions().iter().filter(|version| past.contains(version.dot));
+    let known = context.entries().iter().chain(replaced.flat_map(|version| version.past.entries()));
+    let keeps_newer = |pruned: Actor| {
+        past.entries()
+            .iter()
+            .any(|kept| kept.actor.store == pruned.store && first_lane(kept.actor) > first_lane(pruned))
+    };
+    let is_pruned = |dot: &&Dot| {
+        !past.contains(**dot) && !is_parent(dot.actor) && keeps_newer(dot.actor) && !keeps_older(dot.actor)
+    };
+    known.filter(is_pruned).copied().collect()
+}
+
 impl SiblingOracle {
-    /// A coordinator has applied a write with `context`, and may keep `entries_max` entries of its past. It must not
-    /// prune the newest actor of a store, nor any other while it keeps an older one that has no version in the record.
+    /// A coordinator has applied a write with `context`, and may keep `entries_max` entries of its past.
     pub fn on_coordinated(
         &mut self,
         contexts: &ContextOracle,
@@ -37,33 +72,9 @@ impl SiblingOracle {
         before: &Siblings,
         change: &Change,
     ) {
-        let version = change.siblings.versions().iter().find(|version| Some(version.dot) == change.dot);
-        let Some(past) = version
-            .map(|version| &version.past)
-            .filter(|past| past.entries().len() - past.attempt_entries().len() >= entries_max)
-        else {
-            return;
-        };
-        let is_parent = |actor| before.versions().iter().any(|version| version.dot.actor == actor);
-        let keeps_older = |pruned: Actor| {
-            let of_store = past.entries().iter().filter(|kept| kept.actor.store == pruned.store);
-            of_store
-                .map(|kept| kept.actor)
-                .any(|kept| first_lane(kept) < first_lane(pruned) && !is_parent(kept))
-        };
-        // In a bucket with one value, a write also replaces versions that are not in its context.
-        let replaced = before.versions().iter().filter(|version| past.contains(version.dot));
-        let known = context.entries().iter().chain(replaced.flat_map(|version| version.past.entries()));
-        let keeps_newer = |pruned: Actor| {
-            past.entries()
-                .iter()
-                .any(|kept| kept.actor.store == pruned.store && first_lane(kept.actor) > first_lane(pruned))
-        };
-        let is_pruned =
-            |dot: &&Dot| !past.contains(**dot) && keeps_newer(dot.actor) && !keeps_older(dot.actor);
-        for last in known.filter(is_pruned) {
+        for last in pruned_dots(context, entries_max, before, change) {
             let through = self.pruned_through.entry((key.clone(), last.actor)).or_default();
-            self.forgotten.extend(contexts.writes_between(key, *through, *last));
+            self.forgotten.extend(contexts.writes_between(key, *through, last));
             *through = last.counter.max(*through);
         }
     }

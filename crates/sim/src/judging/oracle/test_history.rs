@@ -8,10 +8,13 @@ use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Dot, Expiry, Siblings, Value, Version};
 
 use super::{ClusterSnapshot, Rings};
+use crate::internal::Scenario;
 use crate::scenario::{NetworkSpec, Sites};
+use crate::simulator::agenda::Agenda;
 use crate::simulator::network::Network;
 use crate::simulator::streams::Streams;
 use crate::simulator::workload::Truth;
+use crate::simulator::{Observers, Simulator};
 
 pub fn key() -> Key {
     Key::new(b"b", b"k")
@@ -37,18 +40,34 @@ pub fn siblings(versions: &[Version]) -> Siblings {
     Siblings::from_versions(versions.to_vec())
 }
 
+fn scenario() -> Scenario {
+    let text = "name = 'test'\nabout = ''\nduration = '100ms'\nsettle = '60s'\ncluster.nodes = 3
+        workload.registers = { keys = 1, clients = 1, rate = 100 }";
+    Scenario::parse("test", text).unwrap()
+}
+
+/// Calls `test` with three nodes with exact clocks, at the end of a short run.
+pub fn with_running_cluster(test: impl FnOnce(&ClusterSnapshot<'_>)) {
+    let scenario = scenario();
+    let mut simulator = Simulator::new(&scenario, 1, Observers::default());
+    simulator.run();
+    simulator.inform(|_, snapshot| test(snapshot));
+}
+
 /// A cluster without processes, and the writes of a single key. Request 1 carries the write `w1`, and so on.
 pub struct TestHistory {
     rings: Rings,
     truth: Truth,
     network: Network,
+    agenda: Agenda,
 }
 
 impl TestHistory {
     pub fn new(nodes: u64) -> Self {
         let members: Vec<NodeId> = (1..=nodes).map(NodeId).collect();
         let network = Network::new(NetworkSpec::default(), Sites::default(), nodes as usize, Streams::new(1));
-        Self { rings: Rings::new(Ring::new(&members, 8, 3).unwrap(), 3), truth: Truth::default(), network }
+        let rings = Rings::new(Ring::new(&members, 8, 3).unwrap(), 3);
+        Self { rings, truth: Truth::default(), network, agenda: Agenda::new(&scenario(), Streams::new(1)) }
     }
 
     pub fn write(&mut self, seen: &[WriteId]) -> WriteId {
@@ -74,6 +93,8 @@ impl TestHistory {
             truth: &self.truth,
             processes: &[],
             network: &self.network,
+            agenda: &self.agenda,
+            links: None,
         }
     }
 }

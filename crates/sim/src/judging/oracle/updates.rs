@@ -8,6 +8,7 @@ use cartwheel_core::replica::{LastHintAction, Write, WriteContent};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Siblings, Version};
 
+use super::codecs::Origin;
 use super::dots::IssuedDot;
 use super::findings::found;
 use super::handoff::{HandoffOracle, Removal};
@@ -33,24 +34,18 @@ impl Oracle {
         if update.write().is_some() {
             self.once_per_request.on_put_applied(node.id());
         }
+        let origin = Origin { node: node.id(), at_ns: snapshot.at_ns };
+        self.codecs.on_record(origin, || snapshot.disk(node.id()).record(key), &mut self.findings);
         self.growth.on_update((snapshot.at_ns, node), key, update, (before, change), &mut self.findings);
+        let entries_max = snapshot.processes[node.position()].config.past_entries_max as usize;
         match update {
             _ if self.ledger.judges(key) => {
-                self.ledger.on_update(
-                    (snapshot, node.id()),
-                    key,
-                    update,
-                    (before, &change.siblings),
-                    &mut self.findings,
-                );
-                self.facts.hint_room.on_update(node, change);
-                return self.listing.on_key_changed(key, || snapshot.disk(node.id()).read(key));
+                return self.on_ledger_update((snapshot, node), key, update, (before, change));
             }
             Update::Stamp { .. } => return self.contexts.on_stamped(snapshot.truth, key, before),
             Update::Coordinate { write, .. } => {
                 self.on_coordinated(snapshot, node, key, write, before, change);
                 self.note_spent_tombstones(snapshot.truth, key, before, &change.siblings);
-                let entries_max = snapshot.processes[node.position()].config.past_entries_max as usize;
                 self.siblings.on_coordinated(
                     &self.contexts,
                     key,
@@ -66,6 +61,9 @@ impl Oracle {
                 let (truth, at) = (snapshot.truth, (snapshot.at_ns, node));
                 self.version_drops.record(truth, at, before, siblings.versions(), &change.siblings);
                 self.check_for_reaped(snapshot, node, key, siblings, &change.siblings);
+                if matches!(update, Update::Salvage { .. }) {
+                    self.check_rebuilt_record(snapshot, node.id(), key, &change.siblings);
+                }
             }
             Update::Settle { home, delivered, settled } => {
                 let is_gone =
@@ -233,6 +231,30 @@ impl Oracle {
         }
     }
 
+    fn on_ledger_update(
+        &mut self,
+        (snapshot, node): (&ClusterSnapshot<'_>, NodeIndex),
+        key: &Key,
+        update: &Update,
+        (before, change): (&Siblings, &Change),
+    ) {
+        let entries_max = snapshot.processes[node.position()].config.past_entries_max as usize;
+        if let Some(write) = update.write()
+            && !super::siblings::pruned_dots(&write.context.0, entries_max, before, change).is_empty()
+        {
+            self.ledger.on_pruned(key);
+        }
+        self.ledger.on_update(
+            (snapshot, node.id()),
+            key,
+            update,
+            (before, &change.siblings),
+            &mut self.findings,
+        );
+        self.facts.hint_room.on_update(node, change);
+        self.listing.on_key_changed(key, || snapshot.disk(node.id()).read(key));
+    }
+
     fn on_coordinated(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -295,6 +317,7 @@ impl Oracle {
             // A change of a data type replaces the value that the coordinator holds, even an unseen one.
             (WriteContent::Changed(_), Some(version)) => {
                 self.data_types.on_dot_issued(request, write, before, version);
+                self.expiry.on_changed((snapshot, node.id()), key, before, version, &mut self.findings);
                 if let Some(lineage) = &mut self.data_types.lineage {
                     // The context of a change carries the microsecond before its coordinator's time.
                     lineage.on_version(before, version, WallTime(write.context.0.latest().0 + 1));

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use crate::internal::{Fault, Scenario};
 use crate::scenario::Span;
-use crate::simulator::nemesis::Budget;
 use crate::simulator::streams::Stream;
 
 const FAULTS_MAX: usize = 40;
@@ -14,22 +13,18 @@ const TRIES: usize = 20;
 /// Returns `base` with changed faults, some of which may come from `donor`. If `base` is within the fault budget, the
 /// result is too. If no attempt succeeds, the function returns `base` itself, which then only runs with another seed.
 pub fn mutate(base: &Scenario, donor: &Scenario, stream: &mut Stream) -> Scenario {
-    let is_budget_required = is_within_budget(base);
+    let is_budget_required = base.is_within_budget();
     for _ in 0..TRIES {
         let mut mutant = Scenario { seed: None, flaw: None, ..base.clone() };
         for _ in 0..=stream.below(3) {
             change(&mut mutant, donor, stream);
         }
         let is_possible = mutant.check().is_ok() && members_join_first(&mutant);
-        if mutant.fault != base.fault && is_possible && (!is_budget_required || is_within_budget(&mutant)) {
+        if mutant.fault != base.fault && is_possible && (!is_budget_required || mutant.is_within_budget()) {
             return mutant;
         }
     }
     Scenario { seed: None, flaw: None, ..base.clone() }
-}
-
-pub(super) fn is_within_budget(scenario: &Scenario) -> bool {
-    Budget::new(&scenario.cluster).covers(scenario)
 }
 
 /// Returns true if each node is a member when an operator takes it out. Otherwise the operator would wait for ever.

@@ -41,7 +41,11 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         KindSpec::Registers { .. } if !is_padded && has_no_size_limits(scenario) => {
             let median = pick(stream, &[100, 500]);
             scenario.further.workload.value_bytes = Some(median);
-            scenario.further.workload.value_bytes_sigma = Some(2.5);
+            // Links of earlier releases cannot carry a value that takes longer than a request.
+            let is_current = scenario.further.network.connection_version.is_none();
+            scenario.further.workload.value_bytes_sigma = Some(if is_current { 2.5 } else { 1.5 });
+            // Siblings of such values exceed a shrunk queue, whereas a real one holds many pages of hints.
+            scenario.further.network.peer_queue_bytes_max = None;
             scenario.network.bandwidth_kib = 100 * u64::from(median) / REQUEST_BYTES * pick(stream, &[1, 4]);
         }
         _ => {}

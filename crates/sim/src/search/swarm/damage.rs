@@ -1,10 +1,10 @@
-//! Draws runs in which every node loses blocks, while each key keeps a readable copy.
+//! Draws runs with much damage to disks, in which each key keeps a readable copy.
 
 use cartwheel_core::Quorum;
 
 use super::pick;
 use super::shapes::{hurry, keep_harmless_faults, resize};
-use crate::internal::{DiskDamage, Fault, Scenario};
+use crate::internal::{DiskDamage, Fault, NemesisSpec, Scenario};
 use crate::scenario::{QuorumSpec, Span};
 use crate::simulator::streams::Stream;
 
@@ -26,4 +26,26 @@ pub(super) fn draw_blocks_everywhere(stream: &mut Stream, scenario: &mut Scenari
     }
     scenario.duration = Span::from_ms(at_ms + 1_000);
     keep_harmless_faults(scenario);
+}
+
+/// In one seed of eight, damage takes the place of the other losses, which would otherwise use up the budget first.
+pub(super) fn draw_journals(stream: &mut Stream, scenario: &mut Scenario) {
+    let may_lose_data = |nemesis: &&mut NemesisSpec| nemesis.wipe_disk + nemesis.damage_disk > 0;
+    let Some(nemesis) = scenario.nemesis.as_mut().filter(may_lose_data) else { return };
+    if stream.below(8) == 0 {
+        let all: u32 = nemesis.weights().iter().map(|(.., weight)| weight).sum();
+        *nemesis = NemesisSpec {
+            damage_disk: all / 2 + 1,
+            losses_after_healing: true,
+            wipe_disk: 0,
+            wipe_key: 0,
+            corrupt_record: 0,
+            lying_sync: 0,
+            restore_disk: 0,
+            start_copy: 0,
+            copy_beside: 0,
+            replace: 0,
+            ..*nemesis
+        };
+    }
 }

@@ -47,7 +47,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-/// A member leaves. While its data moves, an operator cancels that or adds a node.
+/// A member leaves. While its data moves, an operator cancels that or adds a node. After a cancel, it may leave again.
 pub(super) fn draw_way_out(stream: &mut Stream, scenario: &mut Scenario) {
     let cluster = &scenario.cluster;
     let has_spare_member = cluster.nodes > u32::from(cluster.n) && cluster.nodes <= 12;
@@ -74,6 +74,8 @@ pub(super) fn draw_way_out(stream: &mut Stream, scenario: &mut Scenario) {
     let at = Span::from_ms(leaves_at_ms + stream.between(0, 600));
     if stream.below(2) == 0 {
         fault.push(Fault::Cancel { at, dead: Vec::new() });
+        let at = Span::from_ns(stream.between(at.ns(), 2 * duration.ns()));
+        fault.extend((at < *duration).then_some(Fault::Leave { at, node }));
     } else {
         cluster.spares += 1;
         fault.push(Fault::Join { at, node: cluster.nodes + cluster.spares });

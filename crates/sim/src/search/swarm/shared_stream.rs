@@ -21,7 +21,7 @@ pub(super) fn draw(streams: Streams, data_type: Option<TypeSpec>) -> Scenario {
 fn draw_base(stream: &mut Stream) -> Scenario {
     let cluster = cluster::draw(stream);
     Scenario {
-        name: "swarm".into(),
+        name: super::NAME.into(),
         about: "The general swarm: options drawn from the seed.".into(),
         duration: Span::from_ms(stream.between(5_000, 20_000)),
         settle: cluster::settle(&cluster),

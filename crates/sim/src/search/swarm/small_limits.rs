@@ -19,7 +19,7 @@ pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut Scenario) {
 pub(super) fn draw_large_values(stream: &mut Stream, scenario: &mut Scenario) {
     let has_elements =
         matches!(scenario.workload.kind, KindSpec::DataTypes { of: TypeSpec::Set | TypeSpec::Map, .. });
-    if stream.below(8) == 0 && has_elements && is_light(scenario) && scenario.workload.clients <= 8 {
+    if stream.below(3) == 0 && has_elements && is_light(scenario) && scenario.workload.clients <= 8 {
         large_values::draw(stream, scenario);
     }
 }

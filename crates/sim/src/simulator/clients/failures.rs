@@ -19,9 +19,16 @@ impl Simulator<'_> {
         let Some(status) = self.nodes[node].status() else { return };
         let Some(needs) = needs_of(&status, &request.key, &request.op) else { return };
         let ring = &status.cluster().ring;
-        let access = if matches!(request.op, ClientOp::Get(_)) { Access::Read } else { Access::Update };
+        let accesses: &[Access] = match request.op {
+            ClientOp::Get(_) => &[Access::Read],
+            // A home without a lease reads the key from all homes before it changes a data type.
+            ClientOp::Update { .. } => &[Access::Read, Access::Update],
+            ClientOp::Put { .. } | ClientOp::Merge { .. } => &[Access::Update],
+        };
         for home in ring.read_homes(ring.partition(request.key.token()), needs.n) {
-            self.oracle.facts.queues.on_demand(self.agenda.now(), NodeIndex::from_id(*home), access);
+            for access in accesses {
+                self.oracle.facts.queues.on_demand(self.agenda.now(), NodeIndex::from_id(*home), *access);
+            }
         }
         if let Some(call) = self.calls.get_mut(request.call) {
             (call.needs, call.ring) = (Some(needs), Some(ring.clone()));

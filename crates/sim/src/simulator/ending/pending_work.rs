@@ -74,11 +74,15 @@ fn misjudged_members(nodes: &Nodes, status: &Status<'_>) -> usize {
     if is_live(&status.node()) { failed.len() } else { 0 }
 }
 
-/// Returns a time that most clocks do not reach within the run. A node that had reason to doubt the time may give a later expiry.
-fn beyond_the_run(scenario: &Scenario, agenda: &Agenda, nodes: &Nodes) -> WallTime {
+/// Returns the time by which `process` goes shortly before the cluster must have converged. A node that had reason to doubt the time may give a later expiry.
+fn beyond_the_run(scenario: &Scenario, agenda: &Agenda, nodes: &Nodes, process: &Process) -> WallTime {
     let remaining = nodes.iter().filter(|it| !it.is_gone());
-    let mut times: Vec<WallTime> =
-        remaining.map(|it| it.clock.read(agenda.now() + scenario.settle.ns()).wall).collect();
+    let settle_ns = scenario.settle.ns();
+    let end_ns = scenario.duration.ns().saturating_add(settle_ns - settle_ns / 8).max(agenda.now());
+    if !process.config.compares_clocks {
+        return process.clock.read(end_ns).wall;
+    }
+    let mut times: Vec<WallTime> = remaining.map(|it| it.clock.read(end_ns).wall).collect();
     times.sort_unstable();
     times[(times.len() - 1) / 2]
 }
@@ -100,7 +104,7 @@ fn work_of(
         let will_expire = || {
             let has_sweeper = process.config.expiry_interval.is_some() && !process.is_gone();
             let due = || {
-                let end = beyond_the_run(scenario, agenda, nodes);
+                let end = beyond_the_run(scenario, agenda, nodes, process);
                 let retention = process.config.tombstone_retention.unwrap_or_default();
                 let stamped_by = WallTime(end.0.saturating_sub(retention.as_micros() as u64));
                 process.disk.scan_expired(end, stamped_by, u32::MAX).records

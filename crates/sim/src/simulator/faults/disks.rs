@@ -95,6 +95,7 @@ impl Simulator<'_> {
     /// `disk` is an old copy.
     pub fn replace_disk(&mut self, node: NodeIndex, disk: Disk) {
         self.nodes[node].disk = disk;
+        self.nodes[node].disk.is_unnoticed_copy = true;
         self.meter.features.note_disk(node, Feature::OldCopy);
         self.inform(|oracle, snapshot| oracle.on_disk_restored(snapshot, node));
         self.meter.count(Counter::DiskRestores);

@@ -4,8 +4,11 @@
 //! each key have been equal at some moment since the last loss: later writes were acknowledged by W sound disks.
 
 use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::version::Siblings;
 
 use crate::internal::{Fault, Scenario};
+use crate::judging::oracle::ClusterSnapshot;
 use crate::node_index::NodeIndex;
 use crate::simulator::nemesis::lossy_nodes;
 use crate::simulator::nodes::Nodes;
@@ -41,7 +44,8 @@ impl Healing {
         self.unequal_keys = None;
     }
 
-    pub fn has_healed(&mut self, now_ns: u64, nodes: &Nodes, clients: &Clients) -> bool {
+    pub fn has_healed(&mut self, snapshot: &ClusterSnapshot<'_>, nodes: &Nodes, clients: &Clients) -> bool {
+        let now_ns = snapshot.at_ns;
         let ring = nodes.latest_ring();
         let is_whole = |process: &Process| {
             let is_idle =
@@ -60,12 +64,12 @@ impl Healing {
         keys.retain(|key| {
             let homes = ring.read_homes(ring.partition(key.token()), nodes.rings.n);
             let first = nodes[NodeIndex::from_id(homes[0])].disk.read(key);
-            let is_equal = |(process, node): (&Process, NodeIndex)| {
-                let is_home = homes.contains(&node.id());
-                let copies = [process.disk.read(key), process.disk.durable(key)];
-                copies.iter().all(|copy| copy.is_same_set(first) || (!is_home && copy.is_empty()))
+            let is_settled = |(node, copy): (NodeId, &Siblings)| {
+                copy.is_same_set(first)
+                    || (copy.is_empty() && !homes.contains(&node))
+                    || nodes[NodeIndex::from_id(node)].is_gone()
             };
-            !nodes.indexed().filter(|(process, _)| !process.is_gone()).all(is_equal)
+            !snapshot.copies(key).all(is_settled)
         });
         self.unequal_keys.insert(keys).is_empty()
     }

@@ -21,6 +21,13 @@ impl Simulator<'_> {
         }
     }
 
+    pub fn inject_coinciding_fault(&mut self, node: NodeIndex, peer: Option<NodeIndex>) {
+        if let Some((origin, fault)) = self.faults.draw_coinciding(&self.agenda, &self.nodes, node, peer) {
+            self.meter.count(Counter::CoincidingFaults);
+            self.inject(origin, &fault);
+        }
+    }
+
     pub fn inject(&mut self, origin: Origin, fault: &Fault) {
         if !matches!(fault, Fault::After { .. }) {
             self.record(|recorder, snapshot| recorder.record_fault(snapshot, fault));

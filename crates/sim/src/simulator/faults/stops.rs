@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::fault_log::Strike;
 use super::{FaultEnd, NO_SUCH_NODE, NODE_IS_DOWN, Rollback};
 use crate::explanation::trace::record_change::Occasion;
-use crate::internal::Counter;
+use crate::internal::{Counter, State};
 use crate::node_index::NodeIndex;
 use crate::scenario::Span;
 use crate::simulator::Simulator;
@@ -165,6 +165,13 @@ impl Simulator<'_> {
         }
         if loss.is_torn {
             self.meter.count(Counter::TornBatches);
+            self.note_state(node, State::TornJournalReplayed, None);
+        }
+        if loss.has_damaged_journal {
+            self.note_state(node, State::DamagedJournalReplayed, None);
+        }
+        if let Some(replay) = &loss.replay {
+            self.inform(|oracle, snapshot| oracle.on_journal_replayed(snapshot, node, replay));
         }
     }
 

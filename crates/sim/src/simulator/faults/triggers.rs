@@ -12,6 +12,7 @@ use crate::internal::{Counter, Fault, Trigger};
 use crate::node_index::NodeIndex;
 use crate::simulator::agenda::{Agenda, Event};
 use crate::simulator::nemesis::lossy_nodes;
+use crate::simulator::network::Network;
 use crate::simulator::nodes::Nodes;
 use crate::simulator::observers::meter::Meter;
 use crate::simulator::operator::Operator;
@@ -77,6 +78,7 @@ impl Faults {
         meter: &mut Meter,
         nodes: &Nodes,
         clients: &Clients,
+        network: &Network,
         operator: &Operator,
     ) {
         let Some(index) = self.aimed.iter().position(|aimed| aimed.event == Trigger::Healed) else {
@@ -88,7 +90,7 @@ impl Faults {
         if others.all(|fault| lossy_nodes(fault).is_empty())
             && operator.is_idle()
             && self.copy_processes.is_empty()
-            && self.healing.has_healed(agenda.now(), nodes, clients)
+            && self.healing.has_healed(&nodes.snapshot(agenda, clients.truth(), network), nodes, clients)
         {
             self.release(agenda, meter, index);
         }

@@ -1,10 +1,16 @@
 //! Defines the keys of the ledger, and how each kind of value holds their entries.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use cartwheel_core::datatype::{
-    Field, FieldKind, FieldOp, FieldValue, FlagOp, Kind, Map, MapOp, MergedValue, Op, SetOp, State,
+    Field, FieldKind, FieldOp, FieldValue, FlagOp, Kind, Map, MapOp, MergedValue, Mutation, Op, SetOp, State,
 };
-use cartwheel_core::version::{Context, Siblings, Value};
+use cartwheel_core::id::{NodeId, RequestId, StoreId};
+use cartwheel_core::internal::Update;
+use cartwheel_core::replica::{Write, WriteContent};
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value};
 use cartwheel_core::{ClientOp, Key, WriteOptions};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -73,6 +79,29 @@ pub fn write(kind: Option<Kind>, number: u8, context: Context, options: WriteOpt
         })),
     };
     ClientOp::Update { op, context: None, options: WriteOptions { condition: None, ..options } }
+}
+
+/// Returns the export of another cluster, whose first node has written the entry `number` at the time `now`.
+pub fn foreign_export(kind: Option<Kind>, number: u8, now: WallTime) -> Siblings {
+    let value = match write(kind, number, Context::EMPTY, WriteOptions::default()) {
+        ClientOp::Update { op, context, .. } => WriteContent::Changed(Arc::new(Mutation { op, context })),
+        _ => Value::Data(Bytes::from(vec![number])).into(),
+    };
+    let id = xxh3_64(&[number]);
+    let request = RequestId(u128::from(id) << 64);
+    let write = Write { request, context: Context::EMPTY, value, written_at: now, expiry: Expiry::NEVER };
+    let update = Update::Coordinate {
+        write: Arc::new(write),
+        made: None,
+        mint: Actor { node: NodeId(1), store: StoreId(id), boot: 1, sequence: 0 },
+        continuous_since: 1,
+        past_entries_max: 1,
+        owed: None,
+        policy: Policy::KeepSiblings,
+        flaw: None,
+    };
+    let (_, change) = update.apply(None).expect("an empty record takes any entry");
+    change.siblings
 }
 
 /// Returns the request that removes the entry `number` from a map or a set, without a context.

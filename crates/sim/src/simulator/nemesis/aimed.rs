@@ -20,7 +20,7 @@ const EVENTS: [Trigger; 9] = [
 const RING_EVENTS: [Trigger; 4] =
     [Trigger::ChangedRing, Trigger::ReportedRing, Trigger::ReportedRing, Trigger::Fetched];
 
-/// These lose no data. The partition isolates the node from all others.
+/// These lose no data.
 const KINDS: [FaultKind; 9] = [
     FaultKind::Crash,
     FaultKind::Crash,
@@ -40,22 +40,12 @@ impl Nemesis {
         let events: &[Trigger] =
             if changes_ring && self.stream.below(2) == 0 { &RING_EVENTS } else { &EVENTS };
         let event = self.pick(events);
-        let weighted = [
-            (FaultKind::WipeDisk, spec.wipe_disk),
-            (FaultKind::RestoreDisk, spec.restore_disk),
-            (FaultKind::DamageDisk, spec.damage_disk),
-            (FaultKind::PowerCut, spec.power_cut),
-        ];
-        let weighted = weighted.into_iter().filter(|(_, weight)| *weight > 0).map(|(kind, _)| kind);
-        let kinds: Vec<FaultKind> = KINDS.into_iter().chain(weighted).collect();
+        let kinds = self.aimed_kinds();
         let (mut then, mut delay_ns) = (Vec::new(), self.draw_gap());
         for _ in 0..self.pick(&[1, 1, 2, 3]) {
-            // A short fault ends before the peers notice it, and before the protocol has gone on.
-            let lasts = if self.stream.below(2) == 0 { self.draw_ms(1, 50) } else { self.draw_duration() };
-            let fault = match self.pick(&kinds) {
-                FaultKind::Partition => Fault::Partition { at: Span::default(), lasts, side: vec![node] },
-                kind => self.draw_settings(kind, lasts, node)?,
-            };
+            let lasts = self.draw_aimed_duration();
+            let kind = self.pick(&kinds);
+            let fault = self.draw_at_node(kind, lasts, node)?;
             let is_allowed = self.budget.admit(&fault, 0).is_ok();
             then.extend(is_allowed.then(|| fault.struck_at(Span::from_ns(delay_ns))));
             // The next fault strikes during this one, or just after it.
@@ -71,8 +61,33 @@ impl Nemesis {
         Ok(Fault::After { at: Span::default(), event, node: Some(node), then })
     }
 
+    /// Returns the kinds of faults that can be aimed at a node. Those that lose data need a weight.
+    pub(super) fn aimed_kinds(&self) -> Vec<FaultKind> {
+        let weighted = [
+            (FaultKind::WipeDisk, self.spec.wipe_disk),
+            (FaultKind::RestoreDisk, self.spec.restore_disk),
+            (FaultKind::DamageDisk, self.spec.damage_disk),
+            (FaultKind::PowerCut, self.spec.power_cut),
+        ];
+        let weighted = weighted.into_iter().filter(|(_, weight)| *weight > 0).map(|(kind, _)| kind);
+        KINDS.into_iter().chain(weighted).collect()
+    }
+
+    /// A short fault ends before the peers notice it, and before the protocol has gone on.
+    pub(super) fn draw_aimed_duration(&mut self) -> Span {
+        if self.stream.below(2) == 0 { self.draw_ms(1, 50) } else { self.draw_duration() }
+    }
+
+    /// Draws a fault that hits only `node`. A partition isolates it from all others.
+    pub(super) fn draw_at_node(&mut self, kind: FaultKind, lasts: Span, node: u32) -> Draw {
+        match kind {
+            FaultKind::Partition => Ok(Fault::Partition { at: Span::default(), lasts, side: vec![node] }),
+            kind => self.draw_settings(kind, lasts, node),
+        }
+    }
+
     /// Draws a time, in nanoseconds, in which a node does nothing, one sync, or a few round trips.
-    fn draw_gap(&mut self) -> u64 {
+    pub(super) fn draw_gap(&mut self) -> u64 {
         let max_ns = self.pick(&[0, 0, 2_000_000, 50_000_000]);
         self.stream.below(max_ns)
     }

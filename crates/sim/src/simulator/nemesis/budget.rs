@@ -60,6 +60,13 @@ impl Budget {
         Self { lossy_nodes_max, ..of_cluster }
     }
 
+    /// Returns what the listed faults of `scenario` leave of its budget.
+    pub(super) fn left_by(scenario: &Scenario) -> Self {
+        let mut budget = Self::of(scenario);
+        budget.lossy_nodes.extend(scenario.all_faults().flat_map(lossy_nodes));
+        budget
+    }
+
     /// If the result is true, the budget counts `node` as a node that has lost data.
     pub fn may_lose_data(&mut self, node: u32) -> bool {
         let is_counted = self.lossy_nodes.contains(&node);
@@ -112,8 +119,15 @@ impl Budget {
     }
 }
 
+impl Scenario {
+    /// Returns whether the cluster must survive the listed faults.
+    pub fn is_within_budget(&self) -> bool {
+        Budget::of(self).covers(self)
+    }
+}
+
 /// Returns the nodes that can lose data by `fault`. A rollback of all nodes names none: it is no loss that peers could make up for.
-pub(in crate::simulator) fn lossy_nodes(fault: &Fault) -> &[u32] {
+pub(crate) fn lossy_nodes(fault: &Fault) -> &[u32] {
     /// No node has this number.
     const ALL_BLOCKS: &[u32] = &[0];
     match fault {
@@ -167,6 +181,9 @@ mod tests {
         let failing = |node| Fault::WriteErrors { at, lasts, node, one_in };
         let all_fail =
             crate::internal::Scenario { fault: (1..=5).map(failing).collect(), ..scenario.clone() };
-        assert!(Budget::new(&scenario.cluster).covers(&all_fail), "a disk that says no loses nothing");
+        assert!(all_fail.is_within_budget(), "a disk that says no loses nothing");
+        let wipes = (1..=2).map(|node| Fault::WipeDisk { at, lasts, node }).collect();
+        let mut left = Budget::left_by(&Scenario { fault: wipes, ..scenario });
+        assert!(left.may_lose_data(2) && !left.may_lose_data(3), "the listed faults count");
     }
 }

@@ -5,6 +5,7 @@
 //! node. After a crash, the disk contains what the production journal finds in its [`Log`].
 
 mod amendments;
+mod batches;
 #[cfg(test)]
 mod contract;
 mod damage;
@@ -68,6 +69,8 @@ pub struct Disk {
     pub is_sound: bool,
     /// The disk has confirmed a sync that it did not carry out, or may do so.
     pub has_lied: bool,
+    /// A fault has put this old copy in the place of the disk, and the node has not reported that.
+    pub is_unnoticed_copy: bool,
     pub limits: Limits,
     /// The last saved state of the cluster. It is a small file of its own, which is written and synced in one step.
     pub cluster: Option<Arc<Cluster>>,
@@ -88,6 +91,10 @@ pub struct Loss {
     pub synced: BTreeSet<Key>,
     /// Only a part of the last batch was in the journal.
     pub is_torn: bool,
+    /// The journal has reported that synced batches are missing.
+    pub has_damaged_journal: bool,
+    /// Whether the journal has returned what was written, and reported what was damaged. It need not if the disk has lied.
+    pub replay: Option<Result<(), String>>,
 }
 
 impl Disk {
@@ -111,6 +118,7 @@ impl Disk {
             removals: Removals::default(),
             is_sound: true,
             has_lied: false,
+            is_unnoticed_copy: false,
             limits: Limits::of(&DiskSpec::default(), cartwheel_core::internal::Limits::DEFAULT),
             cluster: None,
         }
@@ -309,7 +317,12 @@ impl Disk {
             self.note_gap(0..=u64::MAX, false);
         }
         self.removals.secured = secured.min(self.log.written());
-        let mut loss = Loss { is_torn: contents.damage.torn.is_some(), ..Loss::default() };
+        let mut loss = Loss {
+            is_torn: contents.damage.torn.is_some(),
+            has_damaged_journal: contents.damage.is_loss(),
+            replay: Some(contents.replay).filter(|_| !self.has_lied),
+            ..Loss::default()
+        };
         let is_in_journal = |update: &LoggedUpdate| contents.updates.contains(&update.number);
         let first_missing = recent.iter().position(|update| !is_in_journal(update)).unwrap_or(recent.len());
         // Undo all updates since the first missing one. Then apply those that are in the journal again.

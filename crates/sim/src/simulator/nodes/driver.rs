@@ -11,11 +11,12 @@ use cartwheel_core::message::{LivenessMessage, ReplicaMessage};
 use cartwheel_wire::AmendmentWriter;
 
 use crate::explanation::report::{Feature, Traffic};
-use crate::internal::{Counter, Trigger};
+use crate::internal::{Counter, State, Trigger};
 use crate::judging::oracle::NodeStart;
 use crate::node_index::NodeIndex;
 use crate::simulator::Simulator;
 use crate::simulator::agenda::Event;
+use crate::simulator::observers::states::{in_situation, situation_of, state_of};
 use crate::simulator::observers::{NodeStep, StepCause};
 use crate::simulator::streams::Component;
 
@@ -46,7 +47,7 @@ impl Simulator<'_> {
         process.reset_for_start(self.agenda.now());
         let start =
             NodeStart { store: boot.store, boot: boot.number, continuous_since: boot.continuous_since };
-        self.oracle.on_start(node, start);
+        self.inform(|oracle, snapshot| oracle.on_start(snapshot, node, start));
         self.oracle.facts.hint_room.on_start(node, &self.nodes[node].disk);
         self.meter.on_start(node);
         self.record(|recorder, snapshot| recorder.record_start(snapshot, node, boot.number));
@@ -150,6 +151,10 @@ impl Simulator<'_> {
         for output in outbox.outputs_mut() {
             self.inform(|oracle, snapshot| oracle.on_output(snapshot, node, output));
             self.record(|recorder, snapshot| recorder.record_output(snapshot, node, output));
+            if let Some((state, peer)) = self.nodes[node].status().and_then(|status| state_of(output, status))
+            {
+                self.note_state(node, state, peer);
+            }
             if self.faults.has_aimed_faults() {
                 self.faults.watch_output(&mut self.agenda, &mut self.meter, node, output);
             }
@@ -230,13 +235,26 @@ impl Simulator<'_> {
         }
     }
 
+    /// Records that `node` is in `state`. If that is rare, a fault may coincide with it.
+    pub fn note_state(&mut self, node: NodeIndex, state: State, peer: Option<NodeId>) {
+        let situation = situation_of(&self.nodes[node], self.agenda.now());
+        let state = in_situation(state, situation);
+        if let Some(beginning) = self.meter.states.note(self.agenda.now(), state, situation) {
+            self.faults.on_beginning(&mut self.agenda, beginning, node, peer.map(NodeIndex::from_id));
+        }
+    }
+
     fn observe_membership(&mut self, node: NodeIndex, event: &CoreEvent) {
         match event {
             CoreEvent::RingChanged { .. } => {
                 self.nodes.update_ring(self.agenda.now(), node);
                 self.record(|recorder, snapshot| recorder.record_ring(snapshot, node));
                 self.inform(|oracle, snapshot| oracle.on_ring_changed(snapshot, node));
+                if self.oracle.is_cancelling {
+                    self.note_state(node, State::ChangeCancelled, None);
+                }
             }
+            CoreEvent::OldCopy { .. } => self.nodes[node].disk.is_unnoticed_copy = false,
             CoreEvent::Suspected { node: suspect } => {
                 self.meter.on_suspicion(self.agenda.now(), *suspect, &self.nodes);
                 self.tell_link_of_suspicion((node, NodeIndex::from_id(*suspect)), true);

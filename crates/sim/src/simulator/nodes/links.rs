@@ -3,13 +3,14 @@
 mod pipe;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 use bytes::BytesMut;
 use cartwheel_core::internal::Message;
 use cartwheel_core::time::Instant;
 use cartwheel_link::{
-    AMENDMENTS_VERSION, CHUNKS_VERSION, CONNECT_TIMEOUT, DropCause, Event as LinkEvent, HANDSHAKE_TIMEOUT,
-    Limits, LinkError, MessageId, Priority, Receiver, Sender,
+    AMENDMENTS_VERSION, BACKOFF_MAX, CHUNKS_VERSION, CONNECT_TIMEOUT, DropCause, Event as LinkEvent,
+    HANDSHAKE_TIMEOUT, Limits, LinkError, MessageId, Priority, Receiver, Sender,
 };
 
 use self::pipe::Pipe;
@@ -45,6 +46,8 @@ struct Link {
     queued: BTreeMap<MessageId, Tracked>,
     /// The time at which the present attempt to connect ends, and whether the peer has answered by then.
     attempt: Option<(u64, bool)>,
+    /// The time at which the last attempt to connect has failed.
+    failed_ns: Option<u64>,
     connection: Option<Connection>,
     /// The time of the earliest scheduled event.
     wake_ns: Option<u64>,
@@ -95,6 +98,13 @@ impl Links {
 }
 
 impl Link {
+    /// Returns the time until `now_ns` in which the link was down although its fault may have been over. That ends with the next attempt
+    /// to connect, which must not take longer than the longest pause and the handshake.
+    fn time_without_connection(&self, now_ns: u64) -> Option<Range<u64>> {
+        let failed_ns = self.failed_ns?;
+        Some(failed_ns..now_ns.min((Instant(failed_ns) + BACKOFF_MAX + HANDSHAKE_TIMEOUT).0))
+    }
+
     fn tracked(&self) -> impl Iterator<Item = &Tracked> {
         self.connection.iter().flat_map(|connection| &connection.written).chain(self.queued.values())
     }
@@ -151,6 +161,9 @@ impl Simulator<'_> {
             if let Some(sent_ns) = link.tracked().map(|tracked| tracked.sent_ns).min() {
                 self.network.note_time_on_link(link.ends, sent_ns..self.agenda.now());
             }
+            if let Some(period) = link.time_without_connection(self.agenda.now()) {
+                self.network.outages.on_mishap(link.ends, period);
+            }
         }
     }
 
@@ -177,6 +190,7 @@ impl Simulator<'_> {
             sender: Sender::new(limits),
             queued: BTreeMap::new(),
             attempt: None,
+            failed_ns: None,
             connection: None,
             wake_ns: None,
             oracle: LinkOracle::new(ends, limits, bandwidth_kib),
@@ -268,8 +282,13 @@ impl Simulator<'_> {
         }
         let Some((_, has_answer)) = link.attempt.take_if(|(at_ns, _)| *at_ns <= now_ns) else { return };
         if !has_answer || self.nodes[to].node.is_none() {
+            link.failed_ns = Some(now_ns);
             return self.close(link);
         }
+        if let Some(period) = link.time_without_connection(now_ns) {
+            self.network.outages.on_mishap(link.ends, period);
+        }
+        link.failed_ns = None;
         link.sender
             .on_connected(Instant(now_ns), self.nodes.links.as_ref().expect("the run has links").version);
         link.connection = Some(Connection { start: self.nodes[to].starts, ..Connection::default() });

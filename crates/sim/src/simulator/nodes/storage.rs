@@ -8,7 +8,7 @@ use cartwheel_core::time::WallTime;
 
 use super::device::{Job, latency_of, work};
 use super::disk_errors::ErrorRate;
-use crate::internal::Counter;
+use crate::internal::{Counter, State};
 use crate::judging::limits::is_too_large;
 use crate::node_index::NodeIndex;
 use crate::scenario::Span;
@@ -127,6 +127,9 @@ impl Simulator<'_> {
             }
         })?;
         if let Ok(change) = &result {
+            if self.nodes[node].disk.log.ends_with_amendment() {
+                self.note_state(node, State::LargeValueChanged, None);
+            }
             self.inform(|oracle, snapshot| oracle.on_update(snapshot, node, key, update, &before, change));
             self.checkpoints.note_stored_state(
                 self.agenda.now(),

@@ -8,6 +8,7 @@ use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::{Answer, Purpose};
 
 use super::features::Features;
+use super::states::States;
 use crate::explanation::operations::Staleness;
 use crate::explanation::report::{Measurements, NodeLoad, Report, Traffic};
 use crate::explanation::timeline::Timeline;
@@ -24,6 +25,7 @@ use crate::simulator::workload::{Clients, FinishedRequest};
 #[derive(Default)]
 pub(crate) struct Meter {
     pub features: Features,
+    pub states: States,
     digest: TraceDigest,
     counters: BTreeMap<Counter, u64>,
     siblings_max: u32,
@@ -235,6 +237,7 @@ impl Meter {
         let entries = &self.clock_entries;
         Measurements {
             pairs: self.features.pairs.clone(),
+            states: self.states.reached.clone(),
             bytes: Traffic::ALL.iter().copied().zip(self.bytes).collect(),
             converge_us: self.converged_ns.map(|ns| (ns - scenario.duration.ns()) / 1_000),
             detect_first_us: self.detect_first_ns.us(),

@@ -157,7 +157,15 @@ impl Operator {
             console.nodes[subject].status().is_some_and(|it| it.cluster().active().eq([subject.id()]));
         let may_ask_subject = matches!(change, Change::Reshare(_)) || (is_last && *change == Change::Leave);
         let at = console.nodes.serving().into_iter().find(|node| *node != subject || may_ask_subject);
-        let (at, op) = (at?, self.tasks[task].op()?);
+        let at = at?;
+        // A node that has crashed instead of answering the commit may have lost the staged change too.
+        let staged = console.nodes[at].status().and_then(|it| it.cluster().staged.value.get(&subject.id()));
+        let is_staged = staged == Some(change);
+        let entry = &mut self.tasks[task];
+        if entry.step == Step::Commit && entry.call.is_some() && !is_staged {
+            entry.step = Step::Stage;
+        }
+        let op = entry.op()?;
         let call = console.calls.next_id();
         self.tasks[task].call = Some(call);
         Some((at, AdminRequest { call, op }))

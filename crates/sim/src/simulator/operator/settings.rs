@@ -12,6 +12,7 @@ use crate::node_index::NodeIndex;
 use crate::scenario::{QuorumSpec, TypeStep};
 use crate::simulator::agenda::Event;
 use crate::simulator::faults::fault_log::Origin;
+use crate::simulator::nodes::process::Process;
 
 #[derive(Debug)]
 pub(crate) struct SettingTask {
@@ -66,6 +67,13 @@ impl Operator {
 
     pub fn on_setting_reply(&mut self, console: &mut Console<'_>, reply: &AdminReply) {
         let requested = SettingState::Requested(reply.call);
+        let is_open_creation = |task: &SettingTask| {
+            matches!(task.op, AdminOp::CreateType { .. }) && task.state != SettingState::Done
+        };
+        let has_types =
+            |process: &Process| process.status().is_none_or(|status| !status.cluster().types.is_empty());
+        let may_get_type = self.settings.iter().any(is_open_creation)
+            || console.nodes.iter().any(|process| process.exists && !process.is_gone() && has_types(process));
         let task = self.settings.iter_mut().find(|task| task.state == requested);
         let Some(task) = task else { return };
         let counter = match task.op {
@@ -85,6 +93,11 @@ impl Operator {
                 Err("another operator had activated the type")
             }
             // No attempt would succeed.
+            Err(PlanError::Type(TypeError::Undefined))
+                if !may_get_type && !console.agenda.is_fault_phase() =>
+            {
+                Err("nobody had created the type")
+            }
             Err(PlanError::Props(_)) => {
                 Err("the properties were invalid, perhaps only together with earlier ones")
             }

@@ -104,7 +104,7 @@ impl DataTypeOracle {
             changes().filter(|it| self.is_repeated_increment(it)).map(|it| it.key).collect();
         for key in keys {
             let (history, executions) =
-                self.history(changes().filter(|change| change.key == key), |_, _| true);
+                self.history(changes().filter(|change| change.key == key), |_, _| true, |_, _| true);
             let recounts = self
                 .recounts(&history, &executions)
                 .map(|id| (executions[id].0.request, executions[id].1.dot));

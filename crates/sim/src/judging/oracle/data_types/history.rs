@@ -71,7 +71,11 @@ pub fn end_time(state: &Siblings) -> Time {
 }
 
 /// Appends `executions`, which must be in their order, to the empty `history`.
-pub fn write_down(history: &mut History, executions: &[(&Change, &Execution)]) {
+pub fn write_down(
+    history: &mut History,
+    executions: &[(&Change, &Execution)],
+    is_certain: impl Fn(&Change, &Execution) -> bool,
+) {
     let mut by_actor: BTreeMap<_, Vec<(u64, usize)>> = BTreeMap::new();
     for (id, (change, execution)) in executions.iter().enumerate() {
         let seen_in = |vector: &VersionVector| {
@@ -85,6 +89,7 @@ pub fn write_down(history: &mut History, executions: &[(&Change, &Execution)]) {
         let mut write = cartwheel_spec::Write::new(change.request.0, action(change), execution.earliest);
         write.times = execution.earliest..=execution.latest;
         write.attempt = execution.attempt;
+        write.is_certain = is_certain(change, execution);
         write.expires = execution.expiry.time().map(|time| time.0);
         write.base = seen_in(&execution.base);
         write.seen =

@@ -47,6 +47,9 @@ impl Disk {
     /// Damages the journal, or a small file.
     pub fn damage(&mut self, damage: DiskDamage, draws: &mut Draws) -> Loss {
         self.is_sound = false;
+        if matches!(damage, DiskDamage::Page | DiskDamage::PageBeforeRecovery | DiskDamage::Segment) {
+            self.log.note_damage();
+        }
         match damage {
             DiskDamage::Page => damage_page(self.log.files_mut(), draws),
             DiskDamage::PageBeforeRecovery => {

@@ -11,7 +11,9 @@ use cartwheel_core::internal::Record;
 use cartwheel_core::storage::Ticket;
 use cartwheel_journal::simulated_disk::{Directory, PowerCut};
 use cartwheel_journal::{DamageReport, FileError, Files, Journal};
+use xxhash_rust::xxh3::xxh3_64;
 
+use super::batches::{Batch, WrittenBatches};
 use crate::simulator::streams::Draws;
 
 /// The number of batches in the journal after which their updates move into tables.
@@ -51,6 +53,7 @@ pub struct Log {
     /// The last segment, batch and update that are being written into tables.
     flushing: Option<(u64, u64, u64)>,
     opens: u32,
+    batches: WrittenBatches,
     /// The last update before the last batch, if a restart has found this batch in the journal, and has not written it again.
     /// The node cannot know then whether the batch is durable.
     before_doubtful_batch: Option<u64>,
@@ -63,6 +66,8 @@ pub struct Log {
 pub struct JournalContents {
     pub updates: BTreeSet<u64>,
     pub damage: DamageReport,
+    /// The error says how the batches or the report differ from what was written and damaged.
+    pub replay: Result<(), String>,
 }
 
 impl Log {
@@ -79,6 +84,7 @@ impl Log {
             in_tables: (0, applied),
             flushing: None,
             opens: 0,
+            batches: WrittenBatches::default(),
             before_doubtful_batch: None,
             is_full: false,
             is_lying: false,
@@ -100,6 +106,15 @@ impl Log {
         self.applied += 1;
         self.applied_ticket = update.ticket;
         self.recent.push_back(LoggedUpdate { number: self.applied, ..update });
+    }
+
+    pub fn ends_with_amendment(&self) -> bool {
+        self.recent.back().is_some_and(|update| update.is_amendment)
+    }
+
+    /// Call this when a fault damages the files of the journal.
+    pub fn note_damage(&mut self) {
+        self.batches.is_damaged = true;
     }
 
     pub fn next_number(&self) -> u64 {
@@ -149,6 +164,7 @@ impl Log {
             Ok(()) => {
                 if self.before_doubtful_batch.take().is_some() {
                     self.synced = self.written;
+                    self.batches.synced = self.journal().last_sequence();
                 }
                 Ok(())
             }
@@ -172,8 +188,18 @@ impl Log {
             self.recent.range(new..).map(|update| update.number).chain(wiped.then_some(self.applied));
         let numbers = numbers.flat_map(|number| std::iter::repeat_n(number, update_bytes / 8));
         let journal = self.journal.get_mut().expect("`begin` has created the journal");
-        match journal.write(|payload| numbers.for_each(|number| payload.extend(number.to_le_bytes()))) {
-            Ok(_) => (self.written, self.written_ticket) = (self.applied, self.applied_ticket),
+        let mut hash = 0;
+        let fill = |frame: &mut Vec<u8>| {
+            let begin = frame.len();
+            numbers.for_each(|number| frame.extend(number.to_le_bytes()));
+            hash = xxh3_64(&frame[begin..]);
+        };
+        match journal.write(fill) {
+            Ok(sequence) => {
+                self.batches.push(Batch { sequence, hash });
+                self.written = self.applied;
+                self.written_ticket = self.applied_ticket;
+            }
             Err(FileError::NoRoom) => return Ok(false),
             Err(error) => return Err(error),
         }
@@ -190,6 +216,7 @@ impl Log {
         }
         self.journal_mut().sync()?;
         self.synced = self.written;
+        self.batches.synced = self.journal().last_sequence();
         self.flush_if_needed();
         Ok(Some(self.written_ticket))
     }
@@ -198,6 +225,7 @@ impl Log {
     fn flush_if_needed(&mut self) {
         if let Some((segment, batch, update)) = self.flushing {
             self.in_tables = (batch, update);
+            self.batches.forget_through(batch);
             let in_tables = self.recent.partition_point(|recent| recent.number <= update);
             self.recent.drain(..in_tables);
             // On a full disk this fails. The segments remain, and the next call tries again.
@@ -227,9 +255,10 @@ impl Log {
     }
 
     pub fn lose_segment(&mut self, draws: &mut Draws) {
-        if let Some(name) = draw_segment(self.journal().files(), draws) {
+        let names = segments(self.journal().files());
+        if let Some(name) = names.get(draws.index(names.len())) {
             let files = self.journal_mut().files_mut();
-            files.remove(&name).and_then(|()| files.sync_directory()).expect("the file to remove exists");
+            files.remove(name).and_then(|()| files.sync_directory()).expect("the file to remove exists");
         }
     }
 
@@ -261,13 +290,17 @@ impl Log {
         let salt = self.opens.wrapping_mul(0x9e37_79b9);
         let (batch, update) = self.in_tables;
         let mut before_last_batch = update;
-        let (journal, damage) = Journal::open(directory, batch, salt, |_, payload| {
+        let mut replayed = Vec::new();
+        let (journal, damage) = Journal::open(directory, batch, salt, |sequence, payload| {
+            replayed.extend((sequence > batch).then(|| Batch { sequence, hash: xxh3_64(payload) }));
             let numbers =
                 payload.as_chunks().0.chunk_by(PartialEq::eq).map(|same| u64::from_le_bytes(same[0]));
             before_last_batch = updates.last().copied().unwrap_or(update).max(update);
             updates.extend(numbers);
         })
         .expect("files in memory can be read");
+        let replay = self.batches.check_replay(&replayed, &damage);
+        self.batches.synced = self.batches.synced.min(journal.last_sequence());
         self.journal = OnceCell::from(journal);
         self.applied = updates.last().copied().unwrap_or(update).max(update);
         (self.written, self.synced, self.flushing) = (self.applied, self.applied, None);
@@ -277,11 +310,9 @@ impl Log {
         if self.before_doubtful_batch.is_some() {
             self.synced = self.applied.min(synced_max);
         }
-        if damage.is_loss() {
-            // If the disk is full, this fails, and the next restart reports the loss again.
-            drop(self.journal_mut().acknowledge_losses());
-        }
-        (std::mem::take(&mut self.recent), JournalContents { updates, damage })
+        // If the disk is full, the acknowledgement fails, and the next restart reports the loss again.
+        self.batches.is_damaged = damage.is_loss() && self.journal_mut().acknowledge_losses().is_err();
+        (std::mem::take(&mut self.recent), JournalContents { updates, damage, replay })
     }
 
     /// Keeps an update that [`open`](Self::open) returned and that is in the journal.
@@ -290,10 +321,13 @@ impl Log {
     }
 }
 
-/// Damages a random page of a random segment: flips a bit in its first bytes, or overwrites the page with zeros.
+/// Damages a random page of the segments: flips a bit in its first bytes, or overwrites the page with zeros.
 pub fn damage_page(files: &mut Directory, draws: &mut Draws) {
-    let Some(name) = draw_segment(files, draws) else { return };
-    files.damage(&name, |bytes| {
+    let names = segments(files);
+    let size = |name: &String| files.read(name, 0..u64::MAX).map_or(0, |bytes| bytes.len() as u64);
+    let sizes: Vec<u64> = names.iter().map(size).collect();
+    let Some(chosen) = draws.weighted(sizes.into_iter()) else { return };
+    files.damage(&names[chosen], |bytes| {
         let page = draws.index(bytes.len() / PAGE_BYTES) * PAGE_BYTES;
         // A power cut can leave a new segment without a whole page.
         let Some(page) = bytes.get_mut(page..page + PAGE_BYTES) else { return };
@@ -305,8 +339,8 @@ pub fn damage_page(files: &mut Directory, draws: &mut Draws) {
     });
 }
 
-fn draw_segment(files: &Directory, draws: &mut Draws) -> Option<String> {
+fn segments(files: &Directory) -> Vec<String> {
     let mut names = files.list().unwrap_or_default();
     names.retain(|name| name.ends_with(".wal"));
-    (!names.is_empty()).then(|| names.swap_remove(draws.index(names.len())))
+    names
 }

@@ -1,0 +1,115 @@
+//! Checks the promise `Deadline`: no node begins a write whose time is up, or gives a coordinator more time than is left.
+//!
+//! The client may have repeated such a write and replaced it since. Each node counts the time with its own monotonic clock, from the
+//! arrival of the request or the offer.
+
+use std::time::Duration;
+
+use cartwheel_check::ViolationKind;
+use cartwheel_core::Key;
+use cartwheel_core::id::{NodeId, RequestId};
+use cartwheel_core::time::Instant;
+
+use super::findings::found;
+use super::{ClusterSnapshot, Findings, Promise, seconds};
+use crate::internal::Scenario;
+use crate::simulator::lookup::Lookup;
+
+/// A deadline is forgotten this long after it has passed.
+const REMEMBERED_NS: u64 = 60_000_000_000;
+
+#[derive(Debug, Default)]
+pub struct DeadlineOracle {
+    /// Connections extend the time of a request while its bytes are moving.
+    has_fixed_deadlines: bool,
+    /// The latest deadline of any attempt that has reached the node.
+    deadlines: Lookup<(NodeId, RequestId), Deadline>,
+    forgotten_ns: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Deadline {
+    on_node: Instant,
+    true_ns: u64,
+}
+
+impl DeadlineOracle {
+    pub fn new(scenario: &Scenario) -> Self {
+        Self { has_fixed_deadlines: scenario.further.network.connections != Some(true), ..Self::default() }
+    }
+
+    /// A client or a peer asks `node` for a write within `time_left`.
+    pub fn on_request(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        request: RequestId,
+        time_left: Duration,
+    ) {
+        if self.has_fixed_deadlines {
+            let deadline = Deadline {
+                on_node: snapshot.monotonic_time(node) + time_left,
+                true_ns: snapshot.at_ns.saturating_add(time_left.as_nanos() as u64),
+            };
+            let latest = self.deadlines.get_or_insert_with((node, request), Deadline::default);
+            *latest = deadline.max(*latest);
+        }
+    }
+
+    /// `node` lets its store begin the write now, or lets a peer begin it within `time_given`.
+    pub fn on_begun(
+        &self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        (request, key): (RequestId, &Key),
+        time_given: Duration,
+        findings: &mut Findings,
+    ) {
+        let Some(deadline) = self.deadlines.get(&(node, request)) else { return };
+        findings.count(Promise::Deadline, 1);
+        let late = (snapshot.monotonic_time(node) + time_given).since(deadline.on_node);
+        if !late.is_zero() {
+            let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
+            findings.add(Promise::Deadline, facts, || {
+                let at = seconds(snapshot.at_ns);
+                let late = seconds(late.as_nanos() as u64);
+                if time_given.is_zero() {
+                    format!("{node} began a write of {key} at {at}, {late} after its deadline")
+                } else {
+                    format!("{node} offered a write of {key} at {at}, with {late} more time than was left")
+                }
+            });
+        }
+    }
+
+    pub fn forget_old(&mut self, now_ns: u64) {
+        if now_ns >= self.forgotten_ns + REMEMBERED_NS {
+            self.forgotten_ns = now_ns;
+            self.deadlines.retain(|_, deadline| deadline.true_ns.saturating_add(REMEMBERED_NS) > now_ns);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::judging::oracle::test_history::{key, with_running_cluster};
+
+    #[test]
+    fn a_write_may_begin_until_the_deadline_of_its_latest_attempt() {
+        with_running_cluster(|snapshot| {
+            let at = |ms: u64| ClusterSnapshot { at_ns: ms * 1_000_000, ..*snapshot };
+            let mut oracle = DeadlineOracle { has_fixed_deadlines: true, ..DeadlineOracle::default() };
+            oracle.on_request(&at(0), NodeId(1), RequestId(1), Duration::from_millis(900));
+            oracle.on_request(&at(100), NodeId(1), RequestId(1), Duration::from_millis(10));
+            let is_late = |ms, given_ms| {
+                let mut findings = Findings::default();
+                let given = Duration::from_millis(given_ms);
+                oracle.on_begun(&at(ms), NodeId(1), (RequestId(1), &key()), given, &mut findings);
+                findings.violations(Promise::Deadline).count > 0
+            };
+            assert!(!is_late(900, 0) && !is_late(400, 500));
+            assert!(is_late(901, 0) && is_late(400, 501));
+        });
+    }
+}

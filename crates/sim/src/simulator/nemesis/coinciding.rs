@@ -1,0 +1,52 @@
+//! Draws faults that coincide with rare states of the protocol. A fault at a random time hardly ever hits one.
+
+use super::{Draw, Nemesis};
+use crate::internal::{Fault, FaultKind};
+use crate::simulator::observers::states::Beginning;
+
+/// From this rarity on, a state gets the full probability. Each step below it divides the probability by three.
+const RARITY_MAX: u32 = 3;
+
+/// The number of faults that are drawn until the budget allows one.
+const ATTEMPTS_MAX: usize = 3;
+
+impl Nemesis {
+    /// Decides whether a fault coincides with `beginning`, and returns its delay in nanoseconds.
+    pub(in crate::simulator) fn delay_of_coinciding(&mut self, beginning: Beginning) -> Option<u64> {
+        if self.spec.coincide.value() == 0.0 || beginning.rarity == 0 {
+            return None;
+        }
+        let one_in = 3_u64.pow(RARITY_MAX.saturating_sub(beginning.rarity)) * u64::from(beginning.count);
+        let strikes = self.stream.below(one_in) == 0 && self.stream.happens(self.spec.coincide.chance());
+        // A listed fault comes before the other events of its time. So a run can only be written down if no event shares the time.
+        strikes.then(|| self.stream.between(1, 999) + self.draw_gap())
+    }
+
+    /// Draws a fault of `node` or of `peer`. Without a peer, any running node can take its place.
+    pub(in crate::simulator) fn draw_coinciding(
+        &mut self,
+        node: u32,
+        peer: Option<u32>,
+        up: &[u32],
+        down: usize,
+    ) -> Option<(FaultKind, Fault)> {
+        let peer = peer.or(up.get(self.stream.index(up.len())).copied())?;
+        let target = self.pick(&[node, peer]);
+        if !up.contains(&target) {
+            return None;
+        }
+        let mut kinds = self.aimed_kinds();
+        kinds.extend([FaultKind::ReadErrors, FaultKind::WriteErrors, FaultKind::LateLink]);
+        (0..ATTEMPTS_MAX).find_map(|_| {
+            let kind = self.pick(&kinds);
+            let fault = self.draw_within_budget(kind, target, down).ok()?;
+            Some((kind, fault))
+        })
+    }
+
+    fn draw_within_budget(&mut self, kind: FaultKind, node: u32, down: usize) -> Draw {
+        let lasts = self.draw_aimed_duration();
+        let fault = self.draw_at_node(kind, lasts, node)?;
+        self.budget.admit(&fault, down).map(|()| fault)
+    }
+}
