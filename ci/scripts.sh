@@ -23,6 +23,11 @@ rm -rf "$tools/wheels"
 pip install --quiet --force-reinstall --no-deps "$tools"/wheels/*.whl
 # The tests must find the binary of the wheel.
 env -u CARTWHEEL_BINARY pytest --quiet --timeout 600 -p no:cacheprovider python
+# The simulation relies on the internals of CPython, so it also runs on the oldest and the newest version that it supports.
+for python in "$tools"/python3.*/bin/python; do
+  "$python" -m pip install --quiet --root-user-action ignore --force-reinstall --no-deps "$tools"/wheels/*.whl
+  env -u CARTWHEEL_BINARY "$python" -m pytest --quiet --timeout 600 -p no:cacheprovider python/tests/test_fuzz*.py -k 'not test_why'
+done
 CARTWHEEL_BINARY=$(ci/binary.sh) node --test --test-concurrency=1 --test-timeout=600000 ci/pages/*.test.mjs
 
 if [ "${1-}" = ray ]; then

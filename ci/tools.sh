@@ -10,6 +10,12 @@ PATH=$PATH:$tools/bin:$tools/conda/bin
 has() { command -v "$1" >/dev/null; }
 run() { echo "ci/tools.sh: $*"; "$@" >/dev/null; }
 
+# The oldest and the newest Python that the package supports, unless that is the one of the system.
+other_pythons() {
+  sed -n 's/^\(OLDEST\|NEWEST\)_PYTHON = (\(.*\), \(.*\))$/\2.\3/p' python/src/cartwheel/_app.py |
+    grep -vx "$("$tools/bin/python" -c 'import sys; print("%d.%d" % sys.version_info[:2])')"
+}
+
 missing_packages() {
   has strace || echo strace
   has ip || echo iproute2
@@ -24,6 +30,10 @@ if [ "${1-}" = install ]; then
   [ ${#packages[@]} = 0 ] || { run apt-get -qq update; run apt-get -qq install -y --no-install-recommends "${packages[@]}"; }
   [ -x "$tools/bin/pip" ] || run python3 -m venv "$tools"
   run "$tools/bin/pip" install --quiet maturin mypy ruff h11 time-machine urllib3 -r python/requirements-test.txt
+  for version in $(other_pythons); do
+    [ -x "$tools/python$version/bin/pip" ] || run micromamba create -y -q -p "$tools/python$version" -c conda-forge "python=$version" pip
+    run "$tools/python$version/bin/pip" install --quiet --root-user-action ignore h11 time-machine urllib3 pytest pytest-timeout fastapi httpx gevent
+  done
   run npm install --silent --no-package-lock --prefix ci
   { has actionlint && has cargo-deny; } || run micromamba create -y -q -p "$tools/conda" -c conda-forge actionlint cargo-deny
 fi
@@ -32,6 +42,7 @@ missing=$(
   missing_packages
   for tool in maturin mypy ruff pytest; do [ -x "$tools/bin/$tool" ] || echo $tool; done
   for tool in actionlint cargo-deny; do has $tool || echo $tool; done
+  for version in $(other_pythons); do [ -x "$tools/python$version/bin/pytest" ] || echo "python$version"; done
   [ -x ci/node_modules/.bin/eslint ] || echo eslint
 )
 [ -z "$missing" ] || { echo "these tools are missing:" $missing; echo "\`ci/tools.sh install\` installs them"; exit 1; }

@@ -112,6 +112,14 @@ def test_on_real_nodes(use, client):
     use(client)
 
 
+def test_an_update_keeps_the_expiry_of_its_content(client):
+    client.put("b", "session", "x", ttl=3600, w="all")
+    [old] = client.get("b", "session").contents
+    client.update("b", "session", lambda _: old, w="all")
+    [new] = client.get("b", "session").contents
+    assert abs(new.expires - old.expires).total_seconds() < 60
+
+
 def test_a_value_expires_and_its_sibling_stays(client):
     client.put("b", "expiring", "long", ttl=3600, w="all")
     client.put("b", "expiring", "short", ttl=1, w="all")

@@ -1,16 +1,17 @@
 //! Runs an application with many seeds, and shrinks and explains the first failure.
 
+mod plan;
 mod progress;
+mod saved;
 mod seeds;
 mod summary;
 mod verdict;
+mod why;
 
 use std::fmt;
-use std::fs::File;
-use std::io::{self, Write};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use cartwheel_core::bucket::Props;
@@ -23,12 +24,15 @@ use cartwheel_sim::internal::shrink::application;
 use cartwheel_sim::scenario::Origin;
 use serde::{Deserialize, Serialize};
 
+use self::plan::Plan;
 use self::progress::Progress;
+pub use self::saved::Owner;
 use self::seeds::{Runner, Seeds};
 pub use self::summary::Summary;
 use self::verdict::{Kind, cause, whose_fault};
+use crate::hostile;
 use crate::program::{CHECK, SETUP, Subject};
-use crate::run::{Outcome, run};
+use crate::run::{Outcome, Variation, run};
 use crate::story::Story;
 
 /// This variable names a shrunk file or a seed, which then replaces the seeds of a test.
@@ -36,11 +40,20 @@ const REPLAY: &str = "CARTWHEEL_REPLAY";
 
 const WHY_TIME_MAX: Duration = Duration::from_secs(20);
 
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
 pub struct Settings {
-    /// A file, or a built-in name.
+    /// A file, a built-in name, or [`hostile::NAME`].
     pub scenario: PathBuf,
     pub seeds: Range<u64>,
+    /// Whether the test has not chosen `seeds`, so that a budget may go beyond them.
+    pub has_default_seeds: bool,
+    /// Whether `seeds` is moved to a random start.
+    pub has_fresh_seeds: bool,
+    /// The time budget for the search.
+    pub seconds: Option<f64>,
+    pub shard: Option<(u64, u64)>,
+    pub owner: Owner,
     pub threads: usize,
     pub failures: PathBuf,
     pub shrink_seconds: f64,
@@ -71,36 +84,59 @@ pub struct Failure {
 struct Campaign<'a> {
     subject: &'a dyn Subject,
     settings: &'a Settings,
-    original: &'a Scenario,
+    /// `None`: each seed draws its own.
+    scenario: Option<Scenario>,
+    /// The time that a long setup takes without faults.
+    setup_ns: OnceLock<u64>,
     types: Vec<(String, Props)>,
     progress: Progress,
 }
 
 pub fn fuzz(subject: &dyn Subject, settings: &Settings) -> Result<Summary, Box<Failure>> {
+    check_visits(subject)?;
     let replay = std::env::var_os(REPLAY).filter(|value| !value.is_empty()).map(PathBuf::from);
     let seed = replay.as_ref().and_then(|value| value.to_str()?.parse::<u64>().ok());
-    let file = replay.filter(|_| seed.is_none());
-    let scenario = cartwheel_scenarios::load_for_application(file.as_ref().unwrap_or(&settings.scenario))?;
-    let scenario = scenario.with_flaw(settings.flaw);
-    let campaign = Campaign {
-        subject,
-        settings,
-        original: &scenario,
-        types: check(subject, &scenario)?,
-        progress: Progress::new(&settings.test),
-    };
-    if let Some(file) = file {
-        return campaign.replay(&scenario, &file);
+    if let Some(file) = replay.filter(|_| seed.is_none()) {
+        let Some(owner) = settings.owner.other_in(&cartwheel_scenarios::read(&file)?) else {
+            return Campaign::new(subject, settings, &file)?.replay(&file);
+        };
+        progress::print(&format!(
+            "{REPLAY}: {} belongs to {owner}, so {} runs as usual",
+            file.display(),
+            settings.test
+        ));
     }
-    let seeds = seed.map_or(settings.seeds.clone(), |seed| seed..seed.saturating_add(1));
-    if seeds.is_empty() {
-        return Err("nothing was checked: there are no seeds".to_owned().into());
+    let campaign = Campaign::new(subject, settings, &settings.scenario)?;
+    if let Some(seed) = seed {
+        return campaign.progress.during(|| campaign.search(&Plan::only(seed)));
     }
-    campaign.progress.during(|| campaign.search(&scenario, seeds))
+    let plan = Plan::new(settings, |name| std::env::var(name).ok())?;
+    let saved = run_saved(subject, settings)?;
+    let mut summary = campaign.progress.during(|| campaign.search(&plan))?;
+    summary.saved = saved;
+    Ok(summary)
 }
 
-/// Returns the bucket types.
-fn check(subject: &dyn Subject, scenario: &Scenario) -> Result<Vec<(String, Props)>, String> {
+/// Runs the failures that this test has saved, and returns their number if all pass now.
+fn run_saved(subject: &dyn Subject, settings: &Settings) -> Result<u64, Box<Failure>> {
+    let mut passed = 0;
+    for seed in saved::seeds(settings) {
+        let file = saved::path(settings, seed);
+        // The application may have lost a visit since.
+        match Campaign::new(subject, settings, &file) {
+            Ok(campaign) => {
+                if let Some(failure) = campaign.run_file(&file)?.1 {
+                    return Err(Box::new(Failure { seed: Some(seed), ..*failure }));
+                }
+                passed += 1;
+            }
+            Err(why) => progress::print(&format!("{} is skipped, and can be deleted: {why}", file.display())),
+        }
+    }
+    Ok(passed)
+}
+
+fn check_visits(subject: &dyn Subject) -> Result<(), String> {
     let visits = &subject.definition().visits;
     if visits.is_empty() {
         return Err("the application has no visit".into());
@@ -112,6 +148,12 @@ fn check(subject: &dyn Subject, scenario: &Scenario) -> Result<Vec<(String, Prop
             ));
         }
     }
+    Ok(())
+}
+
+/// Returns the bucket types.
+fn check(subject: &dyn Subject, scenario: &Scenario) -> Result<Vec<(String, Props)>, String> {
+    let visits = &subject.definition().visits;
     if let Some(unknown) = scenario.app_visit.iter().find(|visit| !visits.contains(&visit.name)) {
         let (name, known) = (&unknown.name, visits.join(", "));
         return Err(format!(
@@ -125,12 +167,44 @@ fn check(subject: &dyn Subject, scenario: &Scenario) -> Result<Vec<(String, Prop
     subject.definition().bucket_types.iter().map(read).collect()
 }
 
-impl Campaign<'_> {
-    fn run(&self, scenario: &Scenario, seed: u64, story: Story) -> Outcome {
-        self.run_in(self.subject, scenario, seed, story)
+impl<'a> Campaign<'a> {
+    fn new(subject: &'a dyn Subject, settings: &'a Settings, scenario: &Path) -> Result<Self, String> {
+        let is_named = scenario != Path::new(hostile::NAME) || scenario.is_file();
+        let scenario = is_named.then(|| cartwheel_scenarios::load_for_application(scenario)).transpose()?;
+        let mut campaign = Self {
+            subject,
+            settings,
+            scenario,
+            setup_ns: OnceLock::new(),
+            types: Vec::new(),
+            progress: Progress::new(&settings.test),
+        };
+        campaign.types = check(subject, &campaign.scenario_of(0))?;
+        Ok(campaign)
     }
 
-    fn run_in(&self, subject: &dyn Subject, scenario: &Scenario, seed: u64, story: Story) -> Outcome {
+    fn scenario_of(&self, seed: u64) -> Scenario {
+        let drawn = || {
+            hostile::scenario(
+                seed,
+                &self.subject.definition().visits,
+                self.setup_ns.get().copied().unwrap_or(0),
+            )
+        };
+        self.scenario.clone().unwrap_or_else(drawn).with_flaw(self.settings.flaw)
+    }
+
+    fn run(&self, scenario: &Scenario, seed: u64, story: Story) -> Outcome {
+        self.run_in(self.subject, scenario, seed, (story, Variation::None))
+    }
+
+    fn run_in(
+        &self,
+        subject: &dyn Subject,
+        scenario: &Scenario,
+        seed: u64,
+        story: (Story, Variation),
+    ) -> Outcome {
         let scenario = &scenario.clone().into_variant();
         self.progress.of_seed(seed, || run(subject, &self.types, scenario, seed, story, None))
     }
@@ -146,12 +220,14 @@ impl Campaign<'_> {
                     first.invalid.as_ref().and_then(|(_, ticket)| self.place_of(scenario, seed, *ticket));
                 Ok(first)
             }
-            None => Err(self.not_deterministic(seed, None)),
+            None => Err(self.not_deterministic(seed, None, false)),
             Some((difference, ticket)) => {
+                let third = self.run(scenario, seed, Story::told());
+                let has_settled = second.story.first_difference(&third.story).is_none();
                 let place = ticket.and_then(|ticket| self.place_of(scenario, seed, ticket));
                 let place =
                     place.map(|place| format!("\nThe application sends it at {place}.")).unwrap_or_default();
-                Err(self.not_deterministic(seed, Some(difference + &place)))
+                Err(self.not_deterministic(seed, Some(difference + &place), has_settled))
             }
         }
     }
@@ -160,32 +236,56 @@ impl Campaign<'_> {
         self.run(scenario, seed, Story::locating(request)).story.place
     }
 
-    fn not_deterministic(&self, seed: u64, difference: Option<String>) -> Box<Failure> {
+    /// `has_settled` says that a third run is like the second.
+    fn not_deterministic(&self, seed: u64, difference: Option<String>, has_settled: bool) -> Box<Failure> {
+        let advice = if has_settled {
+            "A third run is like the second, so the first one has left something behind, such as a cache or a lazy value of a module. Clear \
+             that at the start of each run, or keep it in the state of the run."
+        } else {
+            self.subject.advice_on_determinism()
+        };
         let difference = difference
             .unwrap_or_else(|| "No request was seen to differ, but the runs end differently.\n".into());
         let story = format!(
-            "The application is not deterministic: two runs of seed {seed} differ, so no failure could be replayed. {difference}\n{}",
-            self.subject.advice_on_determinism()
+            "The application is not deterministic: two runs of seed {seed} differ, so no failure could be replayed. {difference}\n{advice}"
         );
         Box::new(Failure { story, seed: Some(seed), ..Failure::default() })
     }
 
-    fn search(&self, scenario: &Scenario, seeds: Range<u64>) -> Result<Summary, Box<Failure>> {
-        let first = self.tell(scenario, seeds.start)?;
-        if Kind::of(&first).is_some() {
-            return Err(self.explain(scenario, &first));
+    /// If the setup turns out to be long, the drawn scenarios leave it more time from now on.
+    fn run_first(&self, seed: u64) -> Result<Outcome, Box<Failure>> {
+        let first = self.tell(&self.scenario_of(seed), seed)?;
+        if self.scenario.is_some()
+            || !self.subject.definition().has_setup
+            || !hostile::is_long(first.setup_ns)
+        {
+            return Ok(first);
         }
-        let summary = Mutex::new(Summary::of(first));
+        // All shards and all replays of a seed must measure the same time.
+        let calm = self.run(&Scenario { fault: Vec::new(), ..self.scenario_of(0) }, 0, Story::default());
+        self.setup_ns.get_or_init(|| calm.setup_ns.unwrap_or(0));
+        self.tell(&self.scenario_of(seed), seed)
+    }
+
+    fn search(&self, plan: &Plan) -> Result<Summary, Box<Failure>> {
+        let mut seeds = plan.own_seeds();
+        let Some(seed) = seeds.next() else { return Ok(Summary::of_empty_shard(plan)) };
+        let first = self.run_first(seed)?;
+        if Kind::of(&first).is_some() {
+            return Err(self.explain(&self.scenario_of(seed), &first));
+        }
+        let summary = Mutex::new(Summary::of(first, plan));
+        let goal = plan.count().map(|count| format!(" of {count}")).unwrap_or_default();
         let add = |outcome: Outcome| {
             let mut summary = summary.lock().expect("no thread panics with the lock");
             summary.add(outcome);
-            self.progress.set(format!("{} of {} seeds", summary.seeds, seeds.end - seeds.start));
+            self.progress.set(format!("{}{goal} seeds", summary.seeds));
         };
-        let queue = Mutex::new(Seeds::new(seeds.start + 1..seeds.end));
+        let queue = Mutex::new(Seeds::new(seeds.take_while(|_| !plan.is_over())));
         let queue = || queue.lock().expect("no thread panics with the lock");
         let work = |subject: &dyn Subject, runner| {
             for seed in std::iter::from_fn(|| queue().take(runner)) {
-                let outcome = self.run_in(subject, scenario, seed, Story::default());
+                let outcome = self.run_in(subject, &self.scenario_of(seed), seed, Default::default());
                 if subject.has_quit() {
                     return queue().put_back(seed);
                 }
@@ -204,16 +304,19 @@ impl Campaign<'_> {
         // A worker may have put its seed back after all others had ended.
         work(self.subject, Runner::Main);
         let failing = queue().failing;
-        match failing {
-            None => summary
+        let Some(seed) = failing else {
+            return summary
                 .into_inner()
                 .expect("no thread panics with the lock")
-                .checked(self.subject.definition()),
-            Some(seed) => match self.tell(scenario, seed)? {
-                outcome if Kind::of(&outcome).is_some() => Err(self.explain(scenario, &outcome)),
-                _ => Err(self.not_deterministic(seed, None)),
-            },
-        }
+                .checked(self.subject.definition());
+        };
+        let scenario = self.scenario_of(seed);
+        let outcome = self.tell(&scenario, seed)?;
+        Err(if Kind::of(&outcome).is_some() {
+            self.explain(&scenario, &outcome)
+        } else {
+            self.not_deterministic(seed, None, false)
+        })
     }
 
     fn explain(&self, scenario: &Scenario, first: &Outcome) -> Box<Failure> {
@@ -232,7 +335,7 @@ impl Campaign<'_> {
             application::shrink(first.spelled_out.clone(), first.report.clone(), &mut trial, &may_continue);
         let outcome = match self.tell(&small, small.seed.unwrap_or(seed)) {
             Ok(outcome) if Kind::of(&outcome) == kind => outcome,
-            Ok(_) => return self.not_deterministic(seed, None),
+            Ok(_) => return self.not_deterministic(seed, None, false),
             Err(failure) => return failure,
         };
         let was = counted(first.spelled_out.app_visit.len(), "visit");
@@ -253,15 +356,12 @@ impl Campaign<'_> {
     }
 
     fn write(&self, small: &Scenario, seed: u64, outcome: &Outcome) -> Result<PathBuf, String> {
-        let name: String =
-            small.name.chars().map(|it| if it.is_alphanumeric() { it } else { '-' }).take(100).collect();
-        let path = self.settings.failures.join(format!("{}-{seed}.toml", name.trim_matches('-')));
-        let path = std::path::absolute(&path).unwrap_or(path);
+        let path = saved::path(self.settings, seed);
         let comment = format!("{}\n{}", cause(outcome), Origin::comment(&outcome.report));
         let comment: String =
             comment.lines().map(|line| format!("# {}\n", line.replace(char::is_control, " "))).collect();
-        let text = comment + "\n" + &small.to_file_for_application();
-        let written = replace_file(&path, &text);
+        let text = self.settings.owner.comment() + &comment + "\n" + &small.to_file_for_application();
+        let written = saved::write(&path, &text);
         written.map_err(|error| format!("{}: cannot write it: {error}", path.display()))?;
         self.read_back(&path, outcome)
             .map_err(|why| format!("WARNING       {} DOES NOT REPEAT THE RUN: {why}", path.display()))?;
@@ -273,7 +373,7 @@ impl Campaign<'_> {
         let seed = copy.seed.unwrap_or(1);
         let again = self
             .progress
-            .of_seed(seed, || run(self.subject, &self.types, &copy, seed, Story::default(), None));
+            .of_seed(seed, || run(self.subject, &self.types, &copy, seed, Default::default(), None));
         match [&again, outcome].map(|it| &it.report.trace_digest) {
             [found, wanted] if found != wanted => Err(format!("its digest is {found}, and not {wanted}")),
             _ if Kind::of(&again) != Kind::of(outcome) => Err("it does not fail in the same way".into()),
@@ -281,20 +381,34 @@ impl Campaign<'_> {
         }
     }
 
-    fn replay(&self, scenario: &Scenario, file: &Path) -> Result<Summary, Box<Failure>> {
-        let outcome = self.progress.during(|| self.tell(scenario, scenario.seed.unwrap_or(1)))?;
-        let trace_digest = outcome.report.trace_digest.clone();
-        if let Some(other) = self.original.origin.as_ref().and_then(Origin::other_build) {
+    fn replay(&self, file: &Path) -> Result<Summary, Box<Failure>> {
+        if let Some(other) =
+            self.scenario.as_ref().and_then(|scenario| scenario.origin.as_ref()?.other_build())
+        {
             progress::print(&format!("{REPLAY}: {other}"));
         }
-        if Kind::of(&outcome).is_none() {
-            progress::print(&format!("{REPLAY}: {} does not fail; no other seed was run", file.display()));
-            return Ok(Summary::of(outcome));
-        }
-        let is_as_written = std::fs::read_to_string(file).is_ok_and(|text| text.contains(&trace_digest));
-        let how =
-            if is_as_written { "again, with the same digest" } else { "with a digest that it does not name" };
-        Err(self.failure(&format!("{} fails {how}.", file.display()), &outcome, Some(file)))
+        let (outcome, failure) = self.run_file(file)?;
+        failure.map_or(Ok(()), Err)?;
+        progress::print(&format!("{REPLAY}: {} does not fail; no other seed was run", file.display()));
+        let plan = Plan::only(outcome.report.seed);
+        Ok(Summary::of(outcome, &plan))
+    }
+
+    /// Runs the scenario of this campaign, which comes from `file`, with the seed that it names.
+    fn run_file(&self, file: &Path) -> Result<(Outcome, Option<Box<Failure>>), Box<Failure>> {
+        let scenario = self.scenario_of(1);
+        let outcome = self.progress.during(|| self.tell(&scenario, scenario.seed.unwrap_or(1)))?;
+        let failure = Kind::of(&outcome).map(|_| {
+            let is_as_written =
+                std::fs::read_to_string(file).is_ok_and(|text| text.contains(&outcome.report.trace_digest));
+            let how = if is_as_written {
+                "again, with the same digest"
+            } else {
+                "with a digest that it does not name"
+            };
+            self.failure(&format!("{} fails {how}.", file.display()), &outcome, Some(file))
+        });
+        Ok((outcome, failure))
     }
 
     fn failure(&self, head: &str, outcome: &Outcome, file: Option<&Path>) -> Box<Failure> {
@@ -314,7 +428,7 @@ impl Campaign<'_> {
             cause(outcome),
             story.text(run),
             self.why(outcome),
-            whose_fault(outcome),
+            whose_fault(outcome, self.subject.definition()),
             report.trace_digest
         );
         let (file, trace_digest) = (file.map(Path::to_owned), Some(report.trace_digest.clone()));
@@ -327,11 +441,18 @@ impl Campaign<'_> {
         if let Some(Kind::Store(symptom) | Kind::KnownLimit(symptom)) = kind {
             cause = Cause::of_repeated_run(report, symptom, |on_recording| {
                 let scenario = &scenario.clone().into_variant();
-                run(self.subject, &self.types, scenario, report.seed, Story::default(), Some(on_recording));
+                run(self.subject, &self.types, scenario, report.seed, Default::default(), Some(on_recording));
             });
         } else if let Some((who, mistake)) = &outcome.mistake {
             cause.say(format!("{who} fails at {}", outcome.story.place.as_ref().unwrap_or(&mistake.place)));
-            outcome.story.explain(who, &mut cause);
+            let end = Instant::now() + WHY_TIME_MAX;
+            let repeat = |scenario: &Scenario, story, variation| {
+                (Instant::now() < end)
+                    .then(|| self.run_in(self.subject, scenario, report.seed, (story, variation)))
+            };
+            if outcome.invalid.is_none() {
+                why::explain(outcome, who, &repeat, &mut cause);
+            }
         }
         // An application can be slow, and may have been shrunk for too short a time.
         let end = Instant::now() + WHY_TIME_MAX;
@@ -348,17 +469,6 @@ impl Campaign<'_> {
         let words: Vec<String> = self.settings.command.iter().map(|word| quoted(word)).collect();
         format!("{REPLAY}={} {}", quoted(replay), words.join(" "))
     }
-}
-
-/// Neither a crash nor another test with the same name leaves a part of the file.
-fn replace_file(path: &Path, text: &str) -> io::Result<()> {
-    let directory = path.parent().unwrap_or(Path::new("."));
-    std::fs::create_dir_all(directory)?;
-    let mut file = tempfile::Builder::new().make_in(directory, |path| File::create_new(path))?;
-    file.write_all(text.as_bytes())?;
-    file.as_file().sync_all()?;
-    file.persist(path)?;
-    Ok(())
 }
 
 impl fmt::Display for Failure {

@@ -3,6 +3,7 @@
 //! The steps of a request are those of `cartwheel_riak::serve`. Each step for a key travels from the client to the node and back, so a
 //! request of several steps takes a little longer than on a real node.
 
+mod freshness;
 mod http;
 mod node;
 mod pb;
@@ -14,17 +15,19 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
-use cartwheel_core::id::CallId;
-use cartwheel_core::{ClientError, ClientOp, Key};
+use cartwheel_core::id::{CallId, RequestId};
+use cartwheel_core::version::{Policy, Version};
+use cartwheel_core::{Answer, ClientError, ClientOp, Key};
 use cartwheel_riak::props::OwnerProps;
 use cartwheel_riak::serve::{self, Step};
 use cartwheel_sim::internal::application::{AppInput, AttemptFailure, Cluster, Link, Ticket};
 
+use self::freshness::{Acknowledged, lacks};
 use self::node::{Answered, Question, SimulatedNode};
 pub use self::traffic::Traffic;
 use self::validity::KeysOfActors;
 use crate::program::{Definition, Reply, Request};
-use crate::story::Story;
+use crate::story::{Story, shown_values};
 
 /// A ticket with this bit belongs to the timeout of a request.
 const TIMEOUT: Ticket = 1 << 62;
@@ -33,6 +36,15 @@ pub struct InvalidRequest {
     pub ticket: Ticket,
     pub client: usize,
     pub why: String,
+}
+
+/// Makes a run differ from an earlier one in a single request, to see whether that matters. The request does not reach the cluster.
+#[derive(Clone, Debug)]
+pub struct Replacement {
+    /// The number of gets and puts before this one. Its further attempts are replaced too.
+    pub index: usize,
+    pub result: Result<Answer, ClientError>,
+    pub after_ns: u64,
 }
 
 pub struct Gateway<'a> {
@@ -45,6 +57,10 @@ pub struct Gateway<'a> {
     requests: BTreeMap<Ticket, Served>,
     /// These replies come when their tickets are woken.
     on_their_way: BTreeMap<Ticket, Reply>,
+    acknowledged: Acknowledged,
+    executions: usize,
+    replacement: Option<Replacement>,
+    replaced_request: Option<RequestId>,
 }
 
 struct Served {
@@ -56,6 +72,10 @@ struct Served {
     call: Option<(CallId, Key)>,
     is_writing: bool,
     has_reached_node: bool,
+    /// The versions that were acknowledged when the present read began.
+    expected: Vec<Version>,
+    /// The result of the present step if that is replaced. It comes when the ticket is woken.
+    replaced: Option<Result<Answer, ClientError>>,
 }
 
 /// Returns whether the cluster has done what `input` belongs to, or has refused it because of the data.
@@ -72,7 +92,7 @@ fn is_answer(input: &AppInput) -> bool {
 }
 
 impl<'a> Gateway<'a> {
-    pub fn new(definition: &'a Definition, n: u8) -> Self {
+    pub fn new(definition: &'a Definition, n: u8, replacement: Option<Replacement>) -> Self {
         Self {
             first_invalid: None,
             traffic: BTreeMap::new(),
@@ -81,6 +101,10 @@ impl<'a> Gateway<'a> {
             n,
             requests: BTreeMap::new(),
             on_their_way: BTreeMap::new(),
+            acknowledged: Acknowledged::default(),
+            executions: 0,
+            replacement,
+            replaced_request: None,
         }
     }
 
@@ -112,7 +136,17 @@ impl<'a> Gateway<'a> {
         }
         self.requests.insert(
             ticket,
-            Served { client, node, questions, steps, call: None, is_writing: false, has_reached_node: false },
+            Served {
+                client,
+                node,
+                questions,
+                steps,
+                call: None,
+                is_writing: false,
+                has_reached_node: false,
+                expected: Vec::new(),
+                replaced: None,
+            },
         );
         self.advance(cluster, story, ticket);
     }
@@ -127,7 +161,7 @@ impl<'a> Gateway<'a> {
         if let Some((call, _)) = served.as_ref().and_then(|served| served.call.as_ref()) {
             cluster.abandon(*call);
         }
-        story.end_request(ticket, || "no response in time".into());
+        story.abandon(cluster.now_ns(), ticket);
         self.on_their_way.remove(&ticket).is_some() || served.is_some()
     }
 
@@ -144,21 +178,17 @@ impl<'a> Gateway<'a> {
                 let ticket = ticket & !TIMEOUT;
                 return self.abandon(cluster, story, ticket).then_some((ticket, Reply::TimedOut));
             }
+            AppInput::Woken(ticket)
+                if let Some(result) =
+                    self.requests.get_mut(&ticket).and_then(|served| served.replaced.take()) =>
+            {
+                (ticket, Answered::Executed(result.map(|answer| serve::Reply { answer, homes: self.n })))
+            }
             AppInput::Woken(ticket) => return Some((ticket, self.on_their_way.remove(&ticket)?)),
             AppInput::Executed(ticket, result) => {
-                story.end_execution(ticket, &result);
+                story.end_execution(cluster.now_ns(), ticket, &result);
                 match result {
-                    Ok(answer) => {
-                        let served = self.requests.get(&ticket)?;
-                        let (_, key) = served.call.as_ref()?;
-                        self.keys_of_actors.learn(key, &answer);
-                        // The node may have stopped while its response was on the way.
-                        let status = std::iter::once(served.node)
-                            .chain(0..self.n.into())
-                            .find_map(|node| cluster.status(node));
-                        let homes = status.map_or(0, |status| status.homes_among(key, &answer.by));
-                        (ticket, Answered::Executed(Ok(serve::Reply { answer, homes })))
-                    }
+                    Ok(answer) => (ticket, Answered::Executed(Ok(self.on_answer(cluster, ticket, answer)?))),
                     Err(AttemptFailure::Error(error)) => (ticket, Answered::Executed(Err(error))),
                     Err(failure) => {
                         let served = self.requests.remove(&ticket)?;
@@ -183,6 +213,64 @@ impl<'a> Gateway<'a> {
         Some((ticket, self.advance(cluster, story, ticket)?))
     }
 
+    fn on_answer(
+        &mut self,
+        cluster: &Cluster<'_, '_>,
+        ticket: Ticket,
+        answer: Answer,
+    ) -> Option<serve::Reply> {
+        let served = self.requests.get(&ticket)?;
+        let (_, key) = served.call.as_ref()?;
+        self.keys_of_actors.learn(key, &answer);
+        // The node may have stopped while its response was on the way.
+        let status =
+            std::iter::once(served.node).chain(0..self.n.into()).find_map(|node| cluster.status(node));
+        if served.is_writing {
+            self.acknowledged.insert(key, &answer);
+        } else {
+            let policy =
+                status.as_ref().map_or(Policy::OneValue, |status| status.effective_props_of_key(key).policy);
+            let traffic = self.traffic.entry(served.client).or_default();
+            traffic.stale_reads +=
+                u64::from(served.expected.iter().any(|version| lacks(&answer, version, policy)));
+            traffic.sibling_reads +=
+                u64::from(answer.siblings.versions().len() > 1 && shown_values(&answer) > 1);
+        }
+        let homes = status.map_or(0, |status| status.homes_among(key, &answer.by));
+        Some(serve::Reply { answer, homes })
+    }
+
+    fn execute(
+        &mut self,
+        cluster: &mut Cluster<'_, '_>,
+        story: &mut Story,
+        ticket: Ticket,
+        step: Step,
+    ) -> Option<()> {
+        let Step { request, key, op, timeout, is_get_for_write } = step;
+        let served = self.requests.get_mut(&ticket)?;
+        let Served { client, node, .. } = *served;
+        story.begin_execution(cluster.now_ns(), (ticket, client, node), (request, &key, &op));
+        if let Some(why) = self.keys_of_actors.complaint(&key, &op) {
+            self.first_invalid.get_or_insert(InvalidRequest { ticket, client, why });
+        }
+        self.executions += 1;
+        if let Some(replacement) = &self.replacement
+            && (replacement.index + 1 == self.executions
+                || served.is_writing && self.replaced_request == Some(request))
+        {
+            self.replaced_request = served.is_writing.then_some(request);
+            served.replaced = Some(replacement.result.clone());
+            cluster.wake(ticket, replacement.after_ns);
+            return Some(());
+        }
+        served.expected = if served.is_writing { Vec::new() } else { self.acknowledged.of(&key) };
+        let execute = if is_get_for_write { Cluster::get_for_write } else { Cluster::execute };
+        let call = execute(cluster, ticket, (client, node), (request, key.clone(), op), timeout);
+        served.call = Some((call, key));
+        Some(())
+    }
+
     /// Runs the steps of a request until one has to wait. It returns the reply only if the last step has brought it to the client.
     fn advance(&mut self, cluster: &mut Cluster<'_, '_>, story: &mut Story, ticket: Ticket) -> Option<Reply> {
         loop {
@@ -198,15 +286,7 @@ impl<'a> Gateway<'a> {
                 *self.traffic.entry(client).or_default() += Traffic::request(served.is_writing);
             }
             match question {
-                Question::Execute(Step { request, key, op, timeout, is_get_for_write }) => {
-                    story.begin_execution(cluster.now_ns(), (ticket, client, node), (request, &key, &op));
-                    if let Some(why) = self.keys_of_actors.complaint(&key, &op) {
-                        self.first_invalid.get_or_insert(InvalidRequest { ticket, client, why });
-                    }
-                    let execute = if is_get_for_write { Cluster::get_for_write } else { Cluster::execute };
-                    let call = execute(cluster, ticket, (client, node), (request, key.clone(), op), timeout);
-                    served.call = Some((call, key));
-                }
+                Question::Execute(step) => self.execute(cluster, story, ticket, step)?,
                 Question::Props(owner) if let Some(status) = cluster.status(node) => {
                     let props = status
                         .cluster()

@@ -27,13 +27,16 @@
 //!     });
 //! # let directory = tempfile::tempdir().unwrap();
 //! # let app = app.failures(directory.path());
-//! // `fuzz` would panic with the story.
-//! let failure = app.try_fuzz("two-sites", 0..10).unwrap_err();
+//! // `run` would panic with the story.
+//! let failure = app.try_run().unwrap_err();
 //! assert_eq!(failure.visits, 2, "{failure}");
 //! ```
 
 mod campaign;
+mod clocks;
 mod gateway;
+mod hostile;
+mod met;
 #[doc(hidden)]
 pub mod process;
 mod program;

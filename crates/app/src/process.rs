@@ -16,7 +16,10 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 use crate::campaign::{Failure, Settings, Summary, fuzz};
-use crate::program::{Action, Definition, Ending, Event, Mistake, Program, Reply, Request, Subject, Task};
+use crate::met::Met;
+use crate::program::{
+    Action, Definition, Ending, Event, Mistake, Program, Reply, Request, Start, Subject, Task,
+};
 
 /// The client reads none of these headers, and each of them would cost it time.
 const UNREAD: [&str; 4] = ["etag", "last-modified", "link", "vary"];
@@ -37,12 +40,10 @@ struct Greeting {
 #[serde(tag = "kind", rename_all = "snake_case")]
 enum Line<'a> {
     Start {
-        seed: u64,
-        /// The wall clock shows this time when `now_ns` is 0.
+        /// The true wall clock shows this time when `now_ns` is 0.
         epoch_ns: u64,
-        nodes: &'a [Vec<u32>],
-        /// The `Send` with this ticket should have a `place`.
-        locate: Option<Ticket>,
+        #[serde(flatten)]
+        start: &'a Start,
     },
     Begin {
         now_ns: u64,
@@ -89,6 +90,7 @@ enum Step {
     Sleep(Ticket, u64),
     Abandon(Ticket),
     Note(usize, String),
+    Met(usize, Met),
     Fail(IgnoredAny, Mistake),
     End(usize, Ending),
 }
@@ -188,19 +190,19 @@ impl Subject for Process {
         &self.definition
     }
 
-    fn start(&self, seed: u64, nodes: &[Vec<u32>], locate: Option<Ticket>) -> Box<dyn Program + '_> {
-        self.exchange(&Line::Start { seed, epoch_ns: EPOCH_NS, nodes, locate });
+    fn start(&self, start: &Start) -> Box<dyn Program + '_> {
+        self.exchange(&Line::Start { epoch_ns: EPOCH_NS, start });
         Box::new(self)
     }
 
     fn advice_on_determinism(&self) -> &'static str {
         "Python's own clocks and random numbers are simulated, so the likely cause is a native library with its own. Pass it a seed, an id \
-         or the time from Python, such as `random.getrandbits(32)`. The application may also keep state from one run to the next, or \
-         depend on the addresses of objects."
+         or the time from Python, such as `random.getrandbits(32)`. The application may also keep state that each run changes, such as a \
+         counter in a module, or depend on the addresses of objects."
     }
 
     fn workers(&self) -> Vec<&dyn Subject> {
-        self.workers.iter().for_each(|mut worker| worker.finish());
+        self.workers.iter().for_each(|mut worker| _ = worker.finish());
         self.workers.iter().filter(|worker| !worker.has_quit()).map(|worker| worker as _).collect()
     }
 
@@ -227,10 +229,11 @@ impl Program for &Process {
         self.exchange(&Line::Other { now_ns, ticket, outcome })
     }
 
-    fn finish(&mut self) {
-        if self.finishes {
-            self.exchange(&Line::Finish);
-        }
+    fn finish(&mut self) -> Option<Mistake> {
+        let actions = if self.finishes { self.exchange(&Line::Finish) } else { Vec::new() };
+        actions
+            .into_iter()
+            .find_map(|action| if let Action::Fail(mistake) = action { Some(mistake) } else { None })
     }
 }
 
@@ -254,6 +257,7 @@ fn action(step: Step) -> Action {
         }
         Step::Sleep(ticket, ns) => Action::Sleep(ticket, ns),
         Step::Note(client, text) => Action::Note { client, text },
+        Step::Met(client, met) => Action::Met { client, met },
         Step::Abandon(ticket) => Action::Abandon(ticket),
         Step::Fail(_, mistake) => Action::Fail(mistake),
         Step::End(client, ending) => Action::End { client, ending },

@@ -5,6 +5,9 @@ use cartwheel_sim::internal::application::Ticket;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use crate::clocks::Clock;
+use crate::met::Met;
+
 /// These two tasks run once, as visits of the first client: before all others, and after the cluster has converged.
 pub const SETUP: &str = "setup";
 pub const CHECK: &str = "check";
@@ -18,14 +21,30 @@ pub struct Definition {
     pub allows_invalid_requests: bool,
     /// The name and the properties of each type, as Riak's JSON has them.
     pub bucket_types: Vec<(String, Map<String, Value>)>,
+    /// The reason why a mistake may not be the fault of the application, such as an interpreter that was not tested.
+    #[serde(default)]
+    pub caveat: Option<String>,
+}
+
+/// What an application needs to know at the start of a run.
+#[derive(Debug, Serialize)]
+pub struct Start {
+    pub seed: u64,
+    /// The nodes that each client knows.
+    pub nodes: Vec<Vec<u32>>,
+    /// The wall clock of each client. The setup and the check have the true time.
+    pub clocks: Vec<Clock>,
+    /// When the program sends this request, it names its [place](Action::Place). That is too slow for all requests.
+    pub locate: Option<Ticket>,
+    /// If this is `false`, no visit crashes, even if the test asks for crashes.
+    pub allows_crashes: bool,
 }
 
 pub trait Subject: Sync {
     fn definition(&self) -> &Definition;
 
-    /// Creates the application for one run. `nodes` has the nodes that each client knows. When the program sends the request `locate`,
-    /// it names its [place](Action::Place). That is too slow for all requests.
-    fn start(&self, seed: u64, nodes: &[Vec<u32>], locate: Option<Ticket>) -> Box<dyn Program + '_>;
+    /// Creates the application for one run.
+    fn start(&self, start: &Start) -> Box<dyn Program + '_>;
 
     /// Says why two runs can differ in this language, and what to do.
     fn advice_on_determinism(&self) -> &'static str;
@@ -45,8 +64,8 @@ pub trait Program {
     /// Lets the application run until all its visits wait.
     fn step(&mut self, now_ns: u64, event: Event) -> Vec<Action>;
 
-    /// No step follows.
-    fn finish(&mut self) {}
+    /// Tears the application down, and returns its mistake in doing so. No step follows.
+    fn finish(&mut self) -> Option<Mistake>;
 }
 
 #[derive(Debug)]
@@ -79,6 +98,11 @@ pub enum Action {
     Note {
         client: usize,
         text: String,
+    },
+    /// A client has given a request up.
+    Met {
+        client: usize,
+        met: Met,
     },
     /// The application has sent the request to locate from this file and line.
     Place(String),

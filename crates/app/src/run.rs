@@ -11,8 +11,12 @@ use cartwheel_sim::internal::application::{self, AppInput, Application, Cluster,
 use cartwheel_sim::internal::{Observers, Scenario};
 use cartwheel_sim::trace::Recording;
 
-use crate::gateway::{Gateway, InvalidRequest, Traffic};
-use crate::program::{Action, CHECK, Definition, Ending, Event, Mistake, Program, SETUP, Subject, Task};
+use crate::clocks::Clock;
+use crate::gateway::{Gateway, InvalidRequest, Replacement, Traffic};
+use crate::met::Met;
+use crate::program::{
+    Action, CHECK, Definition, Ending, Event, Mistake, Program, SETUP, Start, Subject, Task,
+};
 use crate::story::{Story, one_line};
 
 /// No program gets as far as these tickets.
@@ -35,6 +39,8 @@ pub struct Outcome {
     pub mistake: Option<(String, Mistake)>,
     /// If that mistake is an invalid request, this has the name of the visit, and the request.
     pub invalid: Option<(String, Ticket)>,
+    /// The time at which the setup was done.
+    pub setup_ns: Option<u64>,
     pub tallies: BTreeMap<String, Tally>,
     pub story: Story,
 }
@@ -48,6 +54,17 @@ pub struct Tally {
     pub crashes: u64,
     pub traffic: Traffic,
     pub first_error: Option<String>,
+    /// The requests that their clients have given up, whether or not the visits caught the errors.
+    pub met: BTreeMap<Met, u64>,
+}
+
+/// Makes a run differ from the one that its scenario and seed give, to see what a failure depends on.
+#[derive(Clone, Debug, Default)]
+pub enum Variation {
+    #[default]
+    None,
+    NoCrashes,
+    Request(Replacement),
 }
 
 struct Run<'a> {
@@ -56,7 +73,7 @@ struct Run<'a> {
     gateway: Gateway<'a>,
     story: Story,
     founders: u32,
-    clients: usize,
+    clocks: Vec<Clock>,
     types: &'a [(String, Props)],
     /// The time since which the visits wait for the nodes to agree, and whether the setup is still to come.
     waiting: Option<(u64, bool)>,
@@ -65,6 +82,7 @@ struct Run<'a> {
     /// The requests of each client count for the visit that it has begun last.
     latest_tasks: BTreeMap<usize, Task>,
     last_end_ns: u64,
+    setup_ns: Option<u64>,
     /// While the tasks in the background stand still, their inputs wait here for the check.
     held: Option<Vec<AppInput>>,
     /// The last request of the setup or the check, if it was invalid.
@@ -81,22 +99,32 @@ pub fn run(
     types: &[(String, Props)],
     scenario: &Scenario,
     seed: u64,
-    story: Story,
+    (story, variation): (Story, Variation),
     on_recording: Option<&mut dyn FnMut(Recording)>,
 ) -> Outcome {
     let definition = subject.definition();
+    let clients = scenario.workload.clients as usize;
+    let start = Start {
+        seed,
+        nodes: known_nodes(scenario),
+        clocks: (0..clients).map(|client| Clock::draw(scenario, seed, client)).collect(),
+        locate: story.locate,
+        allows_crashes: !matches!(variation, Variation::NoCrashes),
+    };
+    let replacement = if let Variation::Request(replacement) = variation { Some(replacement) } else { None };
     let mut run = Run {
         definition,
-        program: subject.start(seed, &known_nodes(scenario), story.locate),
-        gateway: Gateway::new(definition, scenario.cluster.n),
+        program: subject.start(&start),
+        gateway: Gateway::new(definition, scenario.cluster.n, replacement),
         story,
         founders: scenario.cluster.nodes,
-        clients: scenario.workload.clients as usize,
+        clocks: start.clocks,
         types,
         waiting: Some((0, definition.has_setup)),
         tasks: BTreeMap::new(),
         latest_tasks: BTreeMap::new(),
         last_end_ns: 0,
+        setup_ns: None,
         held: None,
         may_be_caught: None,
         is_watching: false,
@@ -107,10 +135,12 @@ pub fn run(
     let mut observers = Observers::default();
     observers.on_recording = on_recording.map(|it| it as _);
     let (report, spelled_out) = application::run(scenario, seed, &mut run, observers);
-    run.program.finish();
-    (0..run.clients).for_each(|client| run.count_traffic(client));
-    let Run { mistake, invalid, tallies, story, .. } = run;
-    Outcome { report, spelled_out, mistake, invalid, tallies, story }
+    if let Some(Mistake { place, message }) = run.program.finish() {
+        run.fail("teardown".into(), &place, message);
+    }
+    (0..clients).for_each(|client| run.count_traffic(client));
+    let Run { mistake, invalid, setup_ns, tallies, story, .. } = run;
+    Outcome { report, spelled_out, mistake, invalid, setup_ns, tallies, story }
 }
 
 /// A client knows the founders of its zone, or else all. Each client begins with another one.
@@ -206,7 +236,7 @@ impl Run<'_> {
         }
         self.waiting = None;
         if !needs_setup {
-            (0..self.clients).for_each(|client| cluster.resume(client));
+            (0..self.clocks.len()).for_each(|client| cluster.resume(client));
         }
         needs_setup
     }
@@ -220,7 +250,8 @@ impl Run<'_> {
     }
 
     fn begin(&mut self, cluster: &mut Cluster<'_, '_>, task: Task) {
-        self.story.begin_task(&task);
+        let error_ns = if task.id == 0 { 0 } else { self.clocks[task.client].error_ns(cluster.now_ns()) };
+        self.story.begin_task(cluster.now_ns(), &task, error_ns);
         self.count_traffic(task.client);
         self.latest_tasks.insert(task.client, task.clone());
         self.tasks.insert(task.client, (task.clone(), cluster.now_ns()));
@@ -304,6 +335,11 @@ impl Run<'_> {
                 Action::Note { client, text } => {
                     self.story.note(cluster.now_ns(), client, || format!("notes: {text}"));
                 }
+                Action::Met { client, met } => {
+                    if let Some(task) = self.latest_tasks.get(&client) {
+                        *self.tallies.entry(task.name.clone()).or_default().met.entry(met).or_default() += 1;
+                    }
+                }
                 Action::Place(place) => self.story.place = Some(place),
                 Action::Fail(Mistake { place, message }) => {
                     self.story.note_failed_task(cluster.now_ns());
@@ -315,7 +351,11 @@ impl Run<'_> {
     }
 
     fn end(&mut self, cluster: &mut Cluster<'_, '_>, client: usize, ending: Ending) {
-        let Some((task, _)) = self.tasks.remove(&client) else { return };
+        let Some((task, began_ns)) = self.tasks.remove(&client) else { return };
+        let clock = &self.clocks[client];
+        for at_ns in clock.jumps(began_ns, cluster.now_ns()).filter(|_| task.id > 0) {
+            self.story.note_clock(at_ns, client, "jumps to", clock.error_ns(at_ns));
+        }
         self.last_end_ns = cluster.now_ns();
         if let (Some(request), Ending::Error(_)) = (self.may_be_caught.take(), &ending) {
             self.fail_by(cluster, request);
@@ -325,7 +365,7 @@ impl Run<'_> {
         match ending {
             Ending::Done => tally.done += 1,
             Ending::Crashed => {
-                self.story.note(cluster.now_ns(), client, || "CRASHES before its next request".into());
+                self.story.note_crash(cluster.now_ns(), client);
                 tally.crashes += 1;
             }
             Ending::Error(error) => {
@@ -348,6 +388,7 @@ impl Run<'_> {
         match &*task.name {
             // The setup may have changed properties. If a fault has ended it, the visits would lack what it prepares.
             SETUP if is_done => {
+                self.setup_ns = Some(cluster.now_ns());
                 self.waiting = Some((cluster.now_ns(), false));
                 cluster.wake(PREPARATION, 0);
             }

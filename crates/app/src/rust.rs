@@ -1,31 +1,32 @@
-//! Defines an application in Rust: its visits, and what each of them gets.
+//! Defines an application in Rust: its visits, and how it is tested.
 
 mod crashes;
 mod executor;
 mod panics;
 mod place;
+mod visit;
 mod world;
 
-use std::cell::RefCell;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel_client::simulation::props_as_json;
+use cartwheel_client::simulation::{self, props_as_json};
 use cartwheel_client::{Builder, Client, Error, Props};
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::internal::application::Ticket;
-use cartwheel_sim::streams::Draws;
 use futures_util::future::LocalBoxFuture;
-use tokio::time::Instant;
 
-use self::executor::{Executor, tick};
-use self::world::Outbox;
-use crate::campaign::{Failure, Settings, Summary, fuzz};
-use crate::program::{Action, CHECK, Definition, Program, SETUP, Subject};
+use self::executor::Executor;
+pub use self::visit::Visit;
+use crate::campaign::{Failure, Owner, Settings, Summary, fuzz};
+use crate::hostile;
+use crate::program::{CHECK, Definition, Program, SETUP, Start, Subject};
 
+const DEFAULT_SEEDS: Range<u64> = 0..100;
+
+type Teardown<S> = Box<dyn Fn(&S) + Sync>;
 type Function<S> = Box<dyn Fn(Rc<Visit>, Rc<S>) -> LocalBoxFuture<'static, Result<(), Error>> + Sync>;
 
 /// The visits of an application, and what must hold after them. `S` is what the test remembers during a run.
@@ -64,16 +65,10 @@ pub struct App<S> {
     shrink: Duration,
     crashes: f64,
     flaw: Option<Flaw>,
-}
-
-/// One visit of one client.
-pub struct Visit {
-    client: Client,
-    number: usize,
-    id: u64,
-    random: RefCell<Draws>,
-    run_began: Instant,
-    outbox: Outbox,
+    teardowns: Vec<Teardown<S>>,
+    budget: Option<Duration>,
+    shard: Option<(u64, u64)>,
+    has_fresh_seeds: bool,
 }
 
 impl<S: 'static> App<S> {
@@ -89,6 +84,10 @@ impl<S: 'static> App<S> {
             shrink: Duration::from_mins(1),
             crashes: 0.0,
             flaw: None,
+            teardowns: Vec::new(),
+            budget: None,
+            shard: None,
+            has_fresh_seeds: false,
         }
     }
 
@@ -119,6 +118,12 @@ impl<S: 'static> App<S> {
     ) -> Self {
         self.definition.has_check = true;
         self.with(CHECK, check)
+    }
+
+    /// Runs after each run, also one that has failed, to release what its state holds. It cannot use a client.
+    pub fn teardown(mut self, teardown: impl Fn(&S) + Sync + 'static) -> Self {
+        self.teardowns.push(Box::new(teardown));
+        self
     }
 
     fn with(
@@ -189,6 +194,48 @@ impl<S: 'static> App<S> {
         Self { shrink, ..self }
     }
 
+    /// Begins no further seed after this time. `CARTWHEEL_SECONDS` overrides it. Shrinking has [its own time](Self::shrink_for).
+    pub fn budget(self, budget: Duration) -> Self {
+        Self { budget: Some(budget), ..self }
+    }
+
+    /// Runs only one in `shards` of the seeds. `CARTWHEEL_SHARD`, such as `2/4`, overrides it.
+    ///
+    /// # Panics
+    ///
+    /// It panics unless `shard` is from 1 to `shards`.
+    #[track_caller]
+    pub fn shard(self, shard: u64, shards: u64) -> Self {
+        assert!((1..=shards).contains(&shard), "shard {shard} of {shards}; allowed: 1 to {shards}");
+        Self { shard: Some((shard, shards)), ..self }
+    }
+
+    /// Moves the seeds to a random start, so that each campaign tries new ones. `CARTWHEEL_SEEDS=fresh` does the same.
+    pub fn fresh_seeds(self) -> Self {
+        Self { has_fresh_seeds: true, ..self }
+    }
+
+    /// Runs the application with 100 seeds, or with as many as its [budget](Self::budget) allows. Each seed draws a short scenario with
+    /// long outages, stale reads and wrong clocks. [`fuzz`](Self::fuzz) knows these scenarios as `"hostile"`.
+    ///
+    /// # Panics
+    ///
+    /// It panics with the shrunk story if a seed fails.
+    #[track_caller]
+    pub fn run(&self) -> Summary {
+        expect_summary(self.try_run())
+    }
+
+    /// Runs the application like [`run`](Self::run).
+    ///
+    /// # Errors
+    ///
+    /// It fails like [`try_fuzz`](Self::try_fuzz).
+    #[track_caller]
+    pub fn try_run(&self) -> Result<Summary, Box<Failure>> {
+        self.campaign(Path::new(hostile::NAME), None)
+    }
+
     /// Runs the application with each of `seeds`, on the cluster and with the faults of `scenario`: a file, or a built-in name.
     ///
     /// # Panics
@@ -196,10 +243,7 @@ impl<S: 'static> App<S> {
     /// It panics with the shrunk story if a seed fails.
     #[track_caller]
     pub fn fuzz(&self, scenario: impl AsRef<Path>, seeds: Range<u64>) -> Summary {
-        match self.try_fuzz(scenario, seeds) {
-            Ok(summary) => summary,
-            Err(failure) => panic!("{failure}\n"),
-        }
+        expect_summary(self.try_fuzz(scenario, seeds))
     }
 
     /// Runs the application like [`fuzz`](Self::fuzz).
@@ -207,19 +251,42 @@ impl<S: 'static> App<S> {
     /// # Errors
     ///
     /// It fails if a seed does, if the application is not deterministic, if a visit never succeeds, or if no request reaches the cluster.
+    #[track_caller]
     pub fn try_fuzz(&self, scenario: impl AsRef<Path>, seeds: Range<u64>) -> Result<Summary, Box<Failure>> {
+        self.campaign(scenario.as_ref(), Some(seeds))
+    }
+
+    #[track_caller]
+    fn campaign(&self, scenario: &Path, seeds: Option<Range<u64>>) -> Result<Summary, Box<Failure>> {
         // Rust's tests run on threads with their names.
         let test = std::thread::current().name().filter(|name| *name != "main").map(str::to_owned);
         let package = std::env::var("CARGO_PKG_NAME").into_iter().flat_map(|name| ["-p".into(), name]);
         let command = match &test {
             Some(test) => {
-                ["cargo".into(), "test".into()].into_iter().chain(package).chain([test.clone()]).collect()
+                let filter = [test.clone(), "--".into(), "--exact".into()];
+                ["cargo".into(), "test".into()].into_iter().chain(package).chain(filter).collect()
             }
             None => std::env::args().collect(),
         };
+        let file = std::panic::Location::caller().file();
+        let owner = Owner {
+            test: test.as_ref().map(|test| format!("{file}::{test}")).unwrap_or_default(),
+            application: self.definition.visits.join(", "),
+            options: format!(
+                "{:?} {} {:?}",
+                cartwheel_scenarios::read(scenario).ok(),
+                self.crashes,
+                self.flaw
+            ),
+        };
         let settings = Settings {
-            scenario: scenario.as_ref().into(),
-            seeds,
+            scenario: scenario.into(),
+            has_default_seeds: seeds.is_none(),
+            seeds: seeds.unwrap_or(DEFAULT_SEEDS),
+            has_fresh_seeds: self.has_fresh_seeds,
+            seconds: self.budget.map(|budget| budget.as_secs_f64()),
+            shard: self.shard,
+            owner,
             threads: self.threads,
             failures: self.failures.clone(),
             shrink_seconds: self.shrink.as_secs_f64(),
@@ -228,9 +295,27 @@ impl<S: 'static> App<S> {
             flaw: self.flaw,
         };
         panics::install_hook();
+        let guard = simulation::Campaign::begin();
         // The caller may be within a runtime of tokio, and each run needs its own.
-        let result = std::thread::scope(|scope| scope.spawn(|| fuzz(self, &settings)).join());
-        result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        let result = std::thread::scope(|scope| {
+            let thread = std::thread::Builder::new().name(simulation::RUN_THREAD.into());
+            thread.spawn_scoped(scope, || fuzz(self, &settings)).expect("a thread can be started").join()
+        });
+        let mut summary = result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+        summary.refused = guard.refusals();
+        Ok(summary)
+    }
+}
+
+#[track_caller]
+#[expect(clippy::print_stderr, reason = "the test harness captures it, and shows it with `--show-output`")]
+fn expect_summary(result: Result<Summary, Box<Failure>>) -> Summary {
+    match result {
+        Ok(summary) => {
+            eprintln!("{summary}");
+            summary
+        }
+        Err(failure) => panic!("{failure}\n"),
     }
 }
 
@@ -239,46 +324,12 @@ impl<S: 'static> Subject for App<S> {
         &self.definition
     }
 
-    fn start(&self, seed: u64, nodes: &[Vec<u32>], locate: Option<Ticket>) -> Box<dyn Program + '_> {
-        Box::new(Executor::new(self, seed, nodes, locate))
+    fn start(&self, start: &Start) -> Box<dyn Program + '_> {
+        Box::new(Executor::new(self, start))
     }
 
     fn advice_on_determinism(&self) -> &'static str {
         "It may read the wall clock, draw random numbers of its own, follow the order of a hash table, or keep state from one run to \
-         the next. Take times from the visit's `now`, and random numbers from its `random`."
-    }
-}
-
-impl Visit {
-    /// Returns the client that makes this visit. It stays the same from one of its visits to the next.
-    pub fn client(&self) -> &Client {
-        &self.client
-    }
-
-    /// No other visit of the run has this number, so it can name an item or an order. It is 0 in the setup and in the check.
-    pub fn id(&self) -> u64 {
-        self.id
-    }
-
-    /// Draws a number below `bound`, or 0 if that is 0. The numbers of a visit stay the same when other visits are left out.
-    pub fn random(&self, bound: u64) -> u64 {
-        self.random.borrow_mut().below(bound)
-    }
-
-    /// Returns the simulated time since the start of the run.
-    pub fn now(&self) -> Duration {
-        self.run_began.elapsed()
-    }
-
-    /// Lets simulated time pass. The timers of `tokio::time` do so too, but can be late by a hundredth.
-    pub async fn sleep(&self, duration: Duration) {
-        let [now_ns, ns] = [self.now(), duration].map(|it| u64::try_from(it.as_nanos()).unwrap_or(u64::MAX));
-        self.outbox.push(tick(now_ns, now_ns.saturating_add(ns)));
-        tokio::time::sleep(duration).await;
-    }
-
-    /// Adds a line to the story.
-    pub fn note(&self, text: impl Into<String>) {
-        self.outbox.push(Action::Note { client: self.number, text: text.into() });
+         the next. Take times from the visit's `wall_clock`, and random numbers from its `random`."
     }
 }

@@ -11,15 +11,17 @@ use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{Answer, ClientOp, Key, Quorum};
 use cartwheel_riak::content::Content;
 use cartwheel_sim::internal::application::{AttemptFailure, Ticket, operation_in_words};
-use cartwheel_sim::internal::cause::Cause;
 use cartwheel_sim::internal::{Scenario, fault_in_words};
 use cartwheel_sim::trace::data_type_in_words;
 
-use self::accesses::{Access, Found};
-use crate::program::Task;
+pub use self::accesses::Access;
+use crate::clocks::error_in_words;
+use crate::program::{SETUP, Task};
 
 /// A longer story loses its middle.
 const LINES_MAX: usize = 60;
+const SETUP_LINES_MAX: usize = 8;
+const SIBLINGS_MAX: usize = 6;
 const VALUE_LETTERS_MAX: usize = 100;
 
 /// Most runs need no story, and then all methods do nothing.
@@ -36,7 +38,12 @@ pub struct Story {
     open: BTreeMap<Ticket, (usize, bool)>,
     /// The present visit of each client.
     labels: BTreeMap<usize, String>,
-    accesses: Vec<Access>,
+    /// Each attempt of a get or a put.
+    pub accesses: Vec<Access>,
+    /// The visits that have crashed, with the times.
+    pub crashes: Vec<(String, u64)>,
+    /// Sentences about the wrong clocks of visits.
+    pub clocks: Vec<String>,
     /// The place of each running request among the accesses.
     open_accesses: BTreeMap<Ticket, usize>,
 }
@@ -65,10 +72,27 @@ impl Story {
         }
     }
 
-    pub fn begin_task(&mut self, task: &Task) {
+    /// The wall clock of the task is ahead by `error_ns`.
+    pub fn begin_task(&mut self, at_ns: u64, task: &Task, error_ns: i64) {
         if self.is_told {
             self.labels.insert(task.client, task.label());
         }
+        if error_ns != 0 {
+            self.note_clock(at_ns, task.client, "is", error_ns);
+        }
+    }
+
+    pub fn note_clock(&mut self, at_ns: u64, client: usize, verb: &str, error_ns: i64) {
+        if let Some(who) = self.labels.get(&client) {
+            let error = error_in_words(error_ns);
+            self.clocks.push(format!("the clock of {who} {verb} {error}"));
+            self.note(at_ns, client, || format!("its clock {verb} {error}"));
+        }
+    }
+
+    pub fn note_crash(&mut self, at_ns: u64, client: usize) {
+        self.crashes.extend(self.labels.get(&client).map(|who| (who.clone(), at_ns)));
+        self.note(at_ns, client, || "CRASHES before its next request".into());
     }
 
     pub fn note(&mut self, at_ns: u64, client: usize, text: impl FnOnce() -> String) {
@@ -98,19 +122,17 @@ impl Story {
             }
             ClientOp::Update { op, .. } => format!("changes {key} by {}", operation_in_words(op, None)),
         };
-        let (change, context) = match op {
-            ClientOp::Get(_) | ClientOp::Merge { .. } => (None, None),
-            ClientOp::Put { value, context, .. } => {
-                (Some(format!("wrote {}", value_in_words(value))), Some(context.clone()))
-            }
-            ClientOp::Update { op, .. } => {
-                (Some(format!("changed it by {}", operation_in_words(op, None))), None)
-            }
-        };
-        let (who, change) =
-            (self.labels.get(&place.1).cloned().unwrap_or_default(), change.map(|it| one_line(&it)));
+        let who = self.labels.get(&place.1).cloned().unwrap_or_default();
         self.open_accesses.insert(place.0, self.accesses.len());
-        self.accesses.push(Access { who, at_ns, key: key.clone(), change, context, result: None });
+        self.accesses.push(Access {
+            who,
+            at_ns,
+            ended_ns: u64::MAX,
+            request: id,
+            key: key.clone(),
+            op: op.clone(),
+            result: None,
+        });
         self.begin_request(at_ns, place, &(text + &options_in_words(op)), (Some(id), Some(op.clone())));
     }
 
@@ -139,9 +161,17 @@ impl Story {
         self.lines.last_mut().expect("the note is there").request = Some(request);
     }
 
-    pub fn end_execution(&mut self, ticket: Ticket, result: &Result<Answer, AttemptFailure>) {
-        if let (Some(index), Ok(answer)) = (self.open_accesses.remove(&ticket), result) {
-            self.accesses[index].result = Some(Found::new(answer, one_line(&answer_in_words(answer))));
+    pub fn abandon(&mut self, at_ns: u64, ticket: Ticket) {
+        if let Some(index) = self.open_accesses.remove(&ticket) {
+            self.accesses[index].ended_ns = at_ns;
+        }
+        self.end_request(ticket, || "no response in time".into());
+    }
+
+    pub fn end_execution(&mut self, at_ns: u64, ticket: Ticket, result: &Result<Answer, AttemptFailure>) {
+        if let Some(index) = self.open_accesses.remove(&ticket) {
+            self.accesses[index].ended_ns = at_ns;
+            self.accesses[index].result = Some(result.clone());
         }
         let is_read = self.open.get(&ticket).is_some_and(|(_, is_read)| *is_read);
         self.end_request(ticket, || match result {
@@ -163,7 +193,7 @@ impl Story {
         });
     }
 
-    pub fn end_request(&mut self, ticket: Ticket, result: impl FnOnce() -> String) {
+    fn end_request(&mut self, ticket: Ticket, result: impl FnOnce() -> String) {
         if let Some((line, _)) = self.open.remove(&ticket) {
             self.lines[line].text += &format!(": {}", one_line(&result()));
         }
@@ -177,7 +207,14 @@ impl Story {
             text: fault_in_words(fault),
             request: None,
         });
-        let mut lines: Vec<Line> = faults.chain(self.lines.iter().cloned()).collect();
+        let mut own = self.lines.clone();
+        let of_setup = own.iter().take_while(|line| line.who == SETUP).count();
+        // The end of a setup that has failed must stay.
+        if of_setup > SETUP_LINES_MAX + 1 && of_setup < own.len() {
+            own[SETUP_LINES_MAX].text = format!("({} more lines)", of_setup - SETUP_LINES_MAX);
+            own.drain(SETUP_LINES_MAX + 1..of_setup);
+        }
+        let mut lines: Vec<Line> = faults.chain(own).collect();
         lines.sort_by_key(|line| line.at_ns);
         let width = lines.iter().map(|line| line.who.chars().count()).max().unwrap_or(0);
         let mut lines: Vec<String> = lines.iter().map(|line| line.text(width)).collect();
@@ -186,11 +223,6 @@ impl Story {
             lines.splice(LINES_MAX / 2..LINES_MAX / 2 + left_out, [format!("  ({left_out} more lines)")]);
         }
         lines.join("\n")
-    }
-
-    /// Adds the reads and writes that have led to the mistake of the visit `who`.
-    pub fn explain(&self, who: &str, cause: &mut Cause) {
-        accesses::explain(&self.accesses, who, cause);
     }
 
     /// Describes the first request in which two runs differ, and returns its ticket in `other`.
@@ -238,11 +270,20 @@ fn options_in_words(op: &ClientOp) -> String {
     let mut options: Vec<String> = names.into_iter().zip(quorums).filter_map(quorum).collect();
     options.extend(n.map(|n| format!("n_val={n}")));
     options.extend((!is_sloppy).then(|| "sloppy_quorum=false".into()));
+    if let ClientOp::Put { options: write, .. } | ClientOp::Update { options: write, .. } = op {
+        options.extend(write.ttl.map(|ttl| format!("ttl={ttl}")));
+    }
     options.extend(is_conditional.then(|| "on a condition".into()));
     if options.is_empty() { String::new() } else { format!(" ({})", options.join(", ")) }
 }
 
-fn answer_in_words(answer: &Answer) -> String {
+/// Returns the number of values that a client gets to see.
+pub fn shown_values(answer: &Answer) -> usize {
+    let shown = answer.clone().shown_to_client(RequestId(0));
+    shown.siblings.versions().iter().filter(|version| version.value != Value::Tombstone).count()
+}
+
+pub fn answer_in_words(answer: &Answer) -> String {
     if let Some(value) = MergedValue::of_any(&answer.siblings) {
         return data_type_in_words(&value);
     }
@@ -252,11 +293,12 @@ fn answer_in_words(answer: &Answer) -> String {
     match values.len() {
         _ if !shown.siblings.is_found() => "not found".into(),
         1 => values.concat(),
-        count => format!("{count} siblings, {}", values.join(" and ")),
+        count @ ..=SIBLINGS_MAX => format!("{count} siblings, {}", values.join(" and ")),
+        count => format!("{count} siblings, such as {}", values[..SIBLINGS_MAX].join(" and ")),
     }
 }
 
-fn value_in_words(value: &Value) -> String {
+pub fn value_in_words(value: &Value) -> String {
     match value {
         Value::Data(data) => {
             bytes_in_words(&Content::from_data(data).map_or_else(|_| data.clone(), |content| content.value))

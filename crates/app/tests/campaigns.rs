@@ -1,5 +1,9 @@
 //! Tests what a campaign tells about applications that misbehave, and that the whole client works in a simulation.
 
+#[path = "campaigns/escapes.rs"]
+mod escapes;
+#[path = "campaigns/hooks.rs"]
+mod hooks;
 #[path = "campaigns/judges.rs"]
 mod judges;
 #[path = "campaigns/mistakes.rs"]

@@ -20,6 +20,7 @@ pub(crate) struct Limits {
     pub timeout: Duration,
     pub attempts: u32,
     pub backoff: Duration,
+    pub allows_real_nodes: bool,
 }
 
 /// Creates a [`Client`]. The defaults of all settings suit most programs.
@@ -43,6 +44,7 @@ impl Default for Builder {
                 timeout: Duration::from_secs(30),
                 attempts: 4,
                 backoff: Duration::from_millis(50),
+                allows_real_nodes: false,
             },
             tls: None,
             user: None,
@@ -52,6 +54,13 @@ impl Default for Builder {
 }
 
 impl Builder {
+    /// Lets the client reach its real nodes from a thread or a subprocess while `cartwheel-app` simulates an application. By default,
+    /// such a request fails with [`Error::Setup`]. In a visit, the client is still simulated.
+    pub fn allow_real_nodes(mut self) -> Self {
+        self.limits.allows_real_nodes = true;
+        self
+    }
+
     /// Sets the maximum number of connections to each node. Further requests wait for a free connection. The default is 64.
     pub fn connections_max(mut self, connections: usize) -> Self {
         self.limits.connections_max = connections;

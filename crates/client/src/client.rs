@@ -143,8 +143,13 @@ impl Client {
         call: &Call,
         read: impl Fn(Frame) -> Result<T, String>,
     ) -> Result<(T, Lease), Error> {
+        if !crate::simulation::is_running() && !self.inner.limits.allows_real_nodes {
+            crate::escapes::check()?;
+        }
         let stand_in = crate::simulation::stand_in(&self.inner);
-        stand_in.as_ref().unwrap_or(&self.inner).call(call, self.deadline(call.timeout), read).await
+        let result =
+            stand_in.as_ref().unwrap_or(&self.inner).call(call, self.deadline(call.timeout), read).await;
+        result.inspect_err(crate::simulation::note_error)
     }
 
     /// The response must be a single frame.

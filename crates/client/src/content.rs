@@ -103,7 +103,10 @@ impl Content {
         Some(SystemTime::UNIX_EPOCH + seconds + micros)
     }
 
-    /// Returns the time at which the version expires, or `None` if it never does. A write of this content does not keep it.
+    /// Returns the time at which the version expires, or `None` if it never does.
+    ///
+    /// A put of this content does not keep it. [`Bucket::update`](crate::Bucket::update) does, to the second and by the clock of this machine,
+    /// unless the bucket has a time to live.
     pub fn expires(&self) -> Option<SystemTime> {
         SystemTime::UNIX_EPOCH.checked_add(Duration::from_micros(self.0.expires_at?))
     }

@@ -72,6 +72,7 @@ mod datatype;
 mod deadline;
 mod delete;
 mod error;
+mod escapes;
 mod former_names;
 mod get;
 mod listing;

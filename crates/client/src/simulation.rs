@@ -5,12 +5,15 @@ use std::io;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::{Arc, Weak};
+use std::time::SystemTime;
 
 use cartwheel_riak::props::from_message;
 use serde_json::{Map, Value};
 
 use crate::client::ClientInner;
 pub use crate::connection::Transport;
+use crate::error::Error;
+pub use crate::escapes::{Campaign, RUN_THREAD};
 use crate::node::Node;
 use crate::props::Props;
 
@@ -24,6 +27,14 @@ pub trait World {
     /// Returns the nodes that a client with `address` uses instead of its own. `None`: that address is simulated.
     fn nodes_instead_of(&self, _address: &str) -> Option<&[String]> {
         None
+    }
+
+    /// Called when a client gives a request up.
+    fn on_error(&self, _error: &Error) {}
+
+    /// Returns the time that the nodes have.
+    fn now(&self) -> SystemTime {
+        SystemTime::now()
     }
 }
 
@@ -65,6 +76,14 @@ pub(crate) fn stand_in(client: &Arc<ClientInner>) -> Option<Arc<ClientInner>> {
         all.push((Arc::downgrade(client), Arc::clone(&new)));
         Some(new)
     })
+}
+
+pub(crate) fn note_error(error: &Error) {
+    WORLD.with_borrow(|world| world.as_ref().map(|world| world.on_error(error)));
+}
+
+pub(crate) fn now() -> SystemTime {
+    WORLD.with_borrow(|world| world.as_ref().map_or_else(SystemTime::now, |world| world.now()))
 }
 
 pub(crate) fn connect(address: &str) -> Option<Connecting> {

@@ -1,5 +1,7 @@
 use std::fmt;
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -8,7 +10,8 @@ use crate::bucket::Bucket;
 use crate::content::Content;
 use crate::error::Error;
 use crate::object::Object;
-use crate::put::PutResponse;
+use crate::put::{Put, PutResponse};
+use crate::simulation;
 
 const ATTEMPTS_MAX: u32 = 32;
 
@@ -33,7 +36,7 @@ impl Bucket {
         let bucket = self.within(None);
         let object = bucket.get(key.clone()).for_update().await?;
         let content = change(&values(&object)).into();
-        bucket.put(key, content).context(object.context).return_body(true).await
+        bucket.put_keeping_expiry(key, content).await?.context(object.context).return_body(true).await
     }
 
     /// Updates `key` like [`update`](Self::update), but starts again if another client has changed the key since it was
@@ -57,7 +60,7 @@ impl Bucket {
         for _ in 0..ATTEMPTS_MAX {
             let object = bucket.get(key.clone()).await?;
             let content = change(&values(&object)).into();
-            let put = bucket.put(key.clone(), content).return_body(true);
+            let put = bucket.put_keeping_expiry(key.clone(), content).await?.return_body(true);
             let put = if object.is_found() { put.if_not_modified() } else { put.if_none_match() };
             match put.context(object.context).await {
                 Err(Error::Condition(_)) => {}
@@ -84,6 +87,21 @@ impl Bucket {
         let value = change(object.parse_json()?);
         bucket.put_json(key, &value)?.context(object.context).await?;
         Ok(value)
+    }
+
+    /// A content that was read keeps its expiry, unless the bucket has a time to live, which each write renews.
+    async fn put_keeping_expiry(&self, key: Bytes, content: Content) -> Result<Put, Error> {
+        let expires = content.expires();
+        let put = self.put(key, content);
+        let Some(expires) = expires else { return Ok(put) };
+        if self.props().await?.ttl.is_some_and(|ttl| ttl > 0) {
+            return Ok(put);
+        }
+        // Rounding up would let a value live for ever if it is updated often.
+        let seconds = expires
+            .duration_since(simulation::now())
+            .map_or(0, |left| (left + Duration::from_millis(500)).as_secs());
+        Ok(put.ttl(Duration::from_secs(seconds.max(1))))
     }
 }
 

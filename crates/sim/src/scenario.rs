@@ -40,7 +40,9 @@ pub use application::AppVisit;
 pub use expiry::ExpirySpec;
 pub use faults::TypeStep;
 pub(crate) use first_ring::share;
-pub use further_keys::{FurtherClusterKeys, FurtherDiskKeys, FurtherKeys, FurtherWorkloadKeys};
+pub use further_keys::{
+    FurtherClockKeys, FurtherClusterKeys, FurtherDiskKeys, FurtherKeys, FurtherWorkloadKeys,
+};
 pub use latency::Latency;
 pub use leader::{LeaderReads, Replication};
 pub(crate) use load::{DiskSpeeds, VALUE_BYTES_MAX};

@@ -22,6 +22,7 @@ from ._errors import (
     UnexpectedResponse,
     Unreachable,
 )
+from ._escapes import real_nodes
 from ._fuzz import Failure, Summary, fuzz
 from ._lab import Interrupted, Report, run, sweep
 from ._objects import Content, Object
@@ -59,6 +60,7 @@ __all__ = [
     "Unreachable",
     "Visit",
     "fuzz",
+    "real_nodes",
     "run",
     "sweep",
     "visit",

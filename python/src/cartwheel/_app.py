@@ -2,13 +2,21 @@
 
 import gc
 import inspect
+import platform
 import random
+import sys
+import warnings
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, ClassVar, Protocol, TypeVar
 
 from ._client import AsyncClient, Client
 
 F = TypeVar("F", bound=Callable[..., Any])
+T = TypeVar("T")
+
+OLDEST_PYTHON = (3, 11)
+NEWEST_PYTHON = (3, 15)
+"""The simulation relies on the internals of CPython. `ci/scripts.sh` tests it with these two versions."""
 
 
 class Stage(Protocol):
@@ -19,6 +27,8 @@ class Stage(Protocol):
     def note(self, text: str) -> None: ...
 
     def async_twin(self, client: Client) -> AsyncClient: ...
+
+    def per_client(self, create: Callable[[], T]) -> T: ...
 
 
 class Stream(random.Random):
@@ -64,6 +74,14 @@ class Visit:
         """Lets simulated time pass."""
         self._stage.sleep(seconds)
 
+    def per_client(self, create: Callable[[], T]) -> T:
+        """Returns this client's own result of `create`, a class or a function, which it calls at the first use.
+
+        Keep in it what each process has for itself in production, such as a cache or a lock. A crash loses it, and
+        `setup` and `check` get new ones.
+        """
+        return self._stage.per_client(create)
+
     def note(self, text: object) -> None:
         """Adds a line to the story."""
         self._stage.note(str(text))
@@ -91,6 +109,9 @@ class App:
 
     def check(self, v: Visit) -> Awaitable[None] | None:
         """Runs once after all faults have ended and all copies agree. An `Error` fails the run too."""
+
+    def teardown(self) -> Awaitable[None] | None:
+        """Runs after each run, also one that has failed. The simulation is over by then, so it cannot use a client."""
 
 
 def visit(method: F) -> F:
@@ -123,4 +144,28 @@ def definition_of(app: type[App]) -> dict[str, Any]:
         "has_check": app.check is not App.check,
         "allows_invalid_requests": bool(app.allow_invalid_requests),
         "bucket_types": [[name, dict(props)] for name, props in app.bucket_types.items()],
+        "caveat": untested_python(),
     }
+
+
+def untested_python() -> str | None:
+    if sys.implementation.name == "cpython" and OLDEST_PYTHON <= sys.version_info[:2] <= NEWEST_PYTHON:
+        return None
+    oldest, newest = (".".join(map(str, version)) for version in (OLDEST_PYTHON, NEWEST_PYTHON))
+    return (
+        f"This release of cartwheel has not been tested with {platform.python_implementation()} "
+        f"{'.'.join(map(str, sys.version_info[:2]))}, so a failure may come from the simulation itself. Confirm it with "
+        f"CPython {oldest} to {newest}."
+    )
+
+
+def has_teardown(app: type[App]) -> bool:
+    """A class may use the name for a visit, or for a helper with arguments."""
+    if app.teardown is App.teardown or _is_visit(app.teardown):
+        return False
+    try:
+        inspect.signature(app.teardown).bind(*[None] * inspect.isfunction(inspect.getattr_static(app, "teardown")))
+    except TypeError:
+        warnings.warn(f"{app.__name__}.teardown is not called after each run, because it takes arguments", stacklevel=3)
+        return False
+    return True

@@ -11,10 +11,11 @@ from functools import partial
 from typing import Literal, TypeVar
 
 from . import _errors as errors
+from . import _escapes as escapes
 from ._messages import CONNECT_TIMEOUT, Request, Response
 from ._nodes import Node, Nodes
 from ._responses import Reader, interpret
-from ._world import OUTSIDE_A_VISIT, SIMULATED, AsyncWorld, Simulated, World
+from ._world import SIMULATED, AsyncWorld, Simulated, World
 
 T = TypeVar("T")
 
@@ -55,8 +56,7 @@ class Caller:
             world = simulated.world if self._style == "blocking" else simulated.async_world
             return Call(world, simulated.views[self], self._retries, timeout)
         if self._style:
-            for guard in OUTSIDE_A_VISIT:
-                guard()
+            escapes.check()
             if self._process != os.getpid():
                 # The requests and pings of the parent's threads never end in a child.
                 self._nodes, self._process = Nodes(len(self._nodes.all)), os.getpid()
@@ -111,6 +111,8 @@ class Call:
                     await sleep
         error = error or errors.TimedOut("the timeout of the call has passed before this request was sent")
         error.may_be_done, error.request_id = in_doubt > 0, request.headers.get("X-Cartwheel-Request-Id")
+        if simulated := SIMULATED.get():
+            simulated.on_error(error)
         raise error
 
     def _patience(self, attempt: int, silences: int) -> tuple[float, float]:

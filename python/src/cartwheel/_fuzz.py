@@ -1,14 +1,20 @@
 """Runs an application with many seeds."""
 
+import math
 import os
 import sys
 from contextlib import ExitStack
-from dataclasses import dataclass
-from typing import Any
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
-from ._app import App, definition_of
+from ._app import App, definition_of, has_teardown, untested_python
 from ._command import Scenario, scenario_file, seed_range, started
 
+if TYPE_CHECKING:
+    from ._simulation.session import Session
+
+_DEFAULT_SEEDS = 100
 _HASH_NOTE = """
 Python orders sets of strings differently in each process. If the requests depend on that, set PYTHONHASHSEED=0."""
 
@@ -38,6 +44,12 @@ class Summary:
     trace_digest: str
     """The digest of the run with the first seed."""
     text: str
+    met: dict[str, dict[str, int]] = field(default_factory=dict)
+    """How often the visits of each name have met each thing, also if they caught the error.
+
+    The errors are `timed_out`, `quorum_unmet`, `unreachable`, `broken`, `overloaded` and `condition_failed`. The other
+    keys are `unknown_outcome`, `siblings`, `stale_read` and `crash`.
+    """
 
     def __repr__(self) -> str:
         return self.text
@@ -45,19 +57,27 @@ class Summary:
 
 def fuzz(
     app: type[App],
-    scenario: Scenario = "shopping-cart",
-    seeds: int | range = 100,
+    scenario: Scenario = "hostile",
+    seeds: int | range | None = None,
     *,
     failures: str | os.PathLike[str] = "fuzz-failures",
     shrink_seconds: float = 60.0,
     crashes: float = 0.0,
     workers: int | None = None,
     blocked_seconds: float = 5.0,
+    seconds: float | None = None,
+    shard: tuple[int, int] | None = None,
+    fresh_seeds: bool = False,
 ) -> Summary:
     """Runs `app` with each seed, on the cluster and with the faults of `scenario`.
 
+    By default, each seed draws a short scenario with long outages, stale reads and wrong clocks. There are 100 seeds,
+    or as many as begin within `seconds`. `shard=(2, 4)` runs the second of each four, and `fresh_seeds` moves them to a
+    random start. `CARTWHEEL_SECONDS`, `CARTWHEEL_SHARD` and `CARTWHEEL_SEEDS` override these options.
+
     If a seed fails, this shrinks it, writes the result into the directory `failures`, and raises a `Failure`, which is
-    an `AssertionError`. If `CARTWHEEL_REPLAY` names such a file or a seed, only that is run.
+    an `AssertionError`. From then on, the test runs that file first. If `CARTWHEEL_REPLAY` names such a file or a
+    seed, only that is run.
 
     `crashes` is the probability that a visit crashes before a request other than its first. `workers` is the number of
     processes: by default one for each core, unless runs change state that the test could read afterwards. A visit that
@@ -68,36 +88,58 @@ def fuzz(
     from ._simulation.session import Session, patched
     from ._simulation.workers import Workers, cores
 
-    definition, seeds, (test, command) = definition_of(app), seed_range(seeds), _test_and_command(app)
+    definition = definition_of(app)
+    numbers = seed_range(_DEFAULT_SEEDS if seeds is None else seeds)
     _check_options(crashes, workers, blocked_seconds)
+    _check_limits(seconds, shard)
+    if caveat := untested_python():
+        print(caveat, file=sys.stderr)
     with ExitStack() as stack:
+        file = stack.enter_context(scenario_file(scenario))
         settings = {
-            "scenario": stack.enter_context(scenario_file(scenario)),
-            "seeds": {"start": seeds.start, "end": seeds.stop},
+            "scenario": file,
+            "seeds": {"start": numbers.start, "end": numbers.stop},
+            "has_default_seeds": seeds is None,
+            "has_fresh_seeds": bool(fresh_seeds),
+            "seconds": None if seconds == math.inf else seconds,
+            "shard": shard,
             "threads": 1,
             "failures": os.fspath(failures),
             "shrink_seconds": min(max(shrink_seconds, 0), 1e9),
-            "test": test,
-            "command": command,
+            **_identity(app, file, crashes),
         }
-        stack.enter_context(patched())
+        refusals = stack.enter_context(patched())
         forks = stack.enter_context(Workers(watches_state=workers is None))
-        later_seeds = 0 if os.environ.get("CARTWHEEL_REPLAY") else len(seeds) - 1
+        later_seeds = sys.maxsize if os.environ.get("CARTWHEEL_SEEDS") else len(numbers) - 1
         pipes = forks.open_pipes(min(workers or cores(), later_seeds) - 1)
         process = stack.enter_context(started(["app"], descriptors=[end for pipe in pipes for end in pipe]))
         assert process.stdin and process.stdout
-        session = Session(app, crashes, blocked_seconds, process.stdin, process.stdout)
+        session = Session(app, crashes, blocked_seconds, has_teardown(app), refusals, process.stdin, process.stdout)
+        stack.callback(session.collect_garbage)
         greeting = {"definition": definition, "settings": settings, "workers": pipes, "finishes": True}
         result = session.serve(session.exchange(greeting), lambda: forks.after_run(session))
         if result["kind"] == "end":
             raise RuntimeError(f"the simulator has ended with the status {process.wait()}; see its standard error")
-    if result["kind"] == "passed":
-        return Summary(*(result[name] for name in Summary.__dataclass_fields__))
-    needs_note = result["file"] and not _hash_seed()
-    failure = Failure(result["story"] + (_HASH_NOTE if needs_note else ""))
+    if result["kind"] != "passed":
+        raise _failure(result, session)
+    summary = Summary(*(result[name] for name in Summary.__dataclass_fields__))
+    print(summary, file=sys.stderr)
+    return summary
+
+
+def _failure(result: dict[str, Any], session: "Session") -> Failure:
+    from ._simulation.shared_state import filled_caches
+
+    story = result["story"]
+    if result["file"] and not _hash_seed():
+        story += _HASH_NOTE
+    if story.startswith("The application is not deterministic") and (caches := filled_caches()):
+        story += f"\nThese caches outlive a run: {', '.join(caches)}. Call their `cache_clear()` in `__init__`."
+    failure = Failure(story)
     for name in ("seed", "visits", "file", "trace_digest"):
         setattr(failure, name, result[name])
-    raise failure from next((it for place, it in session.exceptions.items() if f"{place}: " in result["story"]), None)
+    failure.__cause__ = next((cause for place, cause in session.exceptions.items() if f"{place}: " in story), None)
+    return failure
 
 
 def _check_options(crashes: float, workers: int | None, blocked_seconds: float) -> None:
@@ -109,13 +151,32 @@ def _check_options(crashes: float, workers: int | None, blocked_seconds: float) 
         raise ValueError(f"blocked_seconds: {blocked_seconds}; allowed: a number above 0")
 
 
+def _check_limits(seconds: float | None, shard: tuple[int, int] | None) -> None:
+    if seconds is not None and not seconds > 0:
+        raise ValueError(f"seconds: {seconds}; allowed: a number above 0, or None")
+    match shard:
+        case None:
+            pass
+        case [int(number), int(count)] if 1 <= number <= count < 2**32:
+            pass
+        case _:
+            raise ValueError(f"shard: {shard!r}; allowed: (I, N) with 1 <= I <= N, such as (3, 20)")
+
+
 def _hash_seed() -> str | None:
     seed = os.environ.get("PYTHONHASHSEED", "")
     return seed if seed.isdigit() else None
 
 
-def _test_and_command(app: type[App]) -> tuple[str, list[str]]:
+def _identity(app: type[App], scenario: str, crashes: float) -> dict[str, Any]:
+    """Returns the settings that name the test, and that tell its saved failures from those of all others."""
     test = os.environ.get("PYTEST_CURRENT_TEST", "").rpartition(" (")[0]
     command = ["pytest", test] if test else [os.path.basename(sys.executable), *sys.orig_argv[1:]]
     environment = ["env", f"PYTHONHASHSEED={seed}"] if (seed := _hash_seed()) else []
-    return test.rpartition("::")[2] or app.__name__, environment + command
+    content = Path(scenario).read_text(encoding="utf-8-sig", errors="replace") if os.path.isfile(scenario) else scenario
+    script = "" if test else f"{os.path.basename(sys.argv[0])} {app.__module__}"
+    return {
+        "test": test.partition("::")[2] or app.__name__,
+        "command": environment + command,
+        "owner": {"test": test, "application": app.__qualname__, "options": f"{script} {float(crashes)} {content}"},
+    }

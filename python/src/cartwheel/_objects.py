@@ -40,7 +40,7 @@ class Content:
     meta: Mapping[str, str] = field(default_factory=dict)
     indexes: Mapping[str, Term | Sequence[Term]] = field(default_factory=dict)
     expires: datetime | None = field(default=None, compare=False)
-    """The time at which a value that was read expires. A write ignores it."""
+    """The time at which a value that was read expires. `update` keeps it, and `put` needs a `ttl` instead."""
     content_encoding: str | None = None
     """The writer has compressed `value` in this way, such as `gzip`."""
     omitted: int = field(default=0, compare=False)

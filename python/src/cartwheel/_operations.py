@@ -1,5 +1,6 @@
 """Describes the calls for objects, listings and properties, sans-IO. Each is a method of both clients."""
 
+import math
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Protocol, TypeVar, cast, overload
@@ -157,7 +158,8 @@ async def update(
 
     Concurrent updates become siblings, so `merge` must use all the values that it gets. If a write may have been
     done, the update does not start again, because `merge` would then be applied to its own result. The new
-    value has metadata and index entries only if `merge` returns them, in a `Content`.
+    value has metadata, index entries and an expiry only if `merge` returns them, in a `Content`. That expiry is
+    measured by the clock of this machine, and a `ttl` overrides it.
     """
     path = key_path(bucket_type, bucket, key)
     return cast(T, await _update(self._caller, path, lambda found: merge(found.values), Content.of, options))
@@ -251,6 +253,8 @@ async def _update(
     if hasattr(type(value), "__await__"):
         value = await value
     content = value if isinstance(value, Content) else encode(value)
+    if content.expires and "ttl" not in for_write:
+        for_write = {**for_write, "ttl": max(math.ceil(content.expires.timestamp() - call.world.wall_time()), 1)}
     request = Request("PUT", path + query_of(for_write), headers_of(content, found.context), content.value)
     await call.send(request, name_object_write(call, request, None), written)
     return value

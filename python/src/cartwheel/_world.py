@@ -21,7 +21,6 @@ from ._pool import Pool, Security
 from ._responses import is_sign_of_life
 
 __all__ = [
-    "OUTSIDE_A_VISIT",
     "PING",
     "SIMULATED",
     "AsyncWorld",
@@ -46,6 +45,8 @@ class World(Protocol):
 
     def random_bits(self, count: int) -> int: ...
 
+    def wall_time(self) -> float: ...
+
 
 class AsyncWorld(Protocol):
     """Works like `World`. A task can be cancelled in `send` and in `sleep`."""
@@ -60,6 +61,8 @@ class AsyncWorld(Protocol):
 
     def random_bits(self, count: int) -> int: ...
 
+    def wall_time(self) -> float: ...
+
 
 @dataclass(eq=False)
 class Simulated:
@@ -70,15 +73,14 @@ class Simulated:
     nodes: int
     world: World
     async_world: AsyncWorld
+    on_error: Callable[[Error], None]
+    """It is called when a client gives a request up."""
     views: dict[object, Nodes] = field(default_factory=dict)
     """Here each client of the application keeps what it has learnt about the nodes."""
 
 
 SIMULATED: ContextVar[Simulated | None] = ContextVar("cartwheel simulated", default=None)
 """While this is set, each call of any client goes there, and not to the client's own nodes."""
-
-OUTSIDE_A_VISIT: list[Callable[[], None]] = []
-"""These run before each call that goes to real nodes, and can prevent it with an exception."""
 
 
 class RealWorld:
@@ -113,6 +115,9 @@ class RealWorld:
 
     def random_bits(self, count: int) -> int:
         return secrets.randbits(count)
+
+    def wall_time(self) -> float:
+        return time.time()
 
     def close(self) -> None:
         for pool in self.pools:

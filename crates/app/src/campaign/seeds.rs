@@ -2,7 +2,6 @@
 //! the number of threads and workers.
 
 use std::collections::BTreeSet;
-use std::ops::Range;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Runner {
@@ -10,14 +9,14 @@ pub enum Runner {
     Worker,
 }
 
-pub struct Seeds {
-    fresh: Range<u64>,
+pub struct Seeds<I> {
+    fresh: I,
     returned: BTreeSet<u64>,
     pub failing: Option<u64>,
 }
 
-impl Seeds {
-    pub fn new(fresh: Range<u64>) -> Self {
+impl<I: Iterator<Item = u64>> Seeds<I> {
+    pub fn new(fresh: I) -> Self {
         Self { fresh, returned: BTreeSet::new(), failing: None }
     }
 

@@ -5,12 +5,15 @@ use std::fmt;
 
 use cartwheel_sim::counted;
 use cartwheel_sim::internal::Promise;
+use cartwheel_sim::internal::text::row;
 use cartwheel_sim::report::{Judgement, Ruling};
 use serde::Serialize;
 
 use super::Failure;
+use super::plan::Plan;
 use super::verdict::PROMISES;
 use crate::gateway::Traffic;
+use crate::met::Met;
 use crate::program::{CHECK, Definition, SETUP};
 use crate::run::{Outcome, Tally};
 
@@ -26,10 +29,24 @@ pub struct Summary {
     pub errors: BTreeMap<String, u64>,
     /// The number of visits of each name that have crashed, because the test asks for crashes.
     pub crashes: BTreeMap<String, u64>,
+    /// How often the visits of each name have met each thing, also if they caught the error.
+    ///
+    /// The errors are `timed_out`, `quorum_unmet`, `unreachable`, `broken`, `overloaded` and `condition_failed`. The other keys are
+    /// `unknown_outcome`, `siblings`, `stale_read` and `crash`.
+    pub met: BTreeMap<String, BTreeMap<&'static str, u64>>,
+    /// The number of saved failures that were run first, and pass now.
+    pub saved: u64,
+    /// The number of requests to real nodes that were refused meanwhile, because their threads were not simulated.
+    pub refused: u64,
     /// The digest of the run with the first seed.
     pub trace_digest: String,
     #[serde(flatten)]
     judgement: Judgement,
+    /// The number of seeds in which no visit has begun.
+    #[serde(skip)]
+    idle_seeds: usize,
+    #[serde(skip)]
+    plan: Option<Plan>,
     #[serde(skip)]
     cases: BTreeMap<Promise, u64>,
     #[serde(skip)]
@@ -40,14 +57,20 @@ pub struct Summary {
 }
 
 impl Summary {
-    pub(super) fn of(first: Outcome) -> Self {
-        let mut summary = Self { trace_digest: first.report.trace_digest.clone(), ..Self::default() };
+    pub(super) fn of_empty_shard(plan: &Plan) -> Self {
+        Self { plan: Some(plan.clone()), ..Self::default() }
+    }
+
+    pub(super) fn of(first: Outcome, plan: &Plan) -> Self {
+        let mut summary =
+            Self { trace_digest: first.report.trace_digest.clone(), ..Self::of_empty_shard(plan) };
         summary.add(first);
         summary
     }
 
     pub(super) fn add(&mut self, outcome: Outcome) {
         self.seeds += 1;
+        self.idle_seeds += usize::from(outcome.spelled_out.app_visit.is_empty());
         self.judgement.add(&outcome.report.judgement);
         for ruling in self.judgement.guarantees.values_mut().filter(|ruling| ruling.cases() == 0) {
             *ruling = Ruling::NotChecked { why: "no request was a case on which its judge can rule".into() };
@@ -56,7 +79,16 @@ impl Summary {
             *self.cases.entry(promise).or_default() +=
                 outcome.report.oracles.get(&promise.to_string()).map_or(0, Ruling::cases);
         }
-        for (name, Tally { done, errors, crashes, traffic, first_error }) in outcome.tallies {
+        for (name, Tally { done, errors, crashes, traffic, first_error, mut met }) in outcome.tallies {
+            met.extend([
+                (Met::Siblings, traffic.sibling_reads),
+                (Met::StaleRead, traffic.stale_reads),
+                (Met::Crash, crashes),
+            ]);
+            let counts = self.met.entry(name.clone()).or_default();
+            for (kind, key, _) in Met::ALL {
+                *counts.entry(key).or_default() += met.get(&kind).copied().unwrap_or(0);
+            }
             *self.traffic.entry(name.clone()).or_default() += traffic;
             *self.visits.entry(name.clone()).or_default() += done;
             if crashes > 0 {
@@ -118,9 +150,83 @@ impl Summary {
     }
 }
 
+impl Summary {
+    fn write_seeds(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "ran           {}, and none fails", counted(self.seeds as usize, "seed"))?;
+        if let Some(plan) = &self.plan {
+            if plan.seeds.start > 0 {
+                write!(f, "; they begin at {}", plan.seeds.start)?;
+            }
+            if let (shard, shards @ 2..) = plan.shard {
+                write!(f, "; this is shard {shard}/{shards}")?;
+            }
+            match plan.count() {
+                Some(count) if count > self.seeds => {
+                    write!(f, "; the time was up before the other {}", count - self.seeds)?;
+                }
+                Some(_) => {}
+                None => write!(f, "; then the time was up")?,
+            }
+        }
+        writeln!(f)?;
+        if self.idle_seeds > 0 {
+            writeln!(
+                f,
+                "UNTESTED      {} made no visit, because the setup failed or took all the time",
+                counted(self.idle_seeds, "seed")
+            )?;
+        }
+        if self.saved > 0 {
+            writeln!(
+                f,
+                "saved         {} ran first, and none fails now",
+                counted(self.saved as usize, "earlier failure")
+            )?;
+        }
+        if self.refused > 0 {
+            writeln!(
+                f,
+                "REFUSED       {} to real nodes, from threads that are not simulated",
+                counted(self.refused as usize, "request")
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Leaves out what such a visit cannot meet, such as a stale read if it never reads.
+    fn write_met(&self, f: &mut fmt::Formatter<'_>, name: &str) -> fmt::Result {
+        let Traffic { requests, writes, .. } = self.traffic[name];
+        let mut met = Vec::new();
+        let mut never = Vec::new();
+        for (kind, key, words) in Met::ALL {
+            let is_possible = match kind {
+                Met::ConditionFailed => false,
+                Met::UnknownOutcome => writes > 0,
+                Met::Siblings | Met::StaleRead => requests > writes,
+                _ => true,
+            };
+            match self.met[name][key] {
+                0 if is_possible => never.push(words),
+                0 => {}
+                count => met.push(format!("{words} {count}")),
+            }
+        }
+        if !met.is_empty() {
+            writeln!(f, "{}", row("  met", met.join(", ")))?;
+        }
+        if !never.is_empty() {
+            writeln!(f, "{}", row("  never met", never.join(", ")))?;
+        }
+        Ok(())
+    }
+}
+
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "ran           {}, and none fails", counted(self.seeds as usize, "seed"))?;
+        self.write_seeds(f)?;
+        if self.seeds == 0 {
+            return Ok(());
+        }
         for (name, done) in &self.visits {
             write!(f, "{name:13} {done} done")?;
             if let Some(crashes) = self.crashes.get(name) {
@@ -130,7 +236,19 @@ impl fmt::Display for Summary {
                 write!(f, ", {errors} ended by an error, such as: {first}")?;
             }
             writeln!(f)?;
+            if ![SETUP, CHECK].contains(&name.as_str()) {
+                self.write_met(f, name)?;
+            }
         }
+        if self.crashes.is_empty() {
+            writeln!(
+                f,
+                "{}",
+                row("crashes", "none; set `crashes` to 0.1 to stop visits between their requests")
+            )?;
+        }
+        let memory = "all clients share one process, which hides a stale cache or a local lock. Give each its own with `v.per_client`";
+        writeln!(f, "{}", row("memory", memory))?;
         for (promise, words) in PROMISES {
             if let Some(cases @ 1..) = self.cases.get(&promise).copied() {
                 writeln!(f, "{:13} {words}: {}", promise.to_string(), Ruling::Held { cases })?;

@@ -4,6 +4,7 @@ use cartwheel_sim::internal::Promise;
 use cartwheel_sim::internal::shrink::Symptom;
 use cartwheel_sim::report::{Exemption, Guarantee, Report};
 
+use crate::program::Definition;
 use crate::run::Outcome;
 
 /// The oracles of these promises know all requests. The others assume those of the built-in workloads.
@@ -65,7 +66,7 @@ pub fn cause(outcome: &Outcome) -> String {
     Vec::from_iter(of_store.into_iter().chain(of_request).chain(of_application)).join("\n")
 }
 
-pub fn whose_fault(outcome: &Outcome) -> String {
+pub fn whose_fault(outcome: &Outcome, definition: &Definition) -> String {
     let judgement = &outcome.report.judgement;
     let exemptions = Vec::from_iter(judgement.exemptions.keys().map(|exemption| exemption.name())).join(", ");
     let checked = judgement.guarantees.iter().filter(|(_, ruling)| ruling.cases() > 0);
@@ -77,6 +78,9 @@ pub fn whose_fault(outcome: &Outcome) -> String {
             if exemptions.is_empty() { Exemption::OneValueBucket.name() } else { &exemptions }
         ),
         Some(_) => "The fault is in the store. Please report it, with this test and its file.".into(),
+        None if let Some(caveat) = &definition.caveat => {
+            format!("The store has kept its guarantees. {caveat}")
+        }
         None if checked.is_empty() => {
             "The fault is in the application. No guarantee of the store had a case in this run.".into()
         }

@@ -10,6 +10,8 @@ pub struct Traffic {
     pub answered_writes: u64,
     /// These requests, such as pings, have reached a node without naming a key.
     pub contacts: u64,
+    pub sibling_reads: u64,
+    pub stale_reads: u64,
 }
 
 impl Traffic {
@@ -27,6 +29,8 @@ impl AddAssign for Traffic {
         self.requests += other.requests;
         self.answers += other.answers;
         self.contacts += other.contacts;
+        self.sibling_reads += other.sibling_reads;
+        self.stale_reads += other.stale_reads;
         self.writes += other.writes;
         self.answered_writes += other.answered_writes;
     }

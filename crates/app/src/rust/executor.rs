@@ -19,9 +19,11 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, advance};
 
 use super::crashes::with_crashes;
+use super::visit::Instances;
 use super::world::{CLIENT, Outbox, SimulatedWorld, address};
 use super::{App, Visit, panics};
-use crate::program::{Action, CHECK, Ending, Event, Mistake, Program, SETUP, Task};
+use crate::clocks::Clock;
+use crate::program::{Action, CHECK, Ending, Event, Mistake, Program, SETUP, Start, Task};
 
 /// Tokio does not tell when its next timer is due. So while a visit or a task runs, its clock advances in the steps that its timers
 /// have. While nothing happens, the steps grow, and make a timer late by at most a hundredth.
@@ -43,6 +45,9 @@ pub struct Executor<'a, S> {
     visits: FuturesUnordered<LocalBoxFuture<'static, Action>>,
     state: Rc<S>,
     clients: Vec<Client>,
+    clocks: Vec<Rc<Clock>>,
+    instances: Vec<Instances>,
+    crashes: f64,
     outbox: Outbox,
     began: Instant,
     now_ns: u64,
@@ -52,8 +57,8 @@ pub struct Executor<'a, S> {
 }
 
 impl<'a, S: 'static> Executor<'a, S> {
-    pub fn new(app: &'a App<S>, seed: u64, nodes: &[Vec<u32>], locate: Option<Ticket>) -> Self {
-        let outbox = Outbox::new(locate);
+    pub fn new(app: &'a App<S>, Start { seed, nodes, clocks, locate, allows_crashes }: &Start) -> Self {
+        let outbox = Outbox::new(*locate);
         let of_blocking_tasks = outbox.clone();
         let runtime = runtime::Builder::new_current_thread()
             .enable_time()
@@ -61,8 +66,8 @@ impl<'a, S: 'static> Executor<'a, S> {
             .on_thread_start(move || panics::report_to(Some(of_blocking_tasks.clone())))
             .build()
             .expect("a runtime without I/O needs nothing of the system");
-        set_world(Some(Rc::new(SimulatedWorld::new(outbox.clone(), seed, nodes))));
         let entered = runtime.enter();
+        set_world(Some(Rc::new(SimulatedWorld::new(outbox.clone(), *seed, nodes))));
         let client = |(client, nodes): (usize, &Vec<u32>)| {
             let built = app.client.clone().build(nodes.iter().map(|node| address(client, *node)));
             built.unwrap_or_else(|error| panic!("the settings of the client are invalid: {error}"))
@@ -75,6 +80,9 @@ impl<'a, S: 'static> Executor<'a, S> {
             visits: FuturesUnordered::new(),
             state,
             clients,
+            clocks: clocks.iter().cloned().map(Rc::new).collect(),
+            instances: clocks.iter().map(|_| Instances::default()).collect(),
+            crashes: if *allows_crashes { app.crashes } else { 0.0 },
             outbox,
             began,
             now_ns: 0,
@@ -86,12 +94,16 @@ impl<'a, S: 'static> Executor<'a, S> {
 
     fn begin(&mut self, Task { client, name, id, seed }: Task) {
         let (random, outbox) = (Draws::from(u64::from(seed)).into(), self.outbox.clone());
+        let is_of_test = [SETUP, CHECK].contains(&&*name);
+        let instances = if is_of_test { Instances::default() } else { Rc::clone(&self.instances[client]) };
         let visit = Rc::new(Visit {
             client: self.clients[client].clone(),
             number: client,
             id,
             random,
             run_began: self.began,
+            clock: if is_of_test { Rc::default() } else { Rc::clone(&self.clocks[client]) },
+            instances: Rc::clone(&instances),
             outbox,
         });
         let functions = self.app.functions.iter().filter(|(of, _)| *of == name);
@@ -115,12 +127,14 @@ impl<'a, S: 'static> Executor<'a, S> {
             }
             Ending::Done
         };
-        let crashes = if [SETUP, CHECK].contains(&&*name) { 0.0 } else { self.app.crashes };
+        let crashes = if is_of_test { 0.0 } else { self.crashes };
         let running =
             AssertUnwindSafe(with_crashes(running, self.outbox.clone(), crashes, seed)).catch_unwind();
-        self.visits.push(Box::pin(CLIENT.scope(client, running).map(move |ending| Action::End {
-            client,
-            ending: ending.unwrap_or_else(|_| Ending::Failed(panics::take_last())),
+        self.visits.push(Box::pin(CLIENT.scope(client, running).map(move |ending| {
+            if matches!(ending, Ok(Ending::Crashed)) {
+                instances.take();
+            }
+            Action::End { client, ending: ending.unwrap_or_else(|_| Ending::Failed(panics::take_last())) }
         })));
     }
 }
@@ -156,6 +170,7 @@ impl<S: 'static> Program for Executor<'_, S> {
         self.runtime.block_on(unconstrained(work));
         panics::report_to(None);
         let mut actions = self.outbox.take();
+        actions.extend(panics::take_caught().map(Action::Fail));
         if !actions.is_empty() {
             self.last_action_ns = now_ns;
         }
@@ -166,6 +181,18 @@ impl<S: 'static> Program for Executor<'_, S> {
             actions.push(tick(now_ns, due_ns));
         }
         actions
+    }
+
+    fn finish(&mut self) -> Option<Mistake> {
+        let _entered = self.runtime.enter();
+        // A visit that still runs may hold a borrow of the state.
+        self.visits.clear();
+        panics::report_to(Some(self.outbox.clone()));
+        for teardown in &self.app.teardowns {
+            _ = std::panic::catch_unwind(AssertUnwindSafe(|| teardown(&self.state)));
+        }
+        panics::report_to(None);
+        panics::take_caught()
     }
 }
 

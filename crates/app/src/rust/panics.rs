@@ -10,7 +10,8 @@ use crate::program::{Action, Mistake};
 thread_local! {
     /// A thread has this while it runs the code of an application.
     static OUTBOX: RefCell<Option<Outbox>> = const { RefCell::new(None) };
-    static LAST: Cell<Option<Mistake>> = const { Cell::new(None) };
+    /// The first panic that has not been reported.
+    static FIRST: Cell<Option<Mistake>> = const { Cell::new(None) };
 }
 
 /// The earlier hook still gets all other panics.
@@ -30,7 +31,7 @@ pub fn install_hook() {
             // Tokio catches the panic of a task, and nobody needs to ask for it.
             match tokio::task::try_id() {
                 Some(_) => outbox.push(Action::Fail(Mistake { place, message })),
-                None => LAST.set(Some(Mistake { place, message })),
+                None => FIRST.set(FIRST.take().or(Some(Mistake { place, message }))),
             }
         }));
     });
@@ -41,6 +42,11 @@ pub fn report_to(outbox: Option<Outbox>) {
     OUTBOX.set(outbox);
 }
 
+/// Returns a panic that the application itself has caught.
+pub fn take_caught() -> Option<Mistake> {
+    FIRST.take()
+}
+
 pub fn take_last() -> Mistake {
-    LAST.take().unwrap_or_else(|| Mistake { place: "an unknown place".into(), message: "a panic".into() })
+    FIRST.take().unwrap_or_else(|| Mistake { place: "an unknown place".into(), message: "a panic".into() })
 }

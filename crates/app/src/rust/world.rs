@@ -6,16 +6,20 @@ use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, ready};
+use std::time::{Duration, SystemTime};
 
 use bytes::{Bytes, BytesMut};
 use cartwheel_client::simulation::{Connecting, Transport, World};
-use cartwheel_sim::internal::application::Ticket;
+use cartwheel_client::{Error, Fate};
+use cartwheel_sim::internal::application::{EPOCH_NS, Ticket};
 use cartwheel_sim::streams::Draws;
 use futures_util::FutureExt;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use super::place;
+use crate::met::Met;
 use crate::program::{Action, Reply, Request};
 
 /// Collects the actions of a step, and passes replies to those who wait for them.
@@ -101,6 +105,7 @@ pub struct SimulatedWorld {
     addresses: Vec<Vec<String>>,
     outbox: Outbox,
     random: RefCell<Draws>,
+    began: Instant,
 }
 
 pub fn address(client: usize, node: u32) -> String {
@@ -120,6 +125,7 @@ impl SimulatedWorld {
             addresses: nodes.iter().enumerate().map(known).collect(),
             outbox,
             random: Draws::from(seed).into(),
+            began: Instant::now(),
         }
     }
 }
@@ -143,6 +149,27 @@ impl World for SimulatedWorld {
         let known = parse_address(address).and_then(|(client, _)| self.addresses.get(client));
         let is_simulated = known.is_some_and(|known| known[0] == address);
         (!is_simulated).then(|| &*self.addresses[CLIENT.try_with(|client| *client).unwrap_or(0)])
+    }
+
+    fn on_error(&self, error: &Error) {
+        let kind = match error {
+            Error::TimedOut { .. } => Some(Met::TimedOut),
+            Error::QuorumUnmet { .. } => Some(Met::QuorumUnmet),
+            Error::Unreachable { .. } => Some(Met::Unreachable),
+            Error::Broken { .. } => Some(Met::Broken),
+            Error::Overloaded(_) | Error::NotServing(_) | Error::Failed { .. } => Some(Met::Overloaded),
+            Error::Condition(_) => Some(Met::ConditionFailed),
+            _ => None,
+        };
+        // Nobody knows the visit of a spawned task.
+        let Ok(client) = CLIENT.try_with(|client| *client) else { return };
+        for met in kind.into_iter().chain((error.fate() == Fate::Unknown).then_some(Met::UnknownOutcome)) {
+            self.outbox.push(Action::Met { client, met });
+        }
+    }
+
+    fn now(&self) -> SystemTime {
+        SystemTime::UNIX_EPOCH + Duration::from_nanos(EPOCH_NS) + self.began.elapsed()
     }
 
     fn random_bits(&self) -> u64 {

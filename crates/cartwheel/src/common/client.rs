@@ -1,6 +1,7 @@
 //! Sends requests to a node. Each request uses a new connection.
 
 use std::fmt;
+use std::io::Write;
 use std::process::ExitCode;
 use std::str::FromStr;
 use std::time::Duration;
@@ -20,6 +21,8 @@ use tokio::time::timeout;
 
 use super::output::report_failure;
 
+/// `cartwheel.fuzz` sets this variable for its subprocesses. It names a file for their complaints.
+const SIMULATING: &str = "CARTWHEEL_SIMULATING";
 const HTTP: &str = "http://";
 const HTTPS: &str = "https://";
 /// This default is longer than the time for which the node itself waits for its disk.
@@ -239,6 +242,15 @@ impl Client {
     }
 
     async fn connect(&self) -> Result<Stream, String> {
+        // The nodes may be those of production.
+        if let Some(complaints) = std::env::var_os(SIMULATING).filter(|file| !file.is_empty()) {
+            if let Ok(mut file) = std::fs::File::options().append(true).open(complaints) {
+                _ = writeln!(file, "the command cartwheel");
+            }
+            return Err(format!(
+                "a simulated application has started this command; unset {SIMULATING} to reach real nodes"
+            ));
+        }
         let host = self.authority.host().trim_matches(['[', ']']);
         let stream = TcpStream::connect((host, self.authority.port_u16().unwrap_or(80))).await;
         let stream = stream.map_err(|error| format!("cannot connect: {error}"))?;

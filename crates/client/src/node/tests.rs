@@ -27,6 +27,7 @@ async fn listen() -> TcpListener {
 }
 
 const LIMITS: Limits = Limits {
+    allows_real_nodes: false,
     connections_max: 1,
     idle_timeout: HOUR,
     connect_timeout: Some(HOUR),

@@ -41,6 +41,7 @@ impl Scenario {
         self.check_museum()?;
         self.check_expiry()?;
         check_range("clock.drift_max_ppm", self.clock.drift_max_ppm, 0..=999_999, None)?;
+        self.check_client_clocks()?;
         if let Some(listing) = self.listing {
             check_interval("listing.every", listing.every)?;
         }
@@ -52,6 +53,19 @@ impl Scenario {
         }
         positive("duration", self.duration)?;
         positive("settle", self.settle)
+    }
+
+    fn check_client_clocks(&self) -> Result<(), (String, String)> {
+        const YEAR: Span = Span::from_ms(365 * 24 * 60 * 60 * 1_000);
+        let clock = &self.further.clock;
+        if let Some(offset) = clock.client_offset_max.filter(|offset| *offset > YEAR) {
+            return Err(("clock.client_offset_max".into(), format!("{offset}; allowed: at most a year")));
+        }
+        let Some(every) = clock.client_jump_every else { return Ok(()) };
+        if clock.client_offset_max.is_none() {
+            return Err(("clock.client_jump_every".into(), "allowed: only with `client_offset_max`".into()));
+        }
+        check_interval("clock.client_jump_every", every)
     }
 
     fn check_cluster(&self) -> Result<(), (String, String)> {

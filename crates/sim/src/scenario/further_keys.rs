@@ -23,9 +23,21 @@ pub struct FurtherKeys {
     pub disk: FurtherDiskKeys,
     /// These settings apply to all links between nodes.
     pub network: FurtherNetworkKeys,
+    /// These settings apply to the clients of an application.
+    pub clock: FurtherClockKeys,
     /// [`ScenarioFile::with_bug`] sets this for a bug that is no `Flaw`.
     #[serde(skip)]
     pub(crate) bug: Option<PlantedBug>,
+}
+
+/// The further keys of the section `[clock]`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FurtherClockKeys {
+    /// The maximum error of the wall clock of each client of an application, in either direction.
+    pub client_offset_max: Option<Span>,
+    /// The mean time after which the clock of a client jumps to another such error.
+    pub client_jump_every: Option<Span>,
 }
 
 /// The further keys of the section `[disk]`.
@@ -152,6 +164,8 @@ impl FurtherKeys {
         ("workload", "value_bytes_sigma"),
         ("workload", "rate_changes"),
         ("workload", "file"),
+        ("clock", "client_offset_max"),
+        ("clock", "client_jump_every"),
         ("disk", "slow"),
         ("network", "connections"),
         ("network", "connection_version"),

@@ -1,5 +1,6 @@
 """Gives visits the simulated time, whichever clock they read."""
 
+import bisect
 import datetime
 import time
 import uuid
@@ -38,7 +39,12 @@ def monotonic_ns(run: "Run") -> int:
 
 def _wall_ns() -> int:
     run = HERE.run
-    return run.epoch_ns + _elapsed_ns(run) if run else time_machine.escape_hatch.time.time_ns()
+    if run is None:
+        return time_machine.escape_hatch.time.time_ns()
+    now_ns = _elapsed_ns(run)
+    errors = run.visit.clock
+    error_ns = errors[bisect.bisect(errors, now_ns, key=lambda entry: entry[0]) - 1][1] if errors else 0
+    return run.epoch_ns + now_ns + error_ns
 
 
 def at_least_ns(seconds: float) -> int:

@@ -1,17 +1,19 @@
 """Notices work of a visit that would escape the simulation, or would never be done."""
 
 import gc
-import multiprocessing.process
+import multiprocessing.process  # noqa: F401 - `install` looks it up
+import os
 import queue
 import socket
 import sys
 import threading
 import warnings
+from collections.abc import MutableMapping
 from typing import TYPE_CHECKING, Any
-from weakref import WeakKeyDictionary
+from weakref import WeakSet
 
-from .._world import OUTSIDE_A_VISIT
-from . import places, shared_state
+from .. import _escapes
+from . import shared_state
 from .patches import Patches, Real
 from .scheduler import HERE
 
@@ -22,16 +24,21 @@ REAL_CONNECTION = (
     "it opens a real connection or starts a process. Use a client of cartwheel for the store, and replace other "
     "services by fakes in the test"
 )
-OUTSIDER = (
-    "a thread that the run has not started uses the client for a visit. Start the thread, or enter the test client of "
-    "your framework, in `setup` or in a visit"
-)
 _NO_CONTEXT = "it uses a client in a greenlet or an empty `contextvars.Context`. Use a thread, or `copy_context()`"
 
-_fed_by: "WeakKeyDictionary[object, list[str]]" = WeakKeyDictionary()
-"""Has the queues that a visit has put something into, and the real threads that have read such a queue."""
-_fed_unseen: list[list[str]] = []
-"""A visit has fed a `SimpleQueue`. A `get` from before the campaign is not seen, so any thread may have the job."""
+_FIXED_ENVIRONMENT = "it starts a process with an environment that cannot be changed. Pass a `dict` as `env`"
+_WORK_FOR_PROCESSES = [
+    ("multiprocessing.process", "BaseProcess", "start"),
+    ("multiprocessing.pool", "Pool", "_check_running"),
+    ("concurrent.futures.process", "ProcessPoolExecutor", "submit"),
+]
+"""A pool whose module has not been imported yet has no workers, and cannot start any."""
+_STARTS_OF_PROCESSES = frozenset(["subprocess.Popen", "os.exec", "os.posix_spawn", "os.spawn"])
+
+_fed: WeakSet[object] = WeakSet()
+"""Has the queues that a visit has put something into, the real threads that have read them, and a visit's greenlets."""
+_environments: list[MutableMapping[str, str]] = []
+"""The application's own dictionaries that have got the variable for subprocesses."""
 _collectors: set[int] = set()
 
 
@@ -45,9 +52,7 @@ def _connect(run: "Run", real: Real, connection: socket.socket, address: Any) ->
 
 
 def _put(run: "Run", real: Real, jobs: object, *arguments: Any, **options: Any) -> Any:
-    _fed_by[jobs] = run.session.escapes
-    if isinstance(jobs, queue.SimpleQueue):
-        _fed_unseen[:] = [run.session.escapes]
+    _fed.add(jobs)
     run.visit.has_queued = not run.visit.children
     return real(jobs, *arguments, **options)
 
@@ -55,21 +60,42 @@ def _put(run: "Run", real: Real, jobs: object, *arguments: Any, **options: Any) 
 def _taking(real: Real) -> Real:
     def take(jobs: object, *arguments: Any, **options: Any) -> Any:
         job = real(jobs, *arguments, **options)
-        if HERE.run is None and jobs in _fed_by and threading.current_thread() is not threading.main_thread():
-            _fed_by[threading.current_thread()] = _fed_by[jobs]
+        if HERE.run is None and jobs in _fed and threading.current_thread() is not threading.main_thread():
+            _fed.add(threading.current_thread())
         return job
 
     return take
 
 
-def _before_real_request() -> None:
+def _works_for_visit() -> bool:
     if HERE.run:
         HERE.run.refuse(_NO_CONTEXT)
-    for unseen in _fed_unseen if threading.current_thread() is not threading.main_thread() else []:
-        _fed_by[threading.current_thread()] = unseen
-    if (escapes := _fed_by.get(threading.current_thread())) is not None:
-        escapes.append(places.place(places.stack(sys._getframe())))
-        raise RuntimeError(OUTSIDER)
+    return threading.current_thread() in _fed or _is_greenlet_of_visit()
+
+
+def _is_greenlet_of_visit() -> bool:
+    return "greenlet" in sys.modules and sys.modules["greenlet"].getcurrent() in _fed
+
+
+def _on_greenlet(greenlet: object) -> None:
+    if HERE.run or _is_greenlet_of_visit():
+        _fed.add(greenlet)
+
+
+def _audit(event: str, arguments: tuple[Any, ...]) -> None:
+    """Passes the variable on to a subprocess that does not inherit the environment."""
+    if event in _STARTS_OF_PROCESSES and (run := HERE.run):
+        environment = os.environ if arguments[-1] is None else arguments[-1]
+        if _escapes.VARIABLE not in environment:
+            if not isinstance(environment, MutableMapping):
+                run.refuse(_FIXED_ENVIRONMENT)
+            environment[_escapes.VARIABLE] = run.session.refusals
+            _environments.append(environment)
+
+
+def _restore_environments() -> None:
+    while _environments:
+        _environments.pop().pop(_escapes.VARIABLE, None)
 
 
 def _on_collection(phase: str, _: object) -> None:
@@ -86,7 +112,11 @@ def _on_dropped_coroutine(run: "Run", real: Real, coroutine: Any) -> None:
 def install(patches: Patches) -> None:
     for name in ("connect", "connect_ex"):
         patches.attribute(socket.socket, name, _connect)
-    patches.attribute(multiprocessing.process.BaseProcess, "start", lambda run, *_: run.refuse(REAL_CONNECTION))
+    for module, owner, method in _WORK_FOR_PROCESSES:
+        if module in sys.modules:
+            patches.attribute(
+                getattr(sys.modules[module], owner), method, lambda run, *_, **__: run.refuse(REAL_CONNECTION)
+            )
     for kind in (queue.Queue, queue.LifoQueue, queue.PriorityQueue):
         patches.attribute(kind, "_put", _put)
         patches.set(kind, "_get", _taking(kind._get))
@@ -94,10 +124,14 @@ def install(patches: Patches) -> None:
         patches.attribute(queue.SimpleQueue, name, _put)
     patches.set(queue.SimpleQueue, "get", _taking(queue.SimpleQueue.get))
     patches.attribute(warnings, "_warn_unawaited_coroutine", _on_dropped_coroutine)
-    patches.callback(_fed_unseen.clear)
+    patches.callback(_restore_environments)
+    if gevent := sys.modules.get("gevent"):
+        gevent.Greenlet.add_spawn_callback(_on_greenlet)
+        patches.callback(gevent.Greenlet.remove_spawn_callback, _on_greenlet)
     gc.callbacks.append(_on_collection)
     patches.callback(gc.callbacks.remove, _on_collection)
 
 
 # The guard stays after a campaign, because a thread may still have jobs of its visits then.
-OUTSIDE_A_VISIT.append(_before_real_request)
+_escapes.GUARDS.append(_works_for_visit)
+sys.addaudithook(_audit)

@@ -13,7 +13,7 @@ from . import clocks
 from .guards import REAL_CONNECTION
 from .patches import Patches, Real, switch
 from .scheduler import HERE, SimulatedThread, Stopped, ns
-from .visits import VISIT
+from .visits import VISIT, assertion_in, pending_assertion
 
 if TYPE_CHECKING:
     from .run import Run
@@ -32,6 +32,12 @@ class _Task(asyncio.Task[Any]):
 
     def __hash__(self) -> int:
         return self._number
+
+    def cancel(self, msg: Any = None) -> bool:
+        """The cancellation would replace an assertion that is on its way."""
+        if (run := HERE.run) and not self.done() and (assertion := pending_assertion(self)):
+            run.fail(run.visit, assertion)
+        return super().cancel(msg)
 
 
 class _Callbacks:
@@ -146,7 +152,9 @@ class Loop(asyncio.BaseEventLoop):
             del self._tasks[task]
             visit.children -= 1
             visit.has_cancelled_task |= task.cancelled()
-            if task._log_traceback:
+            if assertion := assertion_in(task._exception):
+                run.failed_children.append((visit, lambda: assertion))
+            elif task._log_traceback:
                 run.failed_children.append((visit, lambda: task.exception() if task._log_traceback else None))
 
         self._tasks[task] = None

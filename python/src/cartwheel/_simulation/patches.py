@@ -69,7 +69,7 @@ class Patches(ExitStack):
         fields = _fields(function)
         size = BuiltinFunctionType.__basicsize__ - object.__basicsize__
         if size != ctypes.sizeof(fields) or fields[1] != id(function.__self__):
-            raise RuntimeError("cartwheel.fuzz does not know this interpreter; use CPython 3.11 to 3.14")
+            raise RuntimeError("cartwheel.fuzz does not know this interpreter; use CPython 3.11 to 3.15")
         target = _targets.get(id(function)) or _targets.setdefault(id(function), _Target(function, replacement))
         self.callback(_point, function, fields[0], fields[1], fields[4])
         _point(function, ctypes.addressof(target.definition), id(target), None)

@@ -10,21 +10,31 @@ from collections.abc import Awaitable, Callable
 from contextvars import copy_context
 from functools import partial
 from types import AsyncGeneratorType, GeneratorType
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
-from .. import App, AsyncClient, Client, Failure, Refused, Visit
-from .._app import Stream
+from .. import App, AsyncClient, Client, Error, Failure, Refused, Visit
+from .._app import Stream, untested_python
 from .._world import Simulated
-from . import places
+from . import native_locks, places
 from .loop import SharedLoop
 from .scheduler import HERE, Line, Scheduler, SimulatedThread, Stopped, ns
 from .unwinding import Unwinder
-from .visits import VISIT, VisitState, is_mistake, worst_of
+from .visits import VISIT, VisitState, assertion_in, identity_of, is_mistake, worst_of
 from .world import AsyncWorld, World
 
 if TYPE_CHECKING:
     from .session import Session
 
+T = TypeVar("T")
+
+_MET = {
+    "TimedOut": "timed_out",
+    "QuorumUnmet": "quorum_unmet",
+    "Unreachable": "unreachable",
+    "Broken": "broken",
+    "Overloaded": "overloaded",
+    "ConditionFailed": "condition_failed",
+}
 _VISIT_NS_MAX = ns(600)
 _WATCH_NS_MIN = ns(0.1)
 _CHECK_CHILDREN_SECONDS_MAX = 60
@@ -53,8 +63,13 @@ class Run:
         self.seeded_generators: set[int] = set()
         self.pools: dict[object, Any] = {}
         self.failed_children: list[tuple[VisitState, FailedChild]] = []
-        self._class, self._crashes, self._unwinder = app, session.crashes, Unwinder()
-        self._app: App | None = None
+        self.blocked_at_line = -1
+        """The last line after which a thread was blocked in native code for a while."""
+        self._class, self._unwinder = app, Unwinder()
+        self._crashes = session.crashes if start["allows_crashes"] else 0
+        self._clocks: list[list[list[int]]] = start["clocks"]
+        self._instances: dict[int, dict[object, Any]] = {}
+        self.app: App | None = None
         self._context = copy_context()
         self.visits: dict[int, VisitState] = {}
         self._seeds: Counter[object] = Counter()
@@ -62,7 +77,9 @@ class Run:
         self._async_methods: set[str] = set()
         self._is_watching = self._has_crashed = False
         token = object()
-        self._clusters = [Simulated(token, len(it), World(self, it), AsyncWorld(self, it)) for it in start["nodes"]]
+        self._clusters = [
+            Simulated(token, len(it), World(self, it), AsyncWorld(self, it), self._on_error) for it in start["nodes"]
+        ]
         self._clients = [Client(_names(it), **app.client_options, _world=it.world) for it in self._clusters]
         self._async_clients: dict[Client, AsyncClient] = {}
         self.creation = VisitState("__init__", 0, 0, self._clusters[0], str(self.seed), 0, ending="done")
@@ -74,7 +91,7 @@ class Run:
     def start(self) -> None:
         def create() -> None:
             self.creation.enter()
-            self._app = self._class()
+            self.app = self._class()
             self._async_methods = {name for name, _ in inspect.getmembers(self._class, inspect.iscoroutinefunction)}
 
         self.scheduler.start(threading.Thread(name="application"), partial(self._context.copy().run, create))
@@ -98,6 +115,9 @@ class Run:
         visit = self.visits[client] = VisitState(
             name, line["id"], client, self._clusters[client], f"{seed} {self._seeds[seed]}", line["now_ns"]
         )
+        if visit.id:
+            visit.clock = self._clocks[client]
+            visit.instances = self._instances.setdefault(client, {})
         job = visit, Visit(self, self._clients[client], line["id"], line["seed"])
         if not self._is_watching:
             self._watch()
@@ -112,7 +132,7 @@ class Run:
 
     def _serve(self, jobs: list[tuple[VisitState, Visit]]) -> None:
         """A client keeps its thread, unless that still unwinds a crash when the next visit begins."""
-        self.scheduler.wait_until(lambda: self._app is not None)
+        self.scheduler.wait_until(lambda: self.app is not None)
         while True:
             visit, v = jobs.pop()
             visit.enter()
@@ -127,7 +147,7 @@ class Run:
 
     def _call(self, visit: VisitState, v: Visit) -> None:
         try:
-            result = getattr(self._app, visit.name)(v)
+            result = getattr(self.app, visit.name)(v)
         except BaseException as exception:  # noqa: BLE001
             self._on_exception(visit, exception)
             return
@@ -169,6 +189,8 @@ class Run:
         self._end(check, "done")
 
     def _on_exception(self, visit: VisitState, exception: BaseException) -> None:
+        if visit.ending == "crashed" and assertion_in(exception):
+            self.fail(visit, exception)
         if visit.ending or self.scheduler.has_ended:
             return
         exception = worst_of(exception)
@@ -178,7 +200,7 @@ class Run:
         if self._has_crashed and isinstance(exception, asyncio.CancelledError):
             exception = Stopped().with_traceback(exception.__traceback__)
         if is_invalid or is_mistake(exception):
-            self._end(visit, {"failed": self._mistake(exception)})
+            self._end(visit, {"failed": self._mistake(visit, exception)})
         elif not isinstance(exception, Stopped):
             self._end(visit, {"error": places.text(exception)})
         elif visit.id:
@@ -206,13 +228,24 @@ class Run:
     def fail(self, visit: VisitState, exception: BaseException) -> None:
         """Takes the exception of a task, a thread or a callback."""
         exception = worst_of(exception)
-        if is_mistake(exception) and visit.ending != "crashed" and not self.scheduler.has_ended:
-            mistake = self._mistake(exception)
+        is_excused = visit.ending == "crashed" and not assertion_in(exception)
+        if is_mistake(exception) and not is_excused and not self.scheduler.has_ended:
+            mistake = self._mistake(visit, exception)
             mistake["message"] += f" (in a task or thread that {visit.label} has started)"
             self.scheduler.steps.append({"fail": [visit.client, mistake]})
 
-    def _mistake(self, exception: BaseException) -> dict[str, str]:
+    def _on_error(self, error: Error) -> None:
+        if HERE.run is self:
+            # The error is about to replace the assertion, and the application may catch it.
+            if assertion := assertion_in(sys.exception()):
+                self.fail(self.visit, assertion)
+            kinds = [_MET.get(type(error).__name__), "unknown_outcome" if error.may_be_done else None]
+            self.scheduler.steps += [{"met": [self.visit.client, kind]} for kind in kinds if kind]
+
+    def _mistake(self, visit: VisitState, exception: BaseException) -> dict[str, str]:
         mistake = places.mistake(exception)
+        if why := native_locks.complaint(self, visit, exception):
+            self.scheduler.end(self.refusal(mistake["place"], why))
         self.session.exceptions[mistake["place"]] = exception
         return mistake
 
@@ -242,8 +275,10 @@ class Run:
     def before_request(self) -> VisitState:
         visit = self.live_visit()
         may_crash = self._crashes and visit.id and visit.requests and not visit.ending
-        if may_crash and visit.stream("crashes").random() < self._crashes:
+        # A crash in a `finally` block must not hide the assertion that is on its way.
+        if may_crash and visit.stream("crashes").random() < self._crashes and not assertion_in(sys.exception()):
             self._end(visit, "crashed")
+            self._instances.pop(visit.client, None)
             self._has_crashed = True
             if visit.task:
                 visit.task.cancel()
@@ -259,7 +294,7 @@ class Run:
         return places.place([*self.visit.frames(), *places.stack(sys._getframe())])
 
     def refusal(self, place: str, why: str) -> Failure:
-        failure = Failure(f"Seed {self.seed} cannot be simulated at {place}: {why}.")
+        failure = Failure(f"Seed {self.seed} cannot be simulated at {place}: {why}. {untested_python() or ''}".strip())
         failure.seed = self.seed
         return failure
 
@@ -277,6 +312,14 @@ class Run:
 
     def note(self, text: str) -> None:
         self.scheduler.steps.append({"note": [self.live_visit().client, places.text(text)]})
+
+    def per_client(self, create: Callable[[], T]) -> T:
+        instances = self.live_visit().instances
+        key = identity_of(create)
+        if key not in instances:
+            instances[key] = create()
+        instance: T = instances[key]
+        return instance
 
     def async_twin(self, client: Client) -> AsyncClient:
         if client not in self._async_clients:

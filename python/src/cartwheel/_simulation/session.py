@@ -1,39 +1,54 @@
 """Answers the lines of the simulator, with one run after the other."""
 
+import asyncio
 import ctypes
+import gc
+import inspect
 import json
+import os
+import tempfile
 import threading
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+import traceback
+from collections.abc import Awaitable, Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
+from pathlib import Path
 from queue import Empty
 from typing import IO, Any
 
+from .. import _escapes
 from .._app import App
-from . import clocks, guards, loop, randomness, threads
+from . import clocks, guards, loop, places, randomness, threads
 from .patches import Patches
 from .run import Run
 from .scheduler import END, HERE, Line, Stopped
+from .visits import causes
 from .watchdog import TICK_SECONDS, Watchdog
 
 _encode = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
 _decode = json.JSONDecoder().raw_decode
 
 _patches, _patches_lock, _campaigns = Patches(), threading.Lock(), 0
+_refusals = ""
 
 
 @contextmanager
-def patched() -> Iterator[None]:
-    """Campaigns that run at the same time share the patches."""
-    global _campaigns
+def patched() -> Iterator[str]:
+    """Yields the file of refused requests. Campaigns that run at the same time share it, and the patches."""
+    global _campaigns, _refusals
     if HERE.run:
         raise RuntimeError("a visit cannot call `fuzz`")
     try:
         with _patches_lock:
             _campaigns += 1
-            for module in (clocks, randomness, threads, loop, guards) if _campaigns == 1 else ():
-                module.install(_patches)
-        yield
+            if _campaigns == 1:
+                _refusals = os.path.join(_patches.enter_context(tempfile.TemporaryDirectory()), "refusals")
+                Path(_refusals).touch()
+                _patches.enter_context(_escapes.refusing(_refusals))
+                for module in (clocks, randomness, threads, loop, guards):
+                    module.install(_patches)
+        yield _refusals
     finally:
         with _patches_lock:
             _campaigns -= 1
@@ -46,6 +61,9 @@ class Session:
     app: type[App]
     crashes: float
     blocked_seconds: float
+    has_teardown: bool
+    refusals: str
+    """Threads and processes write the places of their refused requests into this file."""
     output: IO[bytes]
     input: IO[bytes]
     expects_outsiders: bool = field(default_factory=lambda: threading.active_count() > 1)
@@ -72,13 +90,52 @@ class Session:
 
     def serve(self, line: Line, after_run: Callable[[], None]) -> Line:
         """Returns the result of the campaign, or `END` if the simulator has ended without one."""
+        steps: list[Any] = []
         while line["kind"] in ("start", "finish"):
-            if line["kind"] == "start":
-                line = self._run(Run(self, line))
-                after_run()
-            else:
-                line = self.exchange([])
+            if line["kind"] == "finish":
+                line = self.exchange(steps)
+                steps = []
+                continue
+            run = Run(self, line)
+            try:
+                line = self._run(run)
+            finally:
+                steps = self._tear_down(run)
+            self._check_escapes(run)
+            after_run()
         return line
+
+    def collect_garbage(self) -> None:
+        """The finalizers of the runs' objects may use a client, so they must run before real nodes are allowed again."""
+        for exception in self.exceptions.values():
+            for cause in causes(exception):
+                traceback.clear_frames(cause.__traceback__)
+        gc.collect()
+
+    def _tear_down(self, run: Run) -> list[Any]:
+        """Returns the step that reports a mistake, if there is one."""
+        if not self.has_teardown or run.app is None:
+            return []
+        try:
+            result = run.app.teardown()
+            if inspect.isawaitable(result):
+                # The caller may be within an event loop.
+                with ThreadPoolExecutor(1) as pool:
+                    pool.submit(asyncio.run, _awaited(result)).result()
+        except KeyboardInterrupt:
+            raise
+        except BaseException as exception:  # noqa: BLE001 - `pytest.fail` raises no `Exception`
+            mistake = places.mistake(exception)
+            self.exceptions[mistake["place"]] = exception
+            return [{"fail": [0, mistake]}]
+        return []
+
+    def _check_escapes(self, run: Run) -> None:
+        with suppress(OSError):
+            if os.path.getsize(self.refusals):
+                self.escapes += Path(self.refusals).read_text(encoding="utf-8", errors="replace").splitlines()[:1]
+        if self.escapes:
+            raise run.refusal(self.escapes[0], _escapes.REFUSAL)
 
     def _run(self, run: Run) -> Line:
         watchdog, result = Watchdog(run, self.blocked_seconds), None
@@ -90,8 +147,7 @@ class Session:
                     result = run.scheduler.result.get(timeout=TICK_SECONDS)
                 except Empty:
                     result = None
-                if self.escapes:
-                    raise run.refusal(self.escapes[0], guards.OUTSIDER)
+                self._check_escapes(run)
                 watchdog.tick()
             _unwind(run, watchdog)
         except BaseException:
@@ -100,6 +156,10 @@ class Session:
         if isinstance(result, BaseException):
             raise result
         return result
+
+
+async def _awaited(awaitable: Awaitable[None]) -> None:
+    await awaitable
 
 
 def _unwind(run: Run, watchdog: Watchdog | None) -> None:

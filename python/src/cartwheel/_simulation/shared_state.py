@@ -1,5 +1,6 @@
 """Tells whether a run has changed anything that outlives it, and that the code of the application can reach."""
 
+import functools
 import gc
 import io
 import itertools
@@ -42,6 +43,13 @@ def fingerprint(app: type) -> int | None:
             facts.append((id(type(value)), len(parts)))
             todo += parts
     return hash(tuple(facts))
+
+
+def filled_caches() -> list[str]:
+    """Returns the names of the application's functions that have results in an `lru_cache`."""
+    caches: list[Any] = [it for it in gc.get_objects() if type(it) is functools._lru_cache_wrapper]
+    codes = [(cache, getattr(cache.__wrapped__, "__code__", None)) for cache in caches if cache.cache_info().currsize]
+    return sorted({f"`{cache.__qualname__}`" for cache, code in codes if code and is_own(code.co_filename)})
 
 
 def _parts(value: Any, package: str) -> Iterable[object]:

@@ -15,7 +15,7 @@ from weakref import WeakSet
 
 from .patches import Patches, Real
 from .scheduler import HERE, outside
-from .visits import VisitState
+from .visits import VisitState, assertion_in
 
 if TYPE_CHECKING:
     from .run import Run
@@ -114,13 +114,33 @@ class _Job(Future[Any]):
         self._is_seen = True
         return exception
 
+    def add_done_callback(self, fn: Callable[[Future[Any]], object]) -> None:
+        """A future would only log the failed assertion of a callback."""
+
+        def call(job: Future[Any]) -> None:
+            try:
+                fn(job)
+            except AssertionError as assertion:
+                if run := HERE.run:
+                    run.fail(self.visit, assertion)
+
+        super().add_done_callback(call)
+
+    def _get_snapshot(self) -> Any:
+        """Since Python 3.15, asyncio reads a future in this way."""
+        self._is_seen = True
+        return super()._get_snapshot()  # type: ignore[misc]
+
+    def _unhandled(self) -> BaseException | None:
+        return assertion_in(self.exception()) if self._is_seen else self.exception()
+
     def execute(self, run: "Run") -> None:
         self.visit.enter()
         if self.set_running_or_notify_cancel():
             try:
                 self.set_result(self._work())
             except BaseException as exception:  # noqa: BLE001 - the future carries it
-                run.failed_children.append((self.visit, lambda: None if self._is_seen else self.exception()))
+                run.failed_children.append((self.visit, self._unhandled))
                 self.set_exception(exception)
         self.visit.children -= 1
 

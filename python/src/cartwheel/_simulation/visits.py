@@ -1,12 +1,15 @@
 """Keeps what the threads and tasks of one visit share."""
 
 import asyncio
+import gc
 import random
 import sys
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextvars import ContextVar
 from dataclasses import dataclass, field
+from functools import partial
+from types import FunctionType
 from typing import Any
 
 from .._app import Stream
@@ -24,6 +27,10 @@ class VisitState:
     cluster: Simulated
     seed: str
     began_ns: int
+    clock: list[list[int]] = field(default_factory=list)
+    """Each entry has a time of the run, and the error of the wall clock from then on."""
+    instances: dict[object, Any] = field(default_factory=dict)
+    """The results of `per_client`."""
     ending: Any = None
     requests: int = 0
     last_status: int = 0
@@ -60,9 +67,57 @@ class VisitState:
 VISIT: ContextVar[VisitState] = ContextVar("cartwheel visit")
 
 
+def identity_of(create: Callable[[], object]) -> object:
+    """Each visit makes its lambda or its partial anew. They count as the same unless they capture other names or classes."""
+    if isinstance(create, partial):
+        code = identity_of(create.func)
+        captured = [*create.args, *create.keywords.values()]
+    elif isinstance(create, FunctionType):
+        code = create.__code__
+        captured = [*gc.get_referents(*create.__closure__ or ()), *(create.__defaults__ or ())]
+    else:
+        return create
+    return code, *(value for value in captured if isinstance(value, str | bytes | type))
+
+
+def pending_assertion(task: asyncio.Task[Any]) -> BaseException | None:
+    """Returns the assertion during which `task` waits in a `finally` block. Only the garbage collector can see it."""
+    coroutine: Any = task.get_coro()
+    while frame := getattr(coroutine, "cr_frame", None):
+        named = {id(value) for value in frame.f_locals.values()}
+        for value in gc.get_referents(coroutine, frame):
+            if isinstance(value, AssertionError) and id(value) not in named:
+                return value
+        coroutine = coroutine.cr_await
+    return None
+
+
 def worst_of(exception: BaseException) -> BaseException:
-    """A group of exceptions counts as the worst of them."""
-    return max(_leaves(exception), key=lambda it: (is_mistake(it), isinstance(it, Stopped)))
+    """A group of exceptions counts as the worst of them, and no later exception hides a failed assertion."""
+    return assertion_in(exception) or max(_leaves(exception), key=lambda it: (is_mistake(it), isinstance(it, Stopped)))
+
+
+def assertion_in(exception: BaseException | None) -> BaseException | None:
+    """Returns the failed assertion that `exception` is, contains, or has interrupted."""
+    return next((it for it in causes(exception) if isinstance(it, AssertionError) or _is_of_pytest(it)), None)
+
+
+def _is_of_pytest(exception: BaseException) -> bool:
+    """`pytest.fail` and `pytest.raises` do not use `AssertionError`."""
+    return type(exception).__name__ == "Failed" and not isinstance(exception, Exception)
+
+
+def causes(exception: BaseException | None) -> Iterator[BaseException]:
+    """Yields `exception` and all that have led to it."""
+    todo = [exception]
+    seen: set[int] = set()
+    while todo:
+        if (current := todo.pop()) is not None and id(current) not in seen:
+            seen.add(id(current))
+            yield current
+            todo += [current.__context__, current.__cause__]
+            if isinstance(current, BaseExceptionGroup):
+                todo += reversed(current.exceptions)
 
 
 def is_mistake(exception: BaseException) -> bool:

@@ -6,12 +6,13 @@ It counts its own ticks and the CPU time, and reads no clock. So a machine that 
 import sys
 import time
 
-from . import places
+from . import native_locks, places
 from .run import Run
 
 TICK_SECONDS = 0.05
 _BUSY_SECONDS_MIN = 0.001
 _COMPUTING_FACTOR = 3
+_SUSPICIOUS_SECONDS = 0.5
 _DEBUGGERS = ("bdb", "pdb", "pydevd", "_pydevd")
 
 
@@ -34,12 +35,17 @@ class Watchdog:
             self._position, self._idle = position, 0.0
         self._busy += used
         self._idle += TICK_SECONDS if used < _BUSY_SECONDS_MIN else 0
+        if self._idle > _SUSPICIOUS_SECONDS:
+            self._run.blocked_at_line = scheduler.lines
         if self._idle > self._limit:
             why = (
                 f"it has been blocked for {self._limit:g} s by something that is not simulated, such as a socket, a "
                 "native library, or a thread or event loop from outside the run. Create that in `setup`, or replace it "
                 "by a fake"
             )
+            blocked = next((visit for visit in list(self._run.visits.values()) if visit.thread is thread.real), None)
+            if advice := native_locks.advice(self._run, blocked, "It may have"):
+                why += f". {advice}"
         elif self._busy > _COMPUTING_FACTOR * self._limit:
             why = (
                 f"it has computed for {_COMPUTING_FACTOR * self._limit:g} s without a request or a sleep, and no other "

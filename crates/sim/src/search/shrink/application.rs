@@ -4,7 +4,7 @@ use super::ddmin::remove_parts;
 use super::{Search, Size, Trial, steps};
 use crate::explanation::report::Report;
 use crate::internal::Scenario;
-use crate::scenario::{AppVisit, ClusterSpec};
+use crate::scenario::{AppVisit, ClusterSpec, FurtherClockKeys};
 
 const SMALL: Size = Size { visits: 6, ..Size::SMALL };
 
@@ -28,6 +28,7 @@ fn round(search: &mut Search<'_>) {
     steps::remove_faults(search);
     remove_visits(search);
     steps::simplify_environment(search);
+    simplify_client_clocks(search);
     steps::remove_nodes(search);
     steps::reset_settings(search, ClusterSpec::of_application);
     remove_single_visits(search);
@@ -49,6 +50,16 @@ fn end_early(search: &mut Search<'_>) {
         }
         count *= 2;
     }
+}
+
+fn simplify_client_clocks(search: &mut Search<'_>) {
+    let mut candidate = search.best.clone();
+    candidate.further.clock.client_jump_every = None;
+    search.try_some_seeds(&candidate);
+
+    let mut candidate = search.best.clone();
+    candidate.further.clock = FurtherClockKeys::default();
+    search.try_some_seeds(&candidate);
 }
 
 fn remove_visits(search: &mut Search<'_>) {

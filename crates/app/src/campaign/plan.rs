@@ -1,0 +1,146 @@
+//! Decides which seeds a campaign runs, and for how long. The environment overrides the test, so that CI can change all tests at once.
+
+use std::hash::{BuildHasher, RandomState};
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use super::Settings;
+
+const SEEDS: &str = "CARTWHEEL_SEEDS";
+const SECONDS: &str = "CARTWHEEL_SECONDS";
+const SHARD: &str = "CARTWHEEL_SHARD";
+
+/// A scenario file cannot hold a higher seed.
+const SEED_MAX: u64 = i64::MAX as u64;
+const FRESH_SEED_MAX: u64 = 1_000_000_000_000;
+
+#[derive(Clone, Debug)]
+pub struct Plan {
+    /// The seeds of all shards together.
+    pub seeds: Range<u64>,
+    /// This shard, counted from 1, and the number of shards.
+    pub shard: (u64, u64),
+    /// No further seed begins after this time.
+    pub deadline: Option<Instant>,
+}
+
+impl Plan {
+    pub fn only(seed: u64) -> Self {
+        Self { seeds: seed..seed.saturating_add(1), shard: (1, 1), deadline: None }
+    }
+
+    pub fn new(settings: &Settings, variable: impl Fn(&str) -> Option<String>) -> Result<Self, String> {
+        let variable =
+            |name| variable(name).map(|text| text.trim().to_owned()).filter(|text| !text.is_empty());
+        let seconds =
+            match variable(SECONDS) {
+                Some(text) => {
+                    let seconds = text.parse().ok().filter(|seconds| *seconds > 0.0);
+                    Some(seconds.ok_or_else(|| {
+                        format!("{SECONDS}={text:?}; allowed: a number above 0, such as 60")
+                    })?)
+                }
+                None => settings.seconds,
+            };
+        let shard = match variable(SHARD) {
+            Some(text) => parse_shard(&text)
+                .ok_or_else(|| format!("{SHARD}={text:?}; allowed: I/N with 1 <= I <= N, such as 3/20"))?,
+            None => settings.shard.unwrap_or((1, 1)),
+        };
+        let mut seeds = settings.seeds.clone();
+        if settings.has_default_seeds && seconds.is_some() {
+            seeds.end = SEED_MAX;
+        }
+        let mut is_fresh = settings.has_fresh_seeds;
+        match variable(SEEDS) {
+            Some(text) if text == "fresh" => is_fresh = true,
+            Some(text) => {
+                let allowed = "allowed: `fresh`, FROM..TO such as 100..200, or how many";
+                seeds = parse_seeds(&text).ok_or_else(|| format!("{SEEDS}={text:?}; {allowed}"))?;
+                is_fresh = false;
+            }
+            None => {}
+        }
+        if seeds.is_empty() {
+            return Err("nothing was checked: there are no seeds".into());
+        }
+        if is_fresh {
+            let start = RandomState::new().hash_one(0) % FRESH_SEED_MAX;
+            seeds = start..start.saturating_add(seeds.end - seeds.start).min(SEED_MAX);
+        }
+        let budget = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+        Ok(Self { seeds, shard, deadline: budget.and_then(|budget| Instant::now().checked_add(budget)) })
+    }
+
+    /// Returns the seeds of this shard. Shards take turns, so each has its share of the seeds that a budget allows.
+    pub fn own_seeds(&self) -> impl Iterator<Item = u64> + Send + use<> {
+        let (shard, shards) = self.shard;
+        (self.seeds.start.saturating_add(shard - 1)..self.seeds.end).step_by(shards as usize)
+    }
+
+    /// Returns the number of seeds of this shard, or `None` if only the time limits them.
+    pub fn count(&self) -> Option<u64> {
+        let (shard, shards) = self.shard;
+        (self.seeds.end < SEED_MAX)
+            .then(|| (self.seeds.end - self.seeds.start).saturating_sub(shard - 1).div_ceil(shards))
+    }
+
+    pub fn is_over(&self) -> bool {
+        self.deadline.is_some_and(|deadline| Instant::now() >= deadline)
+    }
+}
+
+fn parse_shard(text: &str) -> Option<(u64, u64)> {
+    let (shard, shards) = text.split_once('/')?;
+    let shard = shard.parse().ok()?;
+    let shards = shards.parse().ok()?;
+    (1..=shards).contains(&shard).then_some((shard, shards))
+}
+
+fn parse_seeds(text: &str) -> Option<Range<u64>> {
+    let (from, to) = text.split_once("..").unwrap_or(("0", text));
+    Some(from.parse().ok()?..to.parse().ok()?).filter(|seeds| !seeds.is_empty() && seeds.end <= SEED_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn plan(variables: &[(&str, &str)]) -> Result<Plan, String> {
+        let settings = Settings { seeds: 0..10, has_default_seeds: true, ..Settings::default() };
+        Plan::new(&settings, |name| {
+            variables.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).into())
+        })
+    }
+
+    #[test]
+    fn the_shards_together_have_each_seed_once() {
+        let shards = ["1/3", "2/3", "3/3"].map(|shard| plan(&[(SHARD, shard), (SEEDS, "5..12")]).unwrap());
+        let mut seeds: Vec<u64> = shards.iter().flat_map(Plan::own_seeds).collect();
+        seeds.sort_unstable();
+        assert_eq!(seeds, Vec::from_iter(5..12));
+        assert_eq!(shards.map(|shard| shard.count()), [Some(3), Some(2), Some(2)]);
+    }
+
+    #[test]
+    fn a_budget_lifts_only_the_default_number_of_seeds() {
+        assert_eq!(plan(&[(SECONDS, "1.5")]).unwrap().count(), None);
+        assert_eq!(plan(&[(SECONDS, "1.5"), (SEEDS, "7")]).unwrap().count(), Some(7));
+    }
+
+    #[test]
+    fn fresh_seeds_differ_each_time() {
+        let [one, other] = [(); 2].map(|()| plan(&[(SEEDS, "fresh")]).unwrap());
+        assert_ne!(one.seeds, other.seeds);
+        assert_eq!(one.count(), Some(10));
+    }
+
+    #[test]
+    fn a_bad_variable_is_named() {
+        for (name, value) in
+            [(SHARD, "0/2"), (SHARD, "3/2"), (SECONDS, "1m"), (SECONDS, "nan"), (SEEDS, "5..5")]
+        {
+            assert!(plan(&[(name, value)]).unwrap_err().starts_with(name));
+        }
+    }
+}

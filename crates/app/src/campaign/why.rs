@@ -1,0 +1,288 @@
+//! Explains the mistake of an application by the reads and writes that have led to it.
+//!
+//! Nobody knows which data an assertion is about. So each suspicion is an experiment: the run is repeated with one difference, such as a
+//! read that also returns a value which was overwritten. Only a difference that makes the failure go away is named.
+
+mod reads;
+mod writes;
+
+use std::collections::BTreeSet;
+
+use cartwheel_core::{ClientError, Key, UnmetCondition};
+use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::internal::cause::Cause;
+use cartwheel_sim::scenario::{FurtherClockKeys, Span};
+
+use self::reads::concurrency_in_words;
+use self::writes::Write;
+use crate::gateway::Replacement;
+use crate::program::CHECK;
+use crate::run::{Outcome, Variation};
+use crate::story::{Access, Story, answer_in_words, one_line};
+
+/// So many of the latest reads, and of the latest writes of each kind, are suspected.
+const SUSPECTS_MAX: usize = 32;
+const FINDINGS_MAX: usize = 2;
+
+/// Repeats a run with its seed. It returns `None` once the time is up.
+pub type Repeat<'a> = &'a dyn Fn(&Scenario, Story, Variation) -> Option<Outcome>;
+
+struct Inquiry<'a> {
+    failed: &'a Outcome,
+    /// The visit that has failed.
+    who: &'a str,
+    accesses: &'a [Access],
+    writes: Vec<Write<'a>>,
+    repeat: Repeat<'a>,
+}
+
+struct Finding {
+    key: Key,
+    sentences: Vec<String>,
+    /// Applications overwrite values on purpose, so such a finding counts only if there is no other.
+    is_ordinary: bool,
+}
+
+impl Finding {
+    fn new(key: &Key, sentences: impl IntoIterator<Item = String>) -> Self {
+        Self { key: key.clone(), sentences: sentences.into_iter().collect(), is_ordinary: false }
+    }
+}
+
+/// Adds what has made the visit `who` fail.
+pub fn explain(failed: &Outcome, who: &str, repeat: Repeat<'_>, cause: &mut Cause) {
+    let accesses = &failed.story.accesses;
+    let inquiry = Inquiry { failed, who, accesses, writes: writes::of(accesses), repeat };
+    let circumstances: Vec<String> = inquiry.crashes().into_iter().chain(inquiry.clocks()).collect();
+    let (ordinary, mut findings): (Vec<_>, Vec<_>) =
+        inquiry.findings().into_iter().partition(|finding| finding.is_ordinary);
+    if findings.is_empty() && ordinary.len() == 1 {
+        findings = ordinary;
+    }
+    let mut sentences: Vec<String> =
+        findings.into_iter().take(FINDINGS_MAX).flat_map(|finding| finding.sentences).collect();
+    if sentences.is_empty() {
+        sentences = inquiry.compare_with_serial_run(circumstances.is_empty());
+    }
+    for sentence in sentences.iter().chain(&circumstances) {
+        cause.say(one_line(sentence));
+    }
+}
+
+impl<'a> Inquiry<'a> {
+    fn writes_of<'s>(&'s self, key: &'s Key) -> impl DoubleEndedIterator<Item = &'s Write<'a>> {
+        self.writes.iter().filter(move |write| write.key() == key)
+    }
+
+    /// Returns the places of the successful reads for which `is_wanted` holds, the latest first.
+    fn reads(&self, is_wanted: impl Fn(&Access) -> bool) -> Vec<usize> {
+        let is_suspect = |index: &usize| {
+            let access = &self.accesses[*index];
+            access.is_read() && access.answer().is_some() && is_wanted(access)
+        };
+        (0..self.accesses.len()).rev().filter(is_suspect).collect()
+    }
+
+    /// Returns the reads of the visit that has failed. Keys that nobody has written come last, because nothing can have happened to them.
+    fn own_reads(&self) -> Vec<usize> {
+        let mut reads = self.reads(|read| read.who == self.who);
+        reads.sort_by_key(|index| self.writes_of(&self.accesses[*index].key).next().is_none());
+        reads.truncate(SUSPECTS_MAX);
+        reads
+    }
+
+    fn has_passed(&self, outcome: &Outcome) -> bool {
+        let has_checked = outcome.tallies.get(CHECK).is_some_and(|tally| tally.done > 0);
+        outcome.mistake.is_none() && (self.who != CHECK || has_checked)
+    }
+
+    fn passes(&self, variation: Variation) -> bool {
+        (self.repeat)(&self.failed.spelled_out, Story::default(), variation)
+            .is_some_and(|outcome| self.has_passed(&outcome))
+    }
+
+    fn findings(&self) -> Vec<Finding> {
+        let own_reads = self.own_reads();
+        let of_reads = own_reads
+            .iter()
+            .filter_map(|index| self.stale_read(*index).or_else(|| self.wrong_values(*index)));
+        let mut keys = BTreeSet::new();
+        let of_reads: Vec<Finding> = of_reads.filter(|finding| keys.insert(finding.key.clone())).collect();
+        // Another result of a write changes all that follows, so a run can pass by chance. The reads tell which keys matter.
+        let is_certain = of_reads.iter().any(|finding| !finding.is_ordinary);
+        let suspects = || self.writes.iter().rev().filter(|write| !is_certain || keys.contains(write.key()));
+        let failed = suspects().filter(|write| write.is_in_doubt && write.acknowledgement().is_none());
+        let conditional =
+            suspects().filter(|write| write.is_conditional() && write.acknowledgement().is_some());
+        let of_write = (failed.take(SUSPECTS_MAX).find_map(|write| self.unknown_outcome(write)))
+            .or_else(|| conditional.take(SUSPECTS_MAX).find_map(|write| self.second_winner(write)));
+        let mut findings: Vec<Finding> = of_write.into_iter().chain(of_reads).collect();
+        if findings.is_empty() {
+            findings.extend(
+                self.reads(|read| read.who != self.who).into_iter().find_map(|index| self.stale_read(index)),
+            );
+        }
+        findings
+    }
+
+    fn passes_without(&self, write: &Write<'_>, error: ClientError) -> bool {
+        let after_ns = write
+            .first
+            .ended_ns
+            .min(write.last.ended_ns)
+            .saturating_sub(write.first.at_ns)
+            .min(10_000_000_000);
+        self.passes(Variation::Request(Replacement { index: write.index, result: Err(error), after_ns }))
+    }
+
+    /// Tests whether the failure needs a write that took effect although it got an error.
+    fn unknown_outcome(&self, write: &Write<'a>) -> Option<Finding> {
+        // The version of a data type names only its last change, and a listing names none.
+        let is_later_read = |read: &Access| read.key == *write.key() && read.at_ns > write.first.at_ns;
+        let may_be_done =
+            write.is_done() || write.first.value().is_none() || self.reads(is_later_read).is_empty();
+        if !may_be_done || !self.passes_without(write, ClientError::Timeout { needed: 2, got: 0 }) {
+            return None;
+        }
+        let wrote = write.first.in_words();
+        let mut finding = Finding::new(
+            write.key(),
+            [format!("{wrote}, and got an error. But the write took effect, as such a write may")],
+        );
+        let is_retry = |later: &&Write<'_>| {
+            let has_same_value = later.first.value().is_some() && later.first.value() == write.first.value();
+            later.index > write.index
+                && later.first.who == write.first.who
+                && (later.key() == write.key() || has_same_value)
+        };
+        if let Some(retry) = self.writes.iter().filter(is_retry).find(|retry| retry.is_done()) {
+            let again = retry.first.in_words();
+            finding
+                .sentences
+                .push(format!("Then {again}. That retry had a new request id, so it took effect too"));
+        }
+        finding.sentences.push("If the write with the error has no effect, the run passes".into());
+        Some(finding)
+    }
+
+    /// Tests whether the failure needs a conditional write that has succeeded beside a concurrent one.
+    fn second_winner(&self, write: &Write<'a>) -> Option<Finding> {
+        let other = self
+            .writes_of(write.key())
+            .rev()
+            .find(|other| other.index < write.index && other.is_concurrent_with(write))?;
+        self.passes_without(write, ClientError::Unfit(UnmetCondition::Found)).then(|| {
+            Finding::new(write.key(), [
+                concurrency_in_words(other, write),
+                format!("The condition of {} held nevertheless. A node checks it by a read before the write, so it is no lock", write.first.who),
+"If that condition fails, the run passes".into(),
+            ])
+        })
+    }
+
+    fn crashes(&self) -> Option<String> {
+        let crashes = &self.failed.story.crashes;
+        let last_write =
+            |who: &str| self.writes.iter().rev().find(|write| write.first.who == who && write.is_done());
+        let (who, at_ns) = crashes.iter().find(|(who, _)| last_write(who).is_some()).or(crashes.first())?;
+        if !self.passes(Variation::NoCrashes) {
+            return None;
+        }
+        let before =
+            last_write(who).map(|write| format!("{}. Then ", write.first.in_words())).unwrap_or_default();
+        let others = if crashes.len() > 1 {
+            format!(" {} visits crashed in all.", crashes.len())
+        } else {
+            String::new()
+        };
+        let at = *at_ns as f64 / 1e9;
+        Some(format!(
+            "{before}{who} crashed at {at:.4} s, before its next request.{others} Without crashes, the run passes"
+        ))
+    }
+
+    fn clocks(&self) -> Option<String> {
+        let clocks = &self.failed.story.clocks;
+        let latest = clocks.rchunks(4).next()?.join(", and ");
+        let mut scenario = self.failed.spelled_out.clone();
+        scenario.further.clock = FurtherClockKeys::default();
+        let outcome = (self.repeat)(&scenario, Story::default(), Variation::None)?;
+        self.has_passed(&outcome)
+            .then(|| format!("Clients have wrong clocks: {latest}. With right clocks, the run passes"))
+    }
+
+    /// Runs the same visits one after the other on one client, without faults, and looks for a read whose other result matters.
+    fn compare_with_serial_run(&self, is_unexplained: bool) -> Vec<String> {
+        let original = &self.failed.spelled_out;
+        let mut scenario = Scenario { fault: Vec::new(), ..original.clone() };
+        scenario.further.clock = FurtherClockKeys::default();
+        scenario.app_visit.iter_mut().for_each(|visit| visit.client = 1);
+        scenario.duration =
+            Span::from_ns(original.duration.ns() * u64::from(original.workload.clients) + 10_000_000_000);
+        let serial = (self.repeat)(&scenario, Story::told(), Variation::NoCrashes);
+        let serial = serial.filter(|serial| {
+            serial.spelled_out.app_visit.len() >= original.app_visit.len() || serial.mistake.is_some()
+        });
+        let place = |outcome: &Outcome| outcome.mistake.as_ref().map(|(_, mistake)| mistake.place.clone());
+        let order = "the visits run one after the other on one client, without faults";
+        let mut sentences = Vec::new();
+        match &serial {
+            Some(serial) if self.has_passed(serial) => {
+                let findings: Vec<Vec<String>> = self
+                    .own_reads()
+                    .into_iter()
+                    .filter_map(|index| self.other_result(index, serial))
+                    .collect();
+                if let [finding] = &findings[..] {
+                    return finding.clone();
+                }
+                sentences.extend(is_unexplained.then(|| format!("The run passes if {order}")));
+            }
+            Some(serial) if place(serial) == place(self.failed) => {
+                sentences.push(format!("It also fails if {order}"));
+            }
+            _ => {}
+        }
+        sentences.extend(
+            is_unexplained.then(|| "Cartwheel cannot tell which read or write has led to the failure".into()),
+        );
+        sentences
+    }
+
+    fn other_result(&self, index: usize, serial: &Outcome) -> Option<Vec<String>> {
+        let read = &self.accesses[index];
+        let answer = read.answer()?;
+        let is_same_read =
+            |other: &&Access| other.is_read() && other.who == read.who && other.key == read.key;
+        let earlier = self.accesses[..index].iter().filter(is_same_read).filter_map(Access::answer).count();
+        let other =
+            serial.story.accesses.iter().filter(is_same_read).filter_map(Access::answer).nth(earlier)?;
+        if !self.passes_with(index, other.siblings.clone()) {
+            return None;
+        }
+        let mut sentences = vec![read.in_words()];
+        let writes = || self.writes_of(&read.key).rev().filter(|write| write.index < index);
+        let race = || {
+            let earlier = |later: &Write<'_>| {
+                writes().find(|other| other.index < later.index && other.is_concurrent_with(later))
+            };
+            writes().take(SUSPECTS_MAX).find_map(|later| Some(concurrency_in_words(earlier(later)?, later)))
+        };
+        let failure = || {
+            let failed = writes().find(|write| write.acknowledgement().is_none())?;
+            Some(format!("{}, and got an error", failed.first.in_words()))
+        };
+        let origin = || {
+            Some(format!(
+                "That value is there because {}",
+                writes().find(|write| write.is_among(answer))?.first.in_words()
+            ))
+        };
+        sentences.extend(self.concurrency(answer, None).or_else(race).or_else(failure).or_else(origin));
+        sentences.push(format!(
+            "If the visits run one after the other without faults, that read returns {}. With this response, the run passes",
+            answer_in_words(other)
+        ));
+        Some(sentences)
+    }
+}

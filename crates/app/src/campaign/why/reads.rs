@@ -1,0 +1,207 @@
+//! Finds the write whose value a read should have returned, and says what has become of it.
+
+use std::collections::BTreeSet;
+
+use cartwheel_core::Answer;
+use cartwheel_core::id::{NodeId, RequestId, StoreId};
+use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
+use cartwheel_riak::content::Content;
+
+use super::writes::Write;
+use super::{Finding, Inquiry};
+use crate::gateway::Replacement;
+use crate::run::Variation;
+use crate::story::{Access, answer_in_words, value_in_words};
+
+/// A search tries the latest writes of a key, and no more than these.
+const WRITES_MAX: usize = 24;
+
+impl<'a> Inquiry<'a> {
+    /// Returns whether the failure goes away if the read at `index` returns `siblings`.
+    pub(super) fn passes_with(&self, index: usize, siblings: Siblings) -> bool {
+        let read = &self.accesses[index];
+        let Some(original) = read.answer() else { return false };
+        // A write that follows must not name dots that nobody has issued.
+        let answer = Answer { siblings, seen: Some(original.context()), ..original.clone() };
+        let replacement = Replacement { index, result: Ok(answer), after_ns: read.ended_ns - read.at_ns };
+        self.passes(Variation::Request(replacement))
+    }
+
+    /// Looks for a write that was acknowledged before the read began, and that it lacks.
+    pub(super) fn stale_read(&self, index: usize) -> Option<Finding> {
+        let read = &self.accesses[index];
+        let answer = read.answer()?;
+        let is_missed = |write: &&Write<'_>| {
+            write.acknowledgement().is_some()
+                && write.last.ended_ns <= read.at_ns
+                && !write.is_known_to(answer)
+        };
+        let missed: Vec<&Write<'_>> = self.writes_of(&read.key).filter(is_missed).collect();
+        let last = missed.last()?;
+        let states = missed.iter().filter_map(|write| write.acknowledgement());
+        let fresh =
+            states.fold(answer.siblings.clone(), |all, one| all.merge(&one.siblings, Policy::KeepSiblings));
+        self.passes_with(index, fresh).then(|| {
+            Finding::new(&read.key, [
+                read.in_words(),
+                format!(
+                    "That read was stale, as it may be unless PR + PW > N: {}, which was acknowledged before the read began. With a fresh \
+                     response, the run passes",
+                    last.first.in_words()
+                ),
+            ])
+        })
+    }
+
+    /// Looks for values that the read lacks, or beside which it has too many.
+    pub(super) fn wrong_values(&self, index: usize) -> Option<Finding> {
+        let read = &self.accesses[index];
+        let answer = read.answer()?;
+        let is_earlier_put = |write: &&Write<'_>| write.index < index && write.first.value().is_some();
+        let mut puts: Vec<&Write<'_>> = self.writes_of(&read.key).filter(is_earlier_put).collect();
+        puts.drain(..puts.len().saturating_sub(WRITES_MAX));
+        let shown = || answer.siblings.versions().iter().map(|version| &version.value);
+        let passes_beside = |added: &[&Write<'a>]| {
+            let values = shown().chain(added.iter().filter_map(|write| write.first.value()));
+            !added.is_empty() && self.passes_with(index, as_siblings(values, answer))
+        };
+        let mut missing: Vec<&Write<'_>> = puts
+            .iter()
+            .copied()
+            .filter(|write| !shown().any(|value| Some(value) == write.first.value()))
+            .collect();
+        if passes_beside(&missing) {
+            // A later value may contain an earlier one. The latest that is needed was lost.
+            while passes_beside(&missing[1..]) {
+                missing.remove(0);
+            }
+            let more = if missing.len() == 1 { "" } else { " and the later values" };
+            return self.finding(read, missing[0], &format!("also returns {}{more}", text_of(missing[0])));
+        }
+        let passes_alone = |write: &&&Write<'_>| {
+            self.passes_with(index, as_siblings(write.first.value().into_iter(), answer))
+        };
+        // A check can pass with less data, although the key is intact. So the write must have something that is lost, or have removed
+        // something that is back.
+        let present: BTreeSet<String> = shown().flat_map(words).collect();
+        let is_undone = |write: &&&Write<'_>| {
+            let own = words_of(write);
+            let replaced = self.writes_of(&read.key).filter(|old| write.replaces(old)).flat_map(words_of);
+            let has_removed = replaced.filter(|word| !own.contains(word)).any(|word| present.contains(&word));
+            !shown().eq(write.first.value()) && (!own.is_subset(&present) || has_removed)
+        };
+        let wanted = puts.iter().rev().filter(is_undone).find(passes_alone)?;
+        self.finding(read, wanted, &format!("returns only {}", text_of(wanted)))
+    }
+
+    fn finding(&self, read: &Access, wanted: &Write<'a>, proof: &str) -> Option<Finding> {
+        let answer = read.answer()?;
+        let wrote = wanted.first.in_words();
+        let mut finding = Finding::new(&read.key, [read.in_words()]);
+        let replacing = self.writes_of(&read.key).find(|write| write.is_done() && write.replaces(wanted));
+        let is_shown =
+            answer.siblings.versions().iter().any(|version| Some(&version.value) == wanted.first.value());
+        if wanted.is_among(answer) && !is_shown {
+            finding.sentences.push(format!("{wrote}. Its time to live was up, so it had expired"));
+        } else if wanted.is_among(answer) {
+            finding.sentences.extend(self.concurrency(answer, Some(wanted)));
+        } else if wanted.has_unmet_condition() && !wanted.is_done() {
+            finding.sentences.push(format!(
+                "{wrote}, on a condition that did not hold. The node refused it, and stored nothing"
+            ));
+        } else if !wanted.is_done() {
+            finding.sentences.push(format!("{wrote}, but got an error, and no read has shown that value"));
+        } else if let Some(replacing) = replacing {
+            finding.sentences.push(wrote);
+            self.tell_replacement(wanted, replacing, &mut finding)?;
+        } else if wanted.versions.iter().any(|version| version.expiry != Expiry::NEVER) {
+            finding.sentences.push(format!("{wrote}. No write replaced it, but it had a time to live"));
+        } else if wanted.is_known_to(answer) {
+            finding.sentences.push(format!(
+                "{wrote}. Another write replaced it without having read it, as in a bucket with one value"
+            ));
+        } else {
+            finding.sentences.push(format!("{wrote}, and the read does not show that yet"));
+        }
+        finding.sentences.push(format!("If the read {proof}, the run passes"));
+        Some(finding)
+    }
+
+    /// Returns `None` if the replacing value has only added to the old one. Such a key is intact, even if a check passes with less data.
+    fn tell_replacement(&self, old: &Write<'a>, new: &Write<'a>, finding: &mut Finding) -> Option<()> {
+        let is_own_read =
+            |access: &&Access| access.is_read() && access.who == new.first.who && access.key == *new.key();
+        let reads: Vec<&Answer> =
+            self.accesses[..new.index].iter().filter(is_own_read).filter_map(Access::answer).collect();
+        let wrote = new.first.in_words();
+        match reads[..] {
+            [first, .., last] if !old.is_known_to(first) && old.is_known_to(last) => finding.sentences.push(format!(
+                "{wrote}, and so replaced that value. Its first read had returned {}, but it sent the context of a later read",
+                answer_in_words(first)
+            )),
+            [.., last] if last.siblings.versions().len() > 1 => {
+                finding.sentences.push(format!("{wrote}, and so replaced all that it had read: {}", answer_in_words(last)));
+                finding.sentences.extend(self.concurrency(last, Some(old)));
+            }
+            _ if new.first.value() != Some(&Value::Tombstone) && words_of(old).is_subset(&words_of(new)) => return None,
+            _ => {
+                finding.sentences.push(format!("{wrote}, and so replaced that value"));
+                finding.is_ordinary = true;
+            }
+        }
+        Some(())
+    }
+
+    /// Names two of the writes whose values `read` has as siblings, and `first` among them if it can.
+    pub(super) fn concurrency(&self, read: &Answer, first: Option<&Write<'a>>) -> Option<String> {
+        let shown = || self.writes.iter().filter(|write| write.is_among(read));
+        let one = first.filter(|write| write.is_among(read)).or_else(|| shown().next())?;
+        let other = shown().find(|other| one.is_concurrent_with(other))?;
+        Some(concurrency_in_words(one, other))
+    }
+}
+
+pub fn concurrency_in_words(one: &Write<'_>, other: &Write<'_>) -> String {
+    format!(
+        "{}, and {}. Neither had read the other's value, so the store kept both as siblings",
+        one.first.in_words(),
+        other.first.in_words()
+    )
+}
+
+/// Makes up concurrent versions with these values. `like` lends them its time.
+fn as_siblings<'v>(values: impl Iterator<Item = &'v Value>, like: &Answer) -> Siblings {
+    let versions = values.zip(1..).map(|(value, number)| Version {
+        dot: Dot {
+            actor: Actor { node: NodeId(1), store: StoreId(number), boot: 1, sequence: 1 },
+            counter: 1,
+        },
+        past: VersionVector::default(),
+        request: RequestId(number.into()),
+        written_at: like.context().0.latest(),
+        value: value.clone(),
+        expiry: Expiry::NEVER,
+    });
+    Siblings::from_versions(versions.collect())
+}
+
+fn text_of(write: &Write<'_>) -> String {
+    write.first.value().map(value_in_words).unwrap_or_default()
+}
+
+fn words_of(write: &Write<'_>) -> BTreeSet<String> {
+    write.first.value().map(words).unwrap_or_default()
+}
+
+fn words(value: &Value) -> BTreeSet<String> {
+    let text = match value {
+        Value::Data(data) => Content::from_data(data)
+            .map(|content| String::from_utf8_lossy(&content.value).into_owned())
+            .unwrap_or_default(),
+        Value::Tombstone | Value::DataType(_) => String::new(),
+    };
+    text.split(|letter: char| !letter.is_alphanumeric())
+        .filter(|word| !word.is_empty())
+        .map(String::from)
+        .collect()
+}

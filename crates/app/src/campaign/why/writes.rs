@@ -1,0 +1,112 @@
+//! Groups the attempts of a run into writes, and says how they relate. Dots and contexts link them, not times.
+
+use std::collections::BTreeMap;
+
+use cartwheel_core::id::RequestId;
+use cartwheel_core::version::{Dot, Version};
+use cartwheel_core::{Answer, ClientError, ClientOp, Key};
+use cartwheel_sim::internal::application::AttemptFailure;
+
+use crate::story::Access;
+
+/// A put or a change of a data type, with all its attempts.
+pub struct Write<'a> {
+    /// The place of `first` among the accesses.
+    pub index: usize,
+    pub first: &'a Access,
+    pub last: &'a Access,
+    /// Whether an attempt has failed in a way that leaves its outcome open.
+    pub is_in_doubt: bool,
+    /// The versions of this write that any response has shown.
+    pub versions: Vec<&'a Version>,
+}
+
+/// Returns the writes in the order of their first attempts.
+pub fn of(accesses: &[Access]) -> Vec<Write<'_>> {
+    let mut writes: Vec<Write<'_>> = Vec::new();
+    let mut places: BTreeMap<(&Key, RequestId), usize> = BTreeMap::new();
+    for (index, access) in accesses.iter().enumerate().filter(|(_, access)| !access.is_read()) {
+        let place = *places.entry((&access.key, access.request)).or_insert(writes.len());
+        if place == writes.len() {
+            writes.push(Write {
+                index,
+                first: access,
+                last: access,
+                is_in_doubt: false,
+                versions: Vec::new(),
+            });
+        }
+        writes[place].last = access;
+        writes[place].is_in_doubt |= matches!(
+            access.result,
+            None | Some(Err(AttemptFailure::Disconnected
+                | AttemptFailure::Error(ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. })))
+        );
+    }
+    for access in accesses {
+        for version in access.answer().iter().flat_map(|answer| answer.siblings.versions()) {
+            if let Some(place) = places.get(&(&access.key, version.request))
+                && writes[*place].dots().all(|dot| dot != version.dot)
+            {
+                writes[*place].versions.push(version);
+            }
+        }
+    }
+    writes
+}
+
+impl Write<'_> {
+    pub fn key(&self) -> &Key {
+        &self.first.key
+    }
+
+    pub fn acknowledgement(&self) -> Option<&Answer> {
+        self.last.answer()
+    }
+
+    fn dots(&self) -> impl Iterator<Item = Dot> {
+        self.versions
+            .iter()
+            .map(|version| version.dot)
+            .chain(self.acknowledgement().and_then(|answer| answer.dot))
+    }
+
+    /// Returns whether a response has shown that the store has done this write.
+    pub fn is_done(&self) -> bool {
+        self.dots().next().is_some()
+    }
+
+    pub fn is_among(&self, read: &Answer) -> bool {
+        read.siblings.versions().iter().any(|version| self.dots().any(|dot| dot == version.dot))
+    }
+
+    /// Returns whether `read` shows this write, or one that has replaced it.
+    pub fn is_known_to(&self, read: &Answer) -> bool {
+        let context = read.context();
+        self.dots().any(|dot| context.0.contains(dot))
+    }
+
+    pub fn replaces(&self, other: &Self) -> bool {
+        matches!(&self.first.op, ClientOp::Put { context, .. }
+            if self.key() == other.key() && other.dots().any(|dot| context.0.contains(dot)))
+    }
+
+    /// Returns whether both are puts that were done, and neither has seen the other.
+    pub fn is_concurrent_with(&self, other: &Self) -> bool {
+        let is_stored_put = |write: &Self| write.first.value().is_some() && write.is_done();
+        self.index != other.index
+            && self.key() == other.key()
+            && is_stored_put(self)
+            && is_stored_put(other)
+            && !self.replaces(other)
+            && !other.replaces(self)
+    }
+
+    pub fn is_conditional(&self) -> bool {
+        matches!(&self.first.op, ClientOp::Put { options, .. } if options.condition.is_some())
+    }
+
+    pub fn has_unmet_condition(&self) -> bool {
+        matches!(self.last.result, Some(Err(AttemptFailure::Error(ClientError::Unfit(_)))))
+    }
+}

@@ -1,0 +1,97 @@
+//! Keeps the threads and processes of a simulated application away from real nodes.
+//!
+//! Only the thread of a run has a simulated world. A request from any other would go to the addresses that its client was given, which
+//! may be those of production.
+
+use std::backtrace::Backtrace;
+use std::fs;
+use std::io::Write;
+use std::path::Path;
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+
+use crate::error::Error;
+
+/// The name of the threads that run an application. On Linux, threads without a name of their own inherit it.
+pub const RUN_THREAD: &str = "cartwheel-run";
+/// A test in Python sets this variable for its subprocesses. It names a file for their complaints.
+const SIMULATING: &str = "CARTWHEEL_SIMULATING";
+/// A shell or a wrapper may stand between a run and a program.
+const ANCESTORS_MAX: usize = 3;
+
+const REFUSAL: &str = "this request would reach real nodes during a simulation, because its thread or process is not simulated. \
+                       Use a task of tokio instead. If it is meant for real nodes, use `Builder::allow_real_nodes`";
+
+static CAMPAIGNS: AtomicUsize = AtomicUsize::new(0);
+static REFUSALS: AtomicU64 = AtomicU64::new(0);
+static IS_CHILD_OF_RUN: LazyLock<bool> = LazyLock::new(|| {
+    std::env::var_os(SIMULATING).is_some_and(|file| !file.is_empty()) || has_run_as_ancestor()
+});
+
+thread_local! {
+    static IS_STARTED_BY_RUN: bool = is_of_run(Path::new("/proc/thread-self"));
+    /// The harness runs tests in parallel, so another test may use real nodes during a campaign.
+    static IS_TEST: bool = Backtrace::force_capture().to_string().contains("test::run_test");
+}
+
+/// While this exists, requests to real nodes are refused on all threads of the process, except on those of other tests.
+pub struct Campaign {
+    earlier_refusals: u64,
+}
+
+impl Campaign {
+    /// Begins to refuse such requests.
+    pub fn begin() -> Self {
+        CAMPAIGNS.fetch_add(1, Ordering::SeqCst);
+        Self { earlier_refusals: REFUSALS.load(Ordering::SeqCst) }
+    }
+
+    /// Returns the number of requests that the process has refused since the campaign began.
+    pub fn refusals(&self) -> u64 {
+        REFUSALS.load(Ordering::SeqCst) - self.earlier_refusals
+    }
+}
+
+impl Drop for Campaign {
+    fn drop(&mut self) {
+        CAMPAIGNS.fetch_sub(1, Ordering::SeqCst);
+    }
+}
+
+/// Fails if this thread must not send a request to real nodes.
+pub(crate) fn check() -> Result<(), Error> {
+    let is_in_doubt = || CAMPAIGNS.load(Ordering::SeqCst) > 0 && !IS_TEST.with(|is_test| *is_test);
+    if !*IS_CHILD_OF_RUN && !IS_STARTED_BY_RUN.with(|is_started| *is_started) && !is_in_doubt() {
+        return Ok(());
+    }
+    REFUSALS.fetch_add(1, Ordering::SeqCst);
+    if let Some(Ok(mut file)) =
+        std::env::var_os(SIMULATING).map(|file| fs::File::options().append(true).open(file))
+    {
+        _ = writeln!(file, "a program in Rust");
+    }
+    Err(Error::Setup(REFUSAL.into()))
+}
+
+fn is_of_run(thread: &Path) -> bool {
+    fs::read_to_string(thread.join("comm")).is_ok_and(|name| name.trim_end() == RUN_THREAD)
+}
+
+/// Safe Rust cannot set a variable for the subprocesses of a run, so they look for the thread that has started them.
+fn has_run_as_ancestor() -> bool {
+    let parent_of = |process: &String| {
+        let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
+        status.lines().find_map(|line| Some(line.strip_prefix("PPid:")?.trim().to_owned()))
+    };
+    let chain: Vec<String> = std::iter::successors(Some(std::process::id().to_string()), parent_of)
+        .take(ANCESTORS_MAX + 1)
+        .collect();
+    chain.iter().zip(&chain[1..]).any(|(child, parent)| {
+        let threads = fs::read_dir(format!("/proc/{parent}/task")).into_iter().flatten().flatten();
+        threads.map(|thread| thread.path()).filter(|thread| is_of_run(thread)).any(|thread| {
+            // A kernel without this file leaves a doubt.
+            fs::read_to_string(thread.join("children"))
+                .map_or(true, |children| children.split_whitespace().any(|other| other == child))
+        })
+    })
+}
