@@ -159,20 +159,10 @@ mod tests {
         let mut requests = ReplicaRequests::default();
         requests.on_message(5, node, &write(100, &state));
         requests.on_message(6, node, &write(102, &state));
-        assert!(!requests.has_acknowledged(5, node, peer, &key(), (&state, Policy::KeepSiblings)));
+        assert!(!requests.has_acknowledged(node, peer, &key(), (&state, Policy::KeepSiblings)));
         requests.on_acknowledgement(node, OpId(100), peer);
-        assert!(requests.has_acknowledged(5, node, peer, &key(), (&state, Policy::KeepSiblings)));
-        assert!(
-            !requests.has_acknowledged(6, node, peer, &key(), (&state, Policy::KeepSiblings)),
-            "it was asked before that"
-        );
-        assert!(!requests.has_acknowledged(
-            5,
-            node,
-            peer,
-            &key(),
-            (&Siblings::default(), Policy::KeepSiblings)
-        ));
+        assert!(requests.has_acknowledged(node, peer, &key(), (&state, Policy::KeepSiblings)));
+        assert!(!requests.has_acknowledged(node, peer, &key(), (&Siblings::default(), Policy::KeepSiblings)));
         assert!(requests.get(node, OpId(101)).is_none() && requests.get(node, OpId(99)).is_none());
     }
 
