@@ -86,9 +86,10 @@ bench-page:
 ci:
     .ci/run
 
-# Run CI, and then the checks that take too long for it: the other workspaces, all pages of the manual, the examples, the release build, more seeds, madsim, the benchmark, damaged disks, longer schedules, digests as wasm32, Prometheus, Riak's clients, the papers, and the distributed binary.
+# Run CI, and then the checks that take too long for it: the slow tests of the libraries, the other workspaces, all pages of the manual, the examples, the release build, more seeds, madsim, the benchmark, damaged disks, longer schedules, digests as wasm32, Prometheus, Riak's clients, the papers, and the distributed binary.
 ci-full $CARGO_INCREMENTAL="0":
     .ci/run
+    ci/second-tier.sh libraries
     ci/check-workspaces.sh
     ci/docs.sh
     {{optimized}} --test examples -- --ignored

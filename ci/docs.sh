@@ -82,6 +82,7 @@ cargo() {
       sleep 1 # Cargo would take about as long, and the nodes learn of a new bucket type meanwhile.
       "$target/debug/examples/shopping-cart" "${@:7}" ;;
     *"--example read_policy") "$target/debug/examples/read_policy" ;;
+    "run --release --example c3 -- "*) "$target/debug/examples/c3" "${@:6}" ;;
     *) command cargo "$@" ;;
   esac
 }

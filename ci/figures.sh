@@ -10,6 +10,6 @@ node ci/pages/pictures.mjs
 node ci/pages/status_picture.mjs
 PATH=$(realpath "${CARGO_TARGET_DIR:-target}")/release:$PATH
 cd docs/figures
-awk '/^```/ { inside = /^```sh$/; next } inside' ../lab/claims.md | bash -ex
+awk '/^```/ { inside = /^```sh$/; next } inside' ../lab/claims.md ../lab/studies.md | bash -ex
 cartwheel museum --flaw overload-feeds-itself --no-fuzz --plot collapse.svg
 cartwheel paper all --plot .

@@ -16,7 +16,7 @@ if [ "$seeds" = short ]; then
   "$cartwheel" fuzz --scenario sim-scenarios/shopping-cart.toml --seeds 0..50
   "$cartwheel" fuzz --data-types --seeds 0..150
   "$cartwheel" fuzz --large-data-types --seeds 0..100
-  "$cartwheel" fuzz --corpus "$work/corpus" --seeds 500..692
+  "$cartwheel" fuzz --corpus "$work/corpus" --seeds 500..628
 else
   threads=1
   "$cartwheel" fuzz --scenario sim-scenarios/shopping-cart.toml --seeds "$seeds"

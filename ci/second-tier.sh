@@ -1,25 +1,34 @@
 #!/usr/bin/env bash
 # Runs the tests that need minutes, or more than Rust and a C compiler. It installs nothing, and fails at once if a tool is missing.
 #
-#   ci/second-tier.sh [rust]      `rust` runs only the tests that `cargo test` ignores. These need strace, libfaketime and user namespaces
+#   ci/second-tier.sh             all of it
+#   ci/second-tier.sh rust        only the tests that `cargo test` ignores. These need strace, libfaketime and user namespaces
+#   ci/second-tier.sh processes   all that starts the binary: real nodes, the command, Python and JavaScript
+#   ci/second-tier.sh libraries   the rest: the slow tests of the libraries, which need a build of their own
 set -euo pipefail
 cd "$(dirname "$0")/.."
+
+part=${1-}
 
 command -v strace >/dev/null || { echo "strace is missing: install it"; exit 1; }
 unshare -rm true || { echo "user namespaces are missing: allow them, or run this as root"; exit 1; }
 [ -e /usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1 ] || { echo "libfaketime is missing: install faketime"; exit 1; }
-[ "${1-}" = rust ] || ci/tools.sh
 CARTWHEEL_BINARY=$(ci/binary.sh)
 export CARTWHEEL_BINARY
 
-if [ "${1-}" != rust ]; then
+if [[ $part == "" || $part == processes ]]; then
+  ci/tools.sh
   ci/real-cluster.sh
   ci/scripts.sh
 fi
 
-# The tests of the command only start that binary, so they need no optimization. `just ci-full` runs those that are skipped.
-ci/test.sh --lib --bins --test commands --test real -- --ignored --skip one_fault_trial \
-  --skip full_disks::keys_near --skip full_disks::index_entries --skip full_disks::a_leave_that_does_not_fit_ends
+if [ "$part" != libraries ]; then
+  # The tests of the command only start that binary, so they need no optimization. `just ci-full` runs those that are skipped.
+  ci/test.sh --lib --bins --test commands --test real -- --ignored --skip one_fault_trial \
+    --skip full_disks::keys_near --skip full_disks::index_entries --skip full_disks::a_leave_that_does_not_fit_ends
+fi
+
+[ "$part" != processes ] || exit 0
 # The other test programs are built again with optimization, but only those that have ignored tests. `just ci-full` runs `examples`.
 programs=$(ci/test.sh --color never --test '*' -- --ignored --list 2>&1 | awk '
   $1 == "Running" { name = $NF; gsub(/.*\/|-.*/, "", name) }

@@ -6,6 +6,7 @@ mod data_file;
 mod explore;
 mod flight;
 mod fuzz;
+mod history;
 mod museum;
 mod operations;
 mod paper;

@@ -15,6 +15,8 @@
 //! - All replicas of a key hold the same versions.
 //!
 //! A delete is a write too. Its version may vanish once no replica holds anything that it had superseded.
+//!
+//! [`linearizability`] checks a stronger property, which the store does not promise.
 
 #![warn(missing_docs)]
 
@@ -26,6 +28,7 @@ mod internals;
 mod judgement;
 mod judges;
 mod knowledge;
+pub mod linearizability;
 mod observations;
 mod supersession;
 mod verdict;

@@ -21,6 +21,8 @@ pub struct Violation {
     pub successor: Option<WriteId>,
     /// The id of a request that has no write, such as a get or a change of a data type.
     pub request: Option<u128>,
+    /// The number of an entry in a key of the simulator's ledger. It takes the place of `write`.
+    pub entry: Option<u8>,
     /// The client that made the request.
     pub client: Option<u32>,
     /// The node at which the violation showed.
@@ -84,6 +86,10 @@ pub enum ViolationKind {
     StorePutAside,
     /// `node` has fetched data that it had never lost.
     NeedlessRecovery,
+    /// The requests for `key` fit no order. If there is a `write`, the response to `request` is older than it.
+    NotLinearizable,
+    /// A listing of `node` lacks `key` although it has a value, or has it although it has none.
+    WrongListing,
 }
 
 /// Each method sets the field of its name.
@@ -107,6 +113,10 @@ impl Violation {
 
     pub fn request(self, request: impl Into<Option<u128>>) -> Self {
         Self { request: request.into(), ..self }
+    }
+
+    pub fn entry(self, entry: u8) -> Self {
+        Self { entry: Some(entry), ..self }
     }
 
     pub fn client(self, client: u32) -> Self {

@@ -9,7 +9,7 @@ mod listings;
 mod offers;
 mod put;
 pub mod quorum;
-mod read_plans;
+pub(crate) mod read_plans;
 pub(crate) mod recent_puts;
 mod remote_puts;
 mod request_memory;

@@ -17,6 +17,7 @@ use crate::bucket::EffectiveProps;
 use crate::clocks::{Clocks, ClusterTime};
 use crate::config::{Boot, Config};
 use crate::coordinator::Leases;
+use crate::coordinator::read_plans::ReadPlanner;
 use crate::deadlines::{Deadlines, Timer};
 use crate::flaw::Flaw;
 use crate::id::{CallId, NodeId, OpId};
@@ -54,6 +55,7 @@ pub(crate) struct Env {
     pub calls_with_timeout: BTreeSet<CallId>,
     pub liveness: Liveness,
     pub leases: Leases,
+    pub read_planner: ReadPlanner,
     pub hint_totals: HintTotals,
     pub cluster: Arc<Cluster>,
     pub cluster_digest: ClusterDigest,
@@ -108,6 +110,7 @@ impl Env {
         let pending_storage = PendingStorage::new(config.storage_wait_max);
         let last_mint = first_mint(boot.seed);
         Self {
+            read_planner: ReadPlanner::new(&config),
             config,
             boot,
             deadlines: Deadlines::default(),

@@ -109,7 +109,7 @@ impl Node {
     }
 
     /// Handles one input that has arrived at `now`, and adds the resulting outputs to `out`. This is the only way to
-    /// change a node.
+    /// change a node, except for a read policy of your own.
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
         if self.env.is_outdated {
             return;
@@ -136,6 +136,12 @@ impl Node {
         if !cx.env.is_outdated {
             self.machines.follow_up(cx);
         }
+    }
+
+    /// Tells a [read policy with state](crate::read_policy::StatefulReadPolicy) the load of `replica`. Call this just before the node gets
+    /// the reply to a read.
+    pub fn report_load(&mut self, replica: NodeId, queue: u32, service_time: core::time::Duration) {
+        self.env.read_planner.on_load(replica, crate::read_policy::ReplicaLoad { queue, service_time });
     }
 
     /// Returns the time at which the driver must call [`Node::handle`] with [`Input::Timeout`].

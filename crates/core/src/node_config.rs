@@ -32,6 +32,7 @@ pub struct NodeConfig {
     /// shorter retention applies only to later tombstones.
     pub tombstone_retention: Option<Duration>,
     pub(crate) reap_limits: ReapLimits,
+    pub(crate) read_repairs_per_million: u32,
 }
 
 impl NodeConfig {
@@ -46,6 +47,7 @@ impl NodeConfig {
             compares_clocks: false,
             tombstone_retention: None,
             reap_limits: ReapLimits::default(),
+            read_repairs_per_million: 1_000_000,
         }
     }
 
@@ -53,6 +55,12 @@ impl NodeConfig {
     #[doc(hidden)]
     pub fn set_reap_limits(&mut self, limits: ReapLimits) {
         self.reap_limits = limits;
+    }
+
+    /// Lets only this many of a million gets repair the outdated homes that they find. Only the simulator sets this.
+    #[doc(hidden)]
+    pub fn set_read_repair_chance(&mut self, per_million: u32) {
+        self.read_repairs_per_million = per_million;
     }
 }
 
@@ -70,6 +78,7 @@ impl From<Config> for NodeConfig {
             compares_clocks,
             tombstone_retention: None,
             reap_limits: ReapLimits::default(),
+            read_repairs_per_million: 1_000_000,
         }
     }
 }

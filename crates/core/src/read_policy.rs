@@ -3,9 +3,14 @@
 //! A policy only saves messages or time. It cannot weaken a quorum: the coordinator counts replies as always, and asks further
 //! homes by itself as soon as those that it has asked are too few for R or PR. But a get repairs only the homes that it has asked.
 
+mod stateful;
+
 use alloc::vec::Vec;
 use core::time::Duration;
 
+pub use self::stateful::{
+    NamedPolicy, ReadOutcome, RepairChoice, ReplicaLoad, ReplicaReply, StatefulReadPolicy,
+};
 use crate::id::NodeId;
 
 /// Without a fixed delay, a hedged get waits at least this long. Below it, the timer would cost more than the hedge can save.
@@ -28,6 +33,8 @@ pub enum ReadPolicy {
     },
     /// Only the simulator can use a policy of your own.
     Custom(CustomReadPolicy),
+    /// Each node has an instance of your own type. Only the simulator can use one.
+    Stateful(NamedPolicy),
 }
 
 /// Two policies are equal if their names are.
@@ -58,6 +65,10 @@ pub struct ReadChoice<'a> {
     pub needed: usize,
     /// Each get has another random number, which depends only on the seed.
     pub random: u32,
+    /// The time on the coordinator's monotonic clock.
+    pub now: Duration,
+    /// The number of members of the cluster. Each of them coordinates gets.
+    pub members: usize,
 }
 
 /// The coordinator knows this about one home.
@@ -105,22 +116,32 @@ impl ObservedLatency {
 }
 
 impl ReadPolicy {
-    /// Returns each home exactly once, with a delay of at most `delay_max`. The shortest delays come first.
-    pub(crate) fn plan(self, choice: &ReadChoice<'_>, delay_max: Duration) -> Vec<PlannedRead> {
-        let all = |after| choice.homes.iter().map(move |home| PlannedRead { home: home.node, after });
-        let wishes = match self {
-            Self::AllAtOnce => all(Duration::ZERO).collect(),
+    /// Returns the reads that a policy without state asks for.
+    pub(crate) fn wishes(self, choice: &ReadChoice<'_>) -> Vec<PlannedRead> {
+        match self {
+            Self::AllAtOnce | Self::Stateful(_) => choice.all_homes(Duration::ZERO).collect(),
             Self::Hedged { after } => hedged(choice, after),
             Self::Custom(policy) => (policy.plan)(choice),
-        };
-        let mut plan: Vec<PlannedRead> = Vec::with_capacity(choice.homes.len());
-        for PlannedRead { home, after } in wishes.into_iter().chain(all(delay_max)) {
-            if choice.homes.iter().any(|it| it.node == home) && plan.iter().all(|it| it.home != home) {
+        }
+    }
+}
+
+impl ReadChoice<'_> {
+    /// Turns the `wishes` of a policy into a plan that has each home exactly once, with a delay of at most `delay_max`. The shortest
+    /// delays come first.
+    pub(crate) fn complete(&self, wishes: Vec<PlannedRead>, delay_max: Duration) -> Vec<PlannedRead> {
+        let mut plan: Vec<PlannedRead> = Vec::with_capacity(self.homes.len());
+        for PlannedRead { home, after } in wishes.into_iter().chain(self.all_homes(delay_max)) {
+            if self.homes.iter().any(|it| it.node == home) && plan.iter().all(|it| it.home != home) {
                 plan.push(PlannedRead { home, after: after.min(delay_max) });
             }
         }
         plan.sort_by_key(|read| read.after);
         plan
+    }
+
+    fn all_homes(&self, after: Duration) -> impl Iterator<Item = PlannedRead> {
+        self.homes.iter().map(move |home| PlannedRead { home: home.node, after })
     }
 }
 
@@ -151,7 +172,8 @@ mod tests {
     }
 
     fn delays_ms(policy: ReadPolicy, homes: &[Home], random: u32) -> Vec<(u64, u128)> {
-        let plan = policy.plan(&ReadChoice { homes, needed: 2, random }, 100 * MS);
+        let choice = ReadChoice { homes, needed: 2, random, now: Duration::ZERO, members: homes.len() };
+        let plan = choice.complete(policy.wishes(&choice), 100 * MS);
         plan.iter().map(|read| (read.home.0, read.after.as_millis())).collect()
     }
 

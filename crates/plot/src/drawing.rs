@@ -11,6 +11,7 @@ use crate::{COLOURS, Figure, Panel, Point, Scale, Series, Style};
 const WIDTH: i32 = 640;
 const MARGIN: i32 = 14;
 const LEFT_OF_CHART: i32 = 76;
+const LEFT_OF_PERCENTILES: i32 = 104;
 const RIGHT_OF_CHART: i32 = 30;
 const CHART_WIDTH: i32 = WIDTH - LEFT_OF_CHART - RIGHT_OF_CHART;
 const LINE_HEIGHT: i32 = 22;
@@ -139,7 +140,11 @@ impl Panel {
             .margin_right(RIGHT_OF_CHART)
             .margin_bottom(6)
             .x_label_area_size(48)
-            .y_label_area_size(LEFT_OF_CHART)
+            .y_label_area_size(if matches!(self.y, Scale::Nines) {
+                LEFT_OF_PERCENTILES
+            } else {
+                LEFT_OF_CHART
+            })
             .build_cartesian_2d(x, y)?;
         for band in self.series.iter().filter(|series| series.style == Style::Band) {
             let corners = band.points.first().zip(band.points.last());

@@ -58,6 +58,8 @@ pub struct Options {
     /// The binary with which the nodes start for the first time, to test an upgrade. Every later start uses `binary`.
     pub before: Option<PathBuf>,
     pub network: NetworkKind,
+    /// The report gets all requests and responses.
+    pub keeps_transcript: bool,
 }
 
 /// After this error, no process is left running.
@@ -110,6 +112,9 @@ pub fn play(
             let test_cluster = test_cluster::TestCluster::start(scenario, seed, options, network).await?;
             let addresses = test_cluster.nodes.iter().map(|node| node.http).collect();
             let clients = clients::ClientTasks::new(scenario, seed, addresses, places, on_operation);
+            if options.keeps_transcript || scenario.checks_linearizability() {
+                clients.state().clients.keep_transcript(options.keeps_transcript);
+            }
             director::Director::new(scenario, seed, test_cluster, clients, progress).run(faults).await
         };
         tokio::select! {

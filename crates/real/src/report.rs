@@ -2,8 +2,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use cartwheel_check::{Judgement, Verdict};
-use cartwheel_sim::internal::{Counter, Scenario};
+use cartwheel_check::{Judgement, Ruling, Verdict};
+use cartwheel_sim::internal::{Counter, Scenario, Transcript};
 use cartwheel_sim::report::{Measurements, Requests, percent};
 use serde::Serialize;
 
@@ -76,6 +76,13 @@ pub struct Report {
     /// Without requests, this is NaN, and `null` in JSON.
     pub availability: f64,
     pub is_available: bool,
+    /// The ruling on linearizability, if the scenario asks for one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub linearizable: Option<Ruling>,
+    #[serde(skip)]
+    nonlinearizable_keys_max: u64,
+    #[serde(skip)]
+    pub transcript: Option<Transcript>,
 }
 
 /// The fields are those of [`Measurements`] that clients can see.
@@ -155,6 +162,12 @@ impl Report {
             verdict,
             availability,
             is_available: availability_min <= 0.0 || availability >= availability_min,
+            linearizable: clients
+                .transcript()
+                .filter(|_| scenario.checks_linearizability())
+                .map(|transcript| transcript.judge_linearizability(scenario).0),
+            nonlinearizable_keys_max: scenario.further.expect.nonlinearizable_keys_max.unwrap_or(0),
+            transcript: clients.transcript().cloned(),
         }
     }
 
@@ -167,6 +180,10 @@ impl Report {
             && self.unmet.is_empty()
             && self.file_error.is_none()
             && self.is_available
+            && self
+                .linearizable
+                .as_ref()
+                .is_none_or(|ruling| ruling.violations() <= self.nonlinearizable_keys_max)
     }
 
     fn write_clients(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -227,6 +244,14 @@ impl Report {
             if found.len() > SHOWN_MAX {
                 writeln!(f, "              ... and {} more (--json names them)", found.len() - SHOWN_MAX)?;
             }
+        }
+        if let Some(ruling) = &self.linearizable {
+            writeln!(f, "Linearizable  {ruling}")?;
+            ruling
+                .examples()
+                .iter()
+                .take(SHOWN_MAX)
+                .try_for_each(|example| writeln!(f, "              {example}"))?;
         }
         if let Some(unsettled) = &self.unsettled {
             writeln!(f, "unsettled     {unsettled}; the final state was not read")?;

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use cartwheel_node::Settings;
 use cartwheel_sim::internal::Scenario;
-use cartwheel_sim::scenario::{KindSpec, Routing};
+use cartwheel_sim::scenario::{KindSpec, ReadPolicySpec, Routing};
 
 use crate::node::Machine;
 use crate::{PlayError, places, settings};
@@ -30,7 +30,7 @@ const PLAYED: [(&str, &str, &str); 5] = [
     ("network", "loss between_zones", "the nodes use the machine's network"),
     ("disk", "", "the nodes use the machine's disk"),
     ("clock", "offset_max", "the nodes use the machine's clock"),
-    ("expect", "availability_min happened", UNCHECKED),
+    ("expect", "availability_min happened nonlinearizable_keys_max", UNCHECKED),
 ];
 
 /// Returns an error if real nodes cannot play the scenario.
@@ -59,6 +59,11 @@ pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
         (
             scenario.custom_read_policy.is_some(),
             "custom_read_policy",
+            "only the simulator can run a policy of your own",
+        ),
+        (
+            matches!(scenario.cluster.read_policy, ReadPolicySpec::Own(_)),
+            "cluster.read_policy",
             "only the simulator can run a policy of your own",
         ),
     ];

@@ -13,6 +13,7 @@ pub use crate::scenario::file::Scenario;
 pub use crate::scenario::nemesis::{FaultKind, NemesisSpec};
 pub use crate::scenario::promise::Promise;
 pub use crate::search::{corpus, fuzz, shrink, swarm, triage};
+pub use crate::simulator::workload::transcript::Transcript;
 pub use crate::simulator::{NodeStep, Observers, StepCause, application, nemesis};
 
 /// The parts of a report's text, for the commands that arrange them around their own rows.

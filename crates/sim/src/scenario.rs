@@ -21,6 +21,7 @@ mod places;
 mod planted_bug;
 mod progress;
 pub(crate) mod promise;
+mod read_policy;
 mod request_file;
 mod units;
 mod visits;
@@ -41,7 +42,8 @@ pub use expiry::ExpirySpec;
 pub use faults::TypeStep;
 pub(crate) use first_ring::share;
 pub use further_keys::{
-    FurtherClockKeys, FurtherClusterKeys, FurtherDiskKeys, FurtherKeys, FurtherWorkloadKeys,
+    FurtherClockKeys, FurtherClusterKeys, FurtherDiskKeys, FurtherExpectKeys, FurtherKeys,
+    FurtherWorkloadKeys,
 };
 pub use latency::Latency;
 pub use leader::{LeaderReads, Replication};
@@ -52,6 +54,7 @@ pub use origin::Origin;
 pub use parse::ScenarioError;
 pub use places::{Sites, ZoneSpec};
 pub use planted_bug::PlantedBug;
+pub use read_policy::{ReadPolicySpec, register_read_policy};
 pub use request_file::{ListedRequest, RequestFile, RequestKind};
 pub use units::{Chance, Probability, QuorumSpec, Span, TargetSpec};
 pub use visits::{CrashSpec, RequestSpec, VisitAction, VisitSpec};
@@ -169,18 +172,6 @@ pub struct ClusterSpec {
     /// If `true`, nodes store hints for homes that have missed a write.
     #[serde(default = "enabled", skip_serializing_if = "Clone::clone")]
     pub hints: bool,
-}
-
-/// Scenario files write this as `cluster.read_policy`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-#[non_exhaustive]
-pub enum ReadPolicySpec {
-    /// A get asks all homes.
-    #[default]
-    AllAtOnce,
-    /// A get asks the R fastest homes, and the others only if these are late or fail.
-    Hedged,
 }
 
 impl ClusterSpec {

@@ -33,6 +33,7 @@ use self::network::Network;
 pub(crate) use self::network::message_role;
 use self::nodes::Nodes;
 pub(crate) use self::nodes::clock::since_epoch;
+use self::nodes::feedback::Feedback;
 use self::observers::Audience;
 use self::observers::meter::Meter;
 use self::observers::recorder::Recorder;
@@ -97,6 +98,7 @@ pub(crate) struct Simulator<'a> {
     pub nodes: Nodes,
     disk_speeds: DiskSpeeds,
     network: Network,
+    feedback: Option<Box<Feedback>>,
     clients: Clients,
     ledger: Ledger,
     calls: Calls,
@@ -119,16 +121,14 @@ impl<'a> Simulator<'a> {
         );
         let streams = Streams::new(seed);
         let nodes = Nodes::new(scenario, streams);
-        let mut clients = Clients::with_visits(scenario, streams);
+        let mut clients = observers.clients(scenario, streams);
         clients.conditional_every = scenario.further.workload.conditional_every.unwrap_or(0);
-        clients.forgets_visits = observers.on_explicit_scenario.is_none();
         Self {
             scenario,
             bug: scenario.bug(),
             agenda: Agenda::new(scenario, streams),
-            network: Network::new(scenario.network.clone(), scenario.sites(), nodes.count(), streams)
-                .with_request_timeout(scenario.cluster.request_timeout.ns())
-                .with_resets(scenario.further.network.reset),
+            network: Network::of(scenario, nodes.count(), streams),
+            feedback: Feedback::new(scenario),
             disk_speeds: DiskSpeeds::new(scenario.further.disk.slow.as_deref(), scenario.duration),
             ledger: Ledger::new(scenario, streams),
             calls: Calls::default(),

@@ -3,6 +3,7 @@
 
 mod arrow_schema;
 mod column;
+mod guard;
 mod reader;
 
 use std::fs::File;

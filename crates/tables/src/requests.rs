@@ -14,6 +14,9 @@ use crate::{Rows, Value};
 /// The simulator sorts rows that come up to this many rows late, so the earliest time is among the first ones.
 const DISORDER_ROWS_MAX: usize = 10_000;
 
+/// The simulator has the same limit. It is checked here too, because the first rows are all kept in memory.
+const KEY_BYTES_MAX: usize = 30_000;
+
 const VERBS: [(&str, Verb); 10] = [
     ("get", Verb::Get),
     ("put", Verb::Put),
@@ -164,6 +167,7 @@ impl Parser {
 
 fn key(rows: &Rows, column: usize) -> Result<String, &'static str> {
     match rows.value(column) {
+        Value::Text(text) if text.len() > KEY_BYTES_MAX => Err("it is too long; allowed: 1 to 30000 bytes"),
         Value::Text(text) if rows.is_csv() && text.trim_matches(' ').len() != text.len() => {
             Err("the spaces around it may or may not be a part of the key; allowed: a key without them")
         }

@@ -3,6 +3,7 @@
 use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -45,7 +46,7 @@ pub struct Executor<'a, S> {
     visits: FuturesUnordered<LocalBoxFuture<'static, Action>>,
     state: Rc<S>,
     clients: Vec<Client>,
-    clocks: Vec<Rc<Clock>>,
+    clocks: Vec<Arc<Clock>>,
     instances: Vec<Instances>,
     crashes: f64,
     outbox: Outbox,
@@ -80,7 +81,7 @@ impl<'a, S: 'static> Executor<'a, S> {
             visits: FuturesUnordered::new(),
             state,
             clients,
-            clocks: clocks.iter().cloned().map(Rc::new).collect(),
+            clocks: clocks.iter().cloned().map(Arc::new).collect(),
             instances: clocks.iter().map(|_| Instances::default()).collect(),
             crashes: if *allows_crashes { app.crashes } else { 0.0 },
             outbox,
@@ -95,15 +96,15 @@ impl<'a, S: 'static> Executor<'a, S> {
     fn begin(&mut self, Task { client, name, id, seed }: Task) {
         let (random, outbox) = (Draws::from(u64::from(seed)).into(), self.outbox.clone());
         let is_of_test = [SETUP, CHECK].contains(&&*name);
-        let instances = if is_of_test { Instances::default() } else { Rc::clone(&self.instances[client]) };
+        let instances = if is_of_test { Instances::default() } else { self.instances[client].clone() };
         let visit = Rc::new(Visit {
             client: self.clients[client].clone(),
             number: client,
             id,
             random,
             run_began: self.began,
-            clock: if is_of_test { Rc::default() } else { Rc::clone(&self.clocks[client]) },
-            instances: Rc::clone(&instances),
+            clock: if is_of_test { Arc::default() } else { Arc::clone(&self.clocks[client]) },
+            instances: instances.clone(),
             outbox,
         });
         let functions = self.app.functions.iter().filter(|(of, _)| *of == name);
@@ -132,7 +133,7 @@ impl<'a, S: 'static> Executor<'a, S> {
             AssertUnwindSafe(with_crashes(running, self.outbox.clone(), crashes, seed)).catch_unwind();
         self.visits.push(Box::pin(CLIENT.scope(client, running).map(move |ending| {
             if matches!(ending, Ok(Ending::Crashed)) {
-                instances.take();
+                instances.clear();
             }
             Action::End { client, ending: ending.unwrap_or_else(|_| Ending::Failed(panics::take_last())) }
         })));

@@ -3,7 +3,7 @@
 use std::any::{Any, TypeId};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::rc::Rc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use cartwheel_client::Client;
@@ -17,7 +17,20 @@ use crate::clocks::Clock;
 use crate::program::Action;
 
 /// The values that one client has got from [`Visit::per_client`].
-pub type Instances = Rc<RefCell<BTreeMap<TypeId, Rc<dyn Any>>>>;
+#[derive(Clone, Default)]
+pub struct Instances(Arc<Mutex<ByType>>);
+
+type ByType = BTreeMap<TypeId, Arc<dyn Any + Send + Sync>>;
+
+impl Instances {
+    pub fn clear(&self) {
+        self.lock().clear();
+    }
+
+    fn lock(&self) -> MutexGuard<'_, ByType> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
 
 /// One visit of one client.
 pub struct Visit {
@@ -26,7 +39,7 @@ pub struct Visit {
     pub(super) id: u64,
     pub(super) random: RefCell<Draws>,
     pub(super) run_began: Instant,
-    pub(super) clock: Rc<Clock>,
+    pub(super) clock: Arc<Clock>,
     pub(super) instances: Instances,
     pub(super) outbox: Outbox,
 }
@@ -63,10 +76,10 @@ impl Visit {
     ///
     /// Keep in it what each process has for itself in production, such as a cache or a lock. A crash loses the value, and the setup and
     /// the check get new ones.
-    pub fn per_client<T: 'static>(&self, new: impl FnOnce() -> T) -> Rc<T> {
-        let known = self.instances.borrow().get(&TypeId::of::<T>()).cloned();
-        let instance = known.and_then(|known| known.downcast().ok()).unwrap_or_else(|| Rc::new(new()));
-        self.instances.borrow_mut().insert(TypeId::of::<T>(), Rc::clone(&instance) as _);
+    pub fn per_client<T: Send + Sync + 'static>(&self, new: impl FnOnce() -> T) -> Arc<T> {
+        let known = self.instances.lock().get(&TypeId::of::<T>()).cloned();
+        let instance = known.and_then(|known| known.downcast().ok()).unwrap_or_else(|| Arc::new(new()));
+        self.instances.lock().insert(TypeId::of::<T>(), Arc::clone(&instance) as _);
         instance
     }
 

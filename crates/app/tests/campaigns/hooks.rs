@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
 use cartwheel_app::{App, Visit};
@@ -64,7 +64,7 @@ fn each_client_has_its_own_clock_and_its_own_state() {
     );
 
     let cache = App::new(Cell::<u64>::default).visit("go", async |v, shared| {
-        let own = v.per_client(Cell::<u64>::default).replace(v.id());
+        let own = v.per_client(AtomicU64::default).swap(v.id(), Ordering::Relaxed);
         assert_eq!(own, shared.replace(v.id()), "a stale cache");
         write(v).await
     });

@@ -172,8 +172,16 @@ fn identity(path: &Path) -> Option<(u64, u64)> {
 
 /// Reports a path that will not work for a plot, before the work begins.
 pub fn check_plot(path: &Path) -> Result<(), String> {
-    if !path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("svg")) {
-        return Err(format!("--plot {}: the file extension is unknown; allowed: .svg", path.display()));
+    check_output("--plot", path, "svg")
+}
+
+/// Reports a path that will not work for `option`, before the work begins.
+pub fn check_output(option: &str, path: &Path, extension: &str) -> Result<(), String> {
+    if !path.extension().is_some_and(|own| own.eq_ignore_ascii_case(extension)) {
+        return Err(format!(
+            "{option} {}: the file extension is unknown; allowed: .{extension}",
+            path.display()
+        ));
     }
     let created = fs::create_dir_all(directory(path)).and_then(|()| temporary_for(path, Readers::Anyone));
     let writable = if path.is_dir() { Err(ErrorKind::IsADirectory.into()) } else { created.map(drop) };

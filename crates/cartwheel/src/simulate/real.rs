@@ -13,7 +13,7 @@ use cartwheel_sim::scenario::Span;
 
 use self::comparison::Comparison;
 use super::data_file::TableFile;
-use super::{operations, scenario};
+use super::{history, operations, scenario};
 use crate::common::build::warn_if_slow;
 use crate::common::files::{name_of_run, protect_scenario};
 use crate::common::output::{CommandResult, print_progress, print_report};
@@ -55,6 +55,9 @@ pub struct Args {
     /// Write a table with a row for each operation of a client to this file, .parquet or .csv. An existing file is replaced.
     #[arg(long, value_name = "FILE")]
     operations: Option<PathBuf>,
+    /// Write all requests, their responses and the final reads to this file, as a Jepsen history. An existing file is replaced.
+    #[arg(long, value_name = "FILE.edn")]
+    history: Option<PathBuf>,
     /// Print each report as JSON.
     #[arg(long)]
     json: bool,
@@ -64,7 +67,11 @@ pub fn run(args: &Args) -> CommandResult {
     if args.operations.is_some() && (args.times > 1 || args.scenarios.len() > 1) {
         return Err("--operations holds the rows of one run; name one scenario, without --times".into());
     }
-    protect_scenario(&args.scenarios[0], &args.operations)?;
+    if args.history.is_some() && (args.times > 1 || args.scenarios.len() > 1) {
+        return Err("--history holds the requests of one run; name one scenario, without --times".into());
+    }
+    protect_scenario(&args.scenarios[0], args.operations.iter().chain(&args.history))?;
+    args.history.iter().try_for_each(|path| history::check(path))?;
     let scenarios = args.scenarios.iter().map(|path| Ok(with_duration(scenario::load(path)?, args.duration)));
     let scenarios: Vec<Scenario> = scenarios.collect::<Result<_, String>>()?;
     let network = if args.loopback { NetworkKind::Loopback } else { NetworkKind::detect() };
@@ -111,7 +118,13 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
     let this =
         std::env::current_exe().map_err(|error| format!("cannot find the path of this binary: {error}"))?;
     let binary = args.binary.clone().unwrap_or(this);
-    let options = Options { dir: dir.clone(), binary, before: args.upgrade_from.clone(), network };
+    let options = Options {
+        dir: dir.clone(),
+        binary,
+        before: args.upgrade_from.clone(),
+        network,
+        keeps_transcript: args.history.is_some(),
+    };
     print_progress(&format!("{}, seed {seed}: nodes are in {}", scenario.name, dir.display()));
     let writer = Arc::clone(&rows);
     let played =
@@ -126,7 +139,8 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
         let kept = temporary.keep();
         print_progress(&format!("logs and data are kept in {}", kept.display()));
     }
-    let report = played.map_err(|error| format!("{}: {error}", scenario.name))?;
+    let mut report = played.map_err(|error| format!("{}: {error}", scenario.name))?;
+    let transcript = report.transcript.take();
     if args.compare {
         print_report(&Comparison::new(report, scenario.run(seed)), args.json);
     } else {
@@ -136,6 +150,9 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
         let count = table.rows;
         table.finish(true)?;
         print_progress(&format!("operations    {count} rows in {}", path.display()));
+    }
+    if let Some((path, transcript)) = args.history.as_ref().zip(transcript) {
+        history::write(path, &transcript)?;
     }
     Ok(green)
 }

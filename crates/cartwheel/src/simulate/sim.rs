@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use cartwheel_sim::internal::cause::Sentence;
-use cartwheel_sim::internal::{Observers, Scenario, text};
+use cartwheel_sim::internal::{Observers, Scenario, Transcript, text};
 use cartwheel_sim::report::page;
 use cartwheel_sim::scenario::{Origin, PlantedBug};
 use cartwheel_sim::trace::Recording;
@@ -16,7 +16,7 @@ use super::arguments::{SwarmArgs, flaw_option, flaws, refuse_leader};
 use super::record::{Trace, TraceArgs, write_file};
 use super::rows::{print_command, print_rows, print_story};
 use super::why::WhyArgs;
-use super::{operations, scenario, timeline};
+use super::{history, operations, scenario, timeline};
 use crate::common::files;
 use crate::common::output::{
     CommandResult, print_line, print_progress, print_success, progress_bar, shell_path, to_json,
@@ -84,6 +84,9 @@ pub struct OutputArgs {
     /// Write a table with a row for each operation of a client to this file, .parquet or .csv. An existing file is replaced.
     #[arg(long, value_name = "FILE")]
     operations: Option<PathBuf>,
+    /// Write all requests, their responses and the final reads to this file, as a Jepsen history. An existing file is replaced.
+    #[arg(long, value_name = "FILE.edn")]
+    history: Option<PathBuf>,
     #[command(flatten)]
     trace: TraceArgs,
 }
@@ -93,7 +96,13 @@ pub fn run(command: Command) -> CommandResult {
         Command::Run { scenario, seed, output } => {
             files::protect_scenario(
                 &scenario,
-                output.report.iter().chain(&output.operations).chain(&output.plot).chain(&output.trace.trace),
+                output
+                    .report
+                    .iter()
+                    .chain(&output.operations)
+                    .chain(&output.history)
+                    .chain(&output.plot)
+                    .chain(&output.trace.trace),
             )?;
             let subcommand = format!("run {}", shell_path(&scenario));
             let scenario = scenario::load(&scenario)?;
@@ -179,6 +188,7 @@ fn run_and_write(
     output: &OutputArgs,
     now_ns: &AtomicU64,
 ) -> Result<(Report, Recording), String> {
+    output.history.iter().try_for_each(|path| history::check(path))?;
     let trace = output.trace.requested()?;
     let mut table =
         output.operations.as_deref().map(|path| operations::create(path, scenario, seed)).transpose()?;
@@ -196,13 +206,18 @@ fn run_and_write(
         }
         last_part = part;
     };
+    let mut history_written = Ok(());
+    let mut on_transcript = |transcript: &Transcript| {
+        history_written = output.history.iter().try_for_each(|path| history::write(path, transcript));
+    };
     let mut observers = Observers::default();
+    observers.on_transcript = output.history.is_some().then_some(&mut on_transcript);
     observers.now_ns = Some(now_ns);
     observers.wants_whole_recording = output.report.is_some();
     observers.on_operation = has_table.then_some(&mut on_operation);
     observers.on_recording = (has_trace || output.report.is_some()).then_some(&mut on_recording);
     let report = scenario.run_observed(seed, observers);
-    table_written.and(trace_written)?;
+    table_written.and(trace_written).and(history_written)?;
     trace.map_or(Ok(()), |trace| trace.finish())?;
     if let Some((table, path)) = table.zip(output.operations.as_ref()) {
         let rows = table.rows;

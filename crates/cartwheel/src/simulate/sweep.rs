@@ -1,10 +1,13 @@
 //! `cartwheel sweep` runs a scenario with many settings and seeds, and writes one table row for each run.
 
+mod categories;
 mod comparison;
 mod label;
 mod measure;
 mod merge;
 mod plan;
+mod plot;
+mod samples;
 mod statistics;
 mod summary;
 mod vary;
@@ -18,6 +21,7 @@ use cartwheel_sim::internal::fuzz::Shard;
 
 use self::comparison::ComparisonArgs;
 use self::plan::Plan;
+use self::samples::Samples;
 use self::vary::VariedSetting;
 use super::data_file::frame::{Cell, Frame, json};
 use super::watch::{OrderedLines, Watch};
@@ -47,11 +51,12 @@ enum Command {
 
 #[derive(clap::Args)]
 struct SweepArgs {
-    /// The scenario file (TOML), or the name of a built-in scenario.
-    #[arg(required = true)]
-    scenario: Option<PathBuf>,
+    /// The scenario files (TOML), or the names of built-in scenarios. Several count as one more setting, the last one.
+    #[arg(required = true, value_name = "SCENARIO")]
+    scenarios: Vec<PathBuf>,
     /// A setting to vary: its path in the file, and its values, such as workload.cart.clients=5,10,20. A name without a path belongs to
-    /// `cluster`. Ranges are possible: r=1..4 (1, 2, 3) or r=1..=3. All combinations of values are run.
+    /// `cluster`. Ranges are possible: r=1..4 (1, 2, 3) or r=1..=3. A value can have a name: 'fault=none=[],crash=[{...}]'.
+    /// All combinations of values are run.
     #[arg(long, value_name = "PATH=VALUES")]
     vary: Vec<VariedSetting>,
     /// The seeds for each combination, as FROM..TO (without TO), or as a number of seeds from 0 on.
@@ -85,22 +90,24 @@ pub fn run(args: &Args) -> CommandResult {
 }
 
 fn sweep(args: &SweepArgs) -> Result<(), String> {
-    let scenario = args.scenario.as_deref().ok_or("a scenario is missing")?;
-    let plan = Plan::new(scenario, &args.vary, args.seeds.clone())?;
+    let plan = Plan::new(&args.scenarios, &args.vary, args.seeds.clone())?;
     if let Some(output) = &args.output {
         data_file::check(output, args.force)?;
     }
-    let lines = args.vary.split_first().map(|(_, others)| others.iter().map(|it| it.values.len()).product());
-    args.comparison.check(&plan.columns, lines)?;
-    let title = scenario.file_stem().unwrap_or_default().to_string_lossy();
+    args.comparison.check(&plan.columns)?;
+    args.comparison.plot.check(&plan.columns, &plan.dimensions(&args.vary))?;
+    let names = args.scenarios.iter().map(|path| path.file_stem().unwrap_or_default().to_string_lossy());
+    let title = names.collect::<Vec<_>>().join(", ");
+    let samples = args.comparison.plot.samples(plan.runs_per_combination());
     watch::catch_signals().map_err(|error| error.to_string())?;
     warn_if_slow();
-    let frame = Frame { rows: run_shard(args, &plan), columns: plan.columns, metadata: plan.metadata };
+    let frame =
+        Frame { rows: run_shard(args, &plan, &samples), columns: plan.columns, metadata: plan.metadata };
     if frame.rows.is_empty() && watch::signal().is_some() {
         return Ok(());
     }
     if args.json {
-        return args.comparison.draw(&frame, &title);
+        return args.comparison.draw(&frame, &samples, &title);
     }
     if let Some(output) = &args.output {
         data_file::write(&frame, output, args.force)?;
@@ -110,11 +117,11 @@ fn sweep(args: &SweepArgs) -> Result<(), String> {
         let (rows, columns) = (frame.rows.len(), frame.columns.len());
         print_line(&format!("wrote         {rows} rows of {columns} columns to {}", output.display()));
     }
-    args.comparison.draw(&frame, &title)
+    args.comparison.draw(&frame, &samples, &title)
 }
 
 /// Returns one row for each run. The rows are ordered by run number, independent of the threads.
-fn run_shard(args: &SweepArgs, plan: &Plan) -> Vec<Vec<Cell>> {
+fn run_shard(args: &SweepArgs, plan: &Plan, samples: &Samples) -> Vec<Vec<Cell>> {
     let runs = args.shard.unwrap_or(Shard::WHOLE).seeds(0..plan.runs);
     let template = "{bar:30} {pos}/{len} runs, {per_sec}, {eta} left";
     let planned = args.shard.unwrap_or(Shard::WHOLE).count(&(0..plan.runs));
@@ -130,7 +137,7 @@ fn run_shard(args: &SweepArgs, plan: &Plan) -> Vec<Vec<Cell>> {
         }
     };
     let work = || {
-        let rows = std::iter::from_fn(take_run).map_while(|run| Some((run, plan.run(run, &watch)?)));
+        let rows = std::iter::from_fn(take_run).map_while(|run| Some((run, plan.run(run, &watch, samples)?)));
         rows.inspect(show).collect::<Vec<_>>()
     };
     let mut rows: Vec<_> = watch.during(&bar, || {
@@ -168,5 +175,5 @@ fn print_merged(frame: &Frame, comparison: &ComparisonArgs) -> Result<(), String
         None => String::new(),
     };
     print_line(&format!("merged        {} rows{missing}", frame.rows.len()));
-    comparison.draw(frame, "cartwheel sweep")
+    comparison.draw(frame, &Samples::default(), "cartwheel sweep")
 }

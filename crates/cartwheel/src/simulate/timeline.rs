@@ -4,6 +4,7 @@ use std::path::Path;
 
 use cartwheel_plot::{Figure, Panel, Scale, Series, Style};
 use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::scenario::Span;
 use cartwheel_sim::{Report, TimelineEntry};
 
 use crate::common::files;
@@ -17,13 +18,13 @@ const POINTS_MAX: usize = 60;
 
 /// Each run has the name of its line. The figure ends with the scenario's `duration`.
 pub fn write(path: &Path, scenario: &Scenario, runs: &[(&str, &Report)]) -> Result<(), String> {
-    files::write(path, &figure(scenario, runs).to_string())?;
+    files::write(path, &figure(&scenario.name, scenario.duration, runs).to_string())?;
     print_progress(&format!("plot          {}", path.display()));
     Ok(())
 }
 
-fn figure(scenario: &Scenario, runs: &[(&str, &Report)]) -> Figure {
-    let entries = (scenario.duration.ns() * ENTRIES_PER_SECOND as u64).div_ceil(1_000_000_000) as usize;
+pub fn figure(title: &str, duration: Span, runs: &[(&str, &Report)]) -> Figure {
+    let entries = (duration.ns() * ENTRIES_PER_SECOND as u64).div_ceil(1_000_000_000) as usize;
     let per_point = entries.div_ceil(POINTS_MAX);
     let panel = |title: &str, y, of: fn(&[TimelineEntry]) -> f64| {
         let line = |(colour, (name, report)): (usize, &(&str, &Report))| {
@@ -44,5 +45,5 @@ fn figure(scenario: &Scenario, runs: &[(&str, &Report)]) -> Figure {
         entries.iter().filter_map(|entry| entry.p99_us).max().map_or(f64::NAN, |us| us as f64 / 1_000.0)
     });
     let seed = runs.first().map(|(_, report)| format!(", seed {}", report.seed)).unwrap_or_default();
-    Figure { title: format!("{}{seed}", scenario.name), panels: vec![served, latency] }
+    Figure { title: format!("{title}{seed}"), panels: vec![served, latency] }
 }

@@ -6,8 +6,8 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use cartwheel_sim::Report;
 use cartwheel_sim::internal::{Observers, Scenario};
+use cartwheel_sim::{OperationRow, Report};
 use indicatif::ProgressBar;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::{flag, low_level};
@@ -60,6 +60,17 @@ impl Watch {
 
     /// Returns `None` if a signal has stopped the campaign.
     pub fn run(&self, name: &str, scenario: &Scenario, seed: u64) -> Option<Report> {
+        self.run_observed(name, scenario, seed, None)
+    }
+
+    /// Works like [`Self::run`], and passes each operation to `on_operation`.
+    pub fn run_observed(
+        &self,
+        name: &str,
+        scenario: &Scenario,
+        seed: u64,
+        on_operation: Option<&mut dyn FnMut(&OperationRow<'_>)>,
+    ) -> Option<Report> {
         if signal().is_some() {
             return None;
         }
@@ -68,6 +79,7 @@ impl Watch {
             Running { began: Instant::now(), named_after: SLOW, simulated_ns: Arc::clone(&simulated_ns) };
         let mut observers = Observers::default();
         (observers.now_ns, observers.is_stopped) = (Some(&*simulated_ns), Some(&**IS_STOPPED));
+        observers.on_operation = on_operation.map(|callback| callback as _);
         self.running().insert(name.into(), running);
         let report = Some(scenario.run_observed(seed, observers)).filter(|_| signal().is_none())?;
         self.running().remove(name);

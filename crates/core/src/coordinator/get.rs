@@ -40,7 +40,7 @@ use super::conditional::{ConditionalPut, ReadPurpose};
 use super::digests::{ExpectedReply, states_to_request};
 use super::put::PutRequest;
 use super::quorum::{GetNeeds, Needs, NotFoundRules, Role, Tally};
-use super::read_plans::ReadPlanner;
+use super::read_plans;
 use crate::boundary::{Answer, ClientError};
 use crate::cx::Cx;
 use crate::deadlines::Timer;
@@ -52,7 +52,7 @@ use crate::key::Key;
 use crate::message::{LivenessMessage, ReplicaError, ReplicaMessage};
 use crate::peer_requests::Requester;
 use crate::pending_storage::Waiter;
-use crate::read_policy::{PlannedRead, ReadPolicy};
+use crate::read_policy::{PlannedRead, ReadOutcome, ReadPolicy};
 use crate::replica::ReplicaServer;
 use crate::ring::RingVersion;
 use crate::storage::StorageError;
@@ -65,7 +65,6 @@ const STATE_WAIT_MIN: Duration = Duration::from_millis(2);
 #[derive(Debug, Default)]
 pub(crate) struct Gets {
     running: DequeMap<OpId, Box<Get>>,
-    planner: ReadPlanner,
     /// The last time at which each peer has refused a read.
     refused_at: BTreeMap<NodeId, Instant>,
     /// The last time at which each peer has replied to a read that was over.
@@ -229,8 +228,7 @@ impl Gets {
         let has_policy = cx.env.config.read_policy != ReadPolicy::AllAtOnce
             && matches!(caller, GetCaller::Client(..))
             && !has_other_homes;
-        let mut delayed =
-            if has_policy { self.planner.plan(cx, op, list.homes(), needs) } else { Vec::new() };
+        let mut delayed = if has_policy { read_plans::plan(cx, op, list.homes(), needs) } else { Vec::new() };
         delayed.retain(|read| !read.after.is_zero());
         let is_first = |home: &NodeId| delayed.iter().all(|read| read.home != *home);
         let mut first_homes = list.homes().iter().copied().filter(is_first);
@@ -299,9 +297,12 @@ impl Gets {
         result: Result<Siblings, ReplicaError>,
     ) -> CheckedPut {
         let get = self.running.get_mut(&op)?;
+        let now = cx.time();
         if let Some(sent_at) = get.pending_since(from) {
-            self.planner.observe(cx, from, result.is_ok().then(|| cx.time().since(sent_at)));
+            cx.env.read_planner.add_latency(from, result.is_ok().then(|| now.since(sent_at)));
         }
+        let outcome = if result.is_ok() { ReadOutcome::Answered } else { ReadOutcome::Failed };
+        cx.env.read_planner.end_read(now, op, from, outcome);
         match (get.pending_since(from), &result) {
             (Some(sent_at), Err(ReplicaError::Overloaded)) => cx.foreground_failure(sent_at),
             (Some(sent_at), _) => cx.foreground_access(sent_at),
@@ -337,15 +338,17 @@ impl Gets {
             self.on_late_reply(cx, from);
         }
         let get = self.running.get_mut(&op)?;
+        let now = cx.time();
         if let Some(sent_at) = get.pending_since(from) {
             cx.foreground_access(sent_at);
-            self.planner.observe(cx, from, Some(cx.time().since(sent_at)));
+            cx.env.read_planner.add_latency(from, Some(now.since(sent_at)));
         }
         let read = get.reads.iter_mut().find(|read| read.node == from && read.is_pending())?;
         if read.needs_state {
             // This is a repeated reply to an earlier request.
             return None;
         }
+        cx.env.read_planner.end_read(now, op, from, ReadOutcome::Answered);
         read.digest = Some(digest);
         get.state_wait = get.state_wait.max(2 * cx.time().since(read.sent_at));
         self.advance(cx, op)
@@ -367,7 +370,7 @@ impl Gets {
         let has_room = self.running.len() < cx.env.config.requests_max as usize / 8;
         let get = self.running.get_mut(&op)?;
         get.follow_policy(cx);
-        let timeouts = get.record_timeouts(cx, &mut self.planner);
+        let timeouts = get.record_timeouts(cx, op);
         if get.caller.is_none() {
             // A state that was requested because of its digest may still be on its way. Without it, the homes that are
             // behind would not be repaired. Nor would a home that is always late, because it is distant.
@@ -452,6 +455,10 @@ impl Gets {
         // If the repair itself changes the state, it must not leave the other homes of the partition behind.
         let other_homes = if get.merged.versions().len() < versions { &get.partition_homes[..] } else { &[] };
         cx.env.peer_requests.end(op);
+        let now = cx.time();
+        for read in &get.reads {
+            cx.env.read_planner.end_read(now, op, read.node, ReadOutcome::Unanswered);
+        }
         cx.disarm(get.timer_at, Timer::Get(op));
         if let Some(due_at) = get.state_due_at {
             cx.disarm(due_at, Timer::GetState(op));
@@ -466,13 +473,18 @@ impl Gets {
         if cx.has(Flaw::RepairFromOwnCopyOnly) && !get.is_own_copy_current(cx) {
             return;
         }
-        for read in &get.reads {
-            let Some(Ok(held)) = &read.reply else { continue };
-            if (read.role == Role::Home || other_homes.contains(&read.node))
-                && get.is_behind(cx, held)
-                && cx.take_extra_work()
-            {
-                get.repair(cx, read.node);
+        let is_outdated = |read: &&ReplicaRead| {
+            (read.role == Role::Home || other_homes.contains(&read.node))
+                && matches!(&read.reply, Some(Ok(held)) if get.is_behind(cx, held))
+        };
+        let outdated: Vec<NodeId> = get.reads.iter().filter(is_outdated).map(|read| read.node).collect();
+        let Needs { total, n, .. } = get.tally.needs();
+        if outdated.is_empty() || (total < n && !cx.env.read_planner.repairs(now, op, &outdated)) {
+            return;
+        }
+        for node in outdated {
+            if cx.take_extra_work() {
+                get.repair(cx, node);
             }
         }
     }
@@ -546,11 +558,13 @@ impl Get {
         let is_refused = node == cx.me() && !cx.admits_read(&self.key);
         let (sent_at, digest, reply) = (cx.time(), None, is_refused.then_some(Err(ReplicaError::Overloaded)));
         self.reads.push(ReplicaRead { node, role, sent_at, is_overdue: false, needs_state, digest, reply });
+        if is_refused {
+            return;
+        }
+        cx.env.read_planner.on_request(sent_at, op, node);
         let key = self.key.clone();
         if node == cx.me() {
-            if !is_refused {
-                cx.storage(StorageOp::Read { key }, Waiter::Get(op));
-            }
+            cx.storage(StorageOp::Read { key }, Waiter::Get(op));
             return;
         }
         let request = match cx.env.config.digest_reply_bytes_min {
@@ -613,6 +627,7 @@ impl Get {
         for at in states_to_request(&expected) {
             let read = &mut self.reads[at];
             (read.sent_at, read.is_overdue, read.needs_state) = (now, false, true);
+            cx.env.read_planner.on_request(now, op, read.node);
             cx.send(read.node, Message::Replica(ReplicaMessage::Read { op, key: self.key.clone() }));
         }
         let is_expected =
@@ -709,7 +724,8 @@ impl Get {
     }
 
     /// Reports nodes that have exceeded the timeout to the failure detection, each once. It returns them.
-    fn record_timeouts(&mut self, cx: &mut Cx, planner: &mut ReadPlanner) -> Vec<NodeId> {
+    fn record_timeouts(&mut self, cx: &mut Cx, op: OpId) -> Vec<NodeId> {
+        let now = cx.time();
         let me = cx.me();
         let sent_before = cx.time().0.saturating_sub(cx.env.config.replica_timeout.as_nanos() as u64);
         let mut timeouts = Vec::new();
@@ -717,7 +733,8 @@ impl Get {
             if read.is_pending() && !read.is_overdue && read.sent_at.0 <= sent_before && read.node != me {
                 read.is_overdue = true;
                 timeouts.push(read.node);
-                planner.observe(cx, read.node, None);
+                cx.env.read_planner.add_latency(read.node, None);
+                cx.env.read_planner.end_read(now, op, read.node, ReadOutcome::Unanswered);
                 cx.foreground_silence(read.node, read.sent_at);
                 cx.record_missed_reply(read.node, read.sent_at);
             }

@@ -122,6 +122,7 @@ impl<'a> Adapter<'a> {
             wants_whole_recording: self.observers.wants_whole_recording,
             on_node_step: self.on_step.as_deref_mut().map(|callback| callback as _),
             on_explicit_scenario: self.on_scenario.as_deref_mut().map(|callback| callback as _),
+            on_transcript: None,
         }
     }
 }

@@ -12,9 +12,12 @@ mod custody;
 mod deletes;
 mod dots;
 mod failed_requests;
+mod ledger;
+mod listings;
 mod members;
 mod missing_copies;
 mod obstacles;
+mod operators;
 mod replacements;
 mod requests;
 mod settings;
@@ -32,7 +35,7 @@ use serde::Serialize;
 
 pub use self::suspects::{Effort, Suspects};
 use self::trail::{Event, Trail};
-use super::report::{CONVERGE, Guarantee, Report};
+use super::report::{CONVERGE, Guarantee, Report, Service};
 use super::trace::Recording;
 use super::words::join;
 use crate::internal::shrink::{Failure, Symptom};
@@ -40,6 +43,8 @@ use crate::internal::{Fault, Observers, Promise, Scenario};
 use crate::scenario::Span;
 
 const CHAIN_MAX: usize = 5;
+/// A longer run is not recorded again for each fault that its chain names.
+const REPEATED_EVENTS_MAX: u64 = 1_500_000;
 const SETTLE_MIN: Span = Span::from_ms(30_000);
 
 #[derive(Clone, Debug, Default, Serialize)]
@@ -92,8 +97,11 @@ pub struct Sentence {
 /// A rule adds sentences, and returns `None` if the recording lacks an event that it needs.
 type Rule = fn(&Trail, &Violation, &mut Cause) -> Option<()>;
 
-fn rule(kind: ViolationKind) -> Rule {
-    match kind {
+fn rule(violation: &Violation) -> Rule {
+    match violation.kind {
+        _ if violation.entry.is_some() => ledger::wrong_entry,
+        ViolationKind::WrongListing => listings::wrong,
+        ViolationKind::NotLinearizable => stale_reads::not_linearizable,
         ViolationKind::Lost => missing_copies::lost,
         ViolationKind::Returned => deletes::returned,
         ViolationKind::KeptBeside => versions::kept_beside,
@@ -140,6 +148,12 @@ pub fn symptom(report: &Report) -> Option<Symptom> {
 }
 
 fn unexpected_symptom(report: &Report) -> Option<Symptom> {
+    // A collapse also holds up hints and repairs, but clients see the failed requests.
+    let has_collapsed =
+        report.judgement.service.get(&Service::Recovers).is_some_and(|ruling| ruling.violations() > 0);
+    if has_collapsed && !Symptom::LostWrite.is_in(report) {
+        return Some(Symptom::Guarantee(Guarantee::Writable));
+    }
     let mut first = BEGINNINGS.into_iter().chain(Guarantee::ALL.map(Symptom::Guarantee));
     first.find(|symptom| symptom.is_in(report)).or_else(|| Symptom::of(report))
 }
@@ -171,14 +185,19 @@ impl Scenario {
         let failure = failure(report).filter(|_| !self.has_leader())?;
         // A report that was read from JSON has no facts.
         let again = report.judgement.violations.is_empty().then(|| self.run(report.seed));
-        let mut cause = self.chain(again.as_ref().unwrap_or(report))?;
+        let mut trail = self.trail(again.as_ref().unwrap_or(report))?;
+        let mut cause = Cause::of_trail(&trail);
         if effort.seeds != Some(0) {
             let loses_write = failure == Failure::Symptom(Symptom::LostWrite);
             let fails = |scenario: &Scenario, seed| {
                 let report = scenario.run(seed);
                 failure.is_in(&report) || (loses_write && report.lost_writes > 0)
             };
-            let (mut scenario, events) = (self.with_listed_faults(report.seed), report.events);
+            let mut scenario = self.with_listed_faults(report.seed);
+            let events = report.events;
+            if events <= REPEATED_EVENTS_MAX {
+                cause = scenario.without_bystanders(&mut trail, cause, effort);
+            }
             // A run that merely lacks the time to converge does not fail like one that has converged.
             if report.oracles.get(CONVERGE).is_some_and(|ruling| ruling.violations() == 0) {
                 scenario.settle = scenario.settle.max(SETTLE_MIN);
@@ -191,14 +210,42 @@ impl Scenario {
 
     /// Repeats the run that gave `report`, and returns its cause without asking other runs.
     pub(crate) fn chain(&self, report: &Report) -> Option<Cause> {
-        let trail = Trail::new(report, failure(report)?, |add| {
+        Some(Cause::of_trail(&self.trail(report)?))
+    }
+
+    fn trail(&self, report: &Report) -> Option<Trail> {
+        Some(Trail::new(report, failure(report)?, |add| {
             let mut on_recording = |part: Recording| add(&part);
             self.run_observed(
                 report.seed,
                 Observers { on_recording: Some(&mut on_recording), ..Observers::default() },
             );
-        });
-        Some(Cause::of_trail(&trail))
+        }))
+    }
+
+    /// Takes the faults out of `cause` without which the run has the very same chain. They were in the way, but changed nothing.
+    fn without_bystanders(&self, trail: &mut Trail, mut cause: Cause, effort: &Effort<'_>) -> Cause {
+        let mut scenario = self.clone();
+        let mut tried = Vec::new();
+        while let Some(fault) = cause.faults.iter().find(|fault| !tried.contains(*fault)).cloned()
+            && (effort.may_continue)()
+        {
+            let mut variant = scenario.clone();
+            variant.fault.retain(|listed| *listed != fault);
+            let is_same_without = |trail: &Trail| {
+                variant.check().ok()?;
+                let other = variant.chain(&variant.run(trail.report.seed))?;
+                Some(Cause::of_trail(trail)).filter(|own| own.tells_the_same_as(&other))
+            };
+            if variant.fault.len() < scenario.fault.len()
+                && let Some(shorter) = trail.without_fault(&fault, is_same_without)
+            {
+                cause = shorter;
+                scenario = variant;
+            }
+            tried.push(fault);
+        }
+        cause
     }
 }
 
@@ -225,7 +272,7 @@ impl Cause {
         let has_connections = trail.has_connections;
         let mut cause =
             Self { key: trail.key_name(), mechanism, has_slow_disks, has_connections, ..Self::default() };
-        let is_whole = rule(kind)(trail, violation, &mut cause).is_some() && !cause.stops_short;
+        let is_whole = rule(violation)(trail, violation, &mut cause).is_some() && !cause.stops_short;
         if cause.sentences.is_empty() {
             cause.add(trail.nearest(violation), &trail.summary);
         }
@@ -242,6 +289,14 @@ impl Cause {
     /// Adds a sentence without an event. `text` has no full stop.
     pub fn say(&mut self, text: impl fmt::Display) {
         self.add(None, text);
+    }
+
+    /// The first sentence can count failures elsewhere in the run, so it only matters if there is no other.
+    fn tells_the_same_as(&self, other: &Self) -> bool {
+        let skipped = usize::from(self.sentences.len() > 1);
+        let [own, others] =
+            [self, other].map(|cause| cause.sentences.iter().skip(skipped).map(|it| &it.text));
+        self.key == other.key && own.eq(others)
     }
 
     /// Takes the result of a further rule.
@@ -267,6 +322,10 @@ impl Cause {
     /// Returns `preposition` and the words for the fault, or nothing without one.
     fn blame_with(&mut self, preposition: &str, fault: Option<&Event>) -> String {
         fault.map(|fault| format!("{preposition} {}", self.blame(fault))).unwrap_or_default()
+    }
+
+    fn has_step(&self, step: &str) -> bool {
+        self.mechanism.steps.contains(step)
     }
 
     /// Adds a step to the mechanism.

@@ -27,6 +27,7 @@ pub use crate::compat::checks::{Counter, Promise};
 #[doc(hidden)]
 pub use crate::compat::former_names::Broken;
 use crate::internal::{self, Scenario};
+use crate::simulator::workload::Clients;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Violations {
@@ -38,6 +39,11 @@ pub struct Violations {
 impl Violations {
     /// Further violations are only counted.
     pub const EXAMPLES_MAX: usize = 20;
+
+    pub(crate) fn add(&mut self, sentence: String) {
+        self.count += 1;
+        self.examples.extend((self.examples.len() < Self::EXAMPLES_MAX).then_some(sentence));
+    }
 
     /// `why` is the reason that the ruling gives if there are no cases.
     pub(crate) fn ruling(self, cases: u64, why: &str) -> Ruling {
@@ -149,6 +155,15 @@ pub struct Report {
 impl Report {
     /// The limit for `lost` and `diverged`. Further cases are only counted.
     pub const EXAMPLES_MAX: usize = 20;
+
+    /// Adds the ruling on linearizability, if the scenario asks for one.
+    pub(crate) fn add_linearizability(&mut self, scenario: &Scenario, clients: &Clients) {
+        if let Some(transcript) = clients.transcript().filter(|_| scenario.checks_linearizability()) {
+            let (ruling, facts) = transcript.judge_linearizability(scenario);
+            self.oracles.insert(Self::LINEARIZABLE.into(), ruling);
+            self.judgement.violations.extend(facts);
+        }
+    }
 
     /// Completes the measurements of a run with the result of the checker, and compares them with the expectations.
     pub(crate) fn judge(mut self, verdict: Verdict, scenario: &Scenario, keys: u64) -> Self {
@@ -290,6 +305,10 @@ impl Report {
         }
         let happened = expect.happened.iter();
         found.extend(happened.map(|(counter, min)| at_least(&counter.name(), self.count_of(*counter), *min)));
+        if let Some(ruling) = self.oracles.get(Self::LINEARIZABLE).filter(|ruling| ruling.cases() > 0) {
+            let max = scenario.further.expect.nonlinearizable_keys_max.unwrap_or(0);
+            found.extend(at_most(&format!("{} broken", Self::LINEARIZABLE), ruling.violations(), max));
+        }
         found
     }
 }

@@ -26,7 +26,7 @@ pub(crate) use describe::{
 pub use format::{Format, TraceWriter, UnknownFormat};
 pub use merge::{MergedTrace, TraceFilter, TraceMerger};
 pub use recording::Recording;
-pub(crate) use recording::{Lane, MessageOutcome, MessagePurpose, MessageTrace, Step};
+pub(crate) use recording::{Lane, MessageKind, MessageOutcome, MessagePurpose, MessageTrace, Step};
 pub use shiviz::SHIVIZ_PARSER;
 use xxhash_rust::xxh3::xxh3_128;
 

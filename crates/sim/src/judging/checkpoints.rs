@@ -65,7 +65,8 @@ impl Checkpoint {
             matches!(event, Event::Deliver { .. } | Event::Request { .. } | Event::Storage { .. })
         };
         let arrivals = run.agenda.iter().filter(|(_, event)| is_under_way(event)).map(|(due_ns, _)| due_ns);
-        let waits = run.nodes.iter().map(|it| it.paused_until_ns.max(it.disk_errors.stalled_until(None)));
+        let waits =
+            run.nodes.iter().map(|it| it.downtime.paused_until_ns.max(it.disk_errors.stalled_until(None)));
         let mut states: BTreeMap<&Key, Vec<&Siblings>> = BTreeMap::new();
         for (key, state) in run.nodes.iter().flat_map(|it| it.disks()).flat_map(|disk| disk.states()) {
             states.entry(key).or_default().push(state);
@@ -88,6 +89,11 @@ impl Checkpoint {
                 truth.first_disputed(&held).into_iter().for_each(|write| checkpoint.keep(truth, write));
             }
         }
+        for (key, write) in run.clients.not_yet_overwritten() {
+            if run.oracle.findings.one_value.period(key).is_some() {
+                checkpoint.keep(truth, write);
+            }
+        }
         // The last write of a reaped key may have lost by its time against an earlier delete, which no disk shows any more.
         checkpoint.floors.retain(|key, _| {
             let key = &run.clients.keys()[*key];
@@ -105,7 +111,8 @@ impl Checkpoint {
         let now_ns = run.agenda.now();
         // A node that is paused before the timeout of a request goes on with it afterwards.
         if now_ns <= self.quiet_ns.saturating_add(timeout_ns) {
-            self.quiet_ns = run.nodes.iter().map(|it| it.paused_until_ns).fold(self.quiet_ns, u64::max);
+            self.quiet_ns =
+                run.nodes.iter().map(|it| it.downtime.paused_until_ns).fold(self.quiet_ns, u64::max);
         }
         let due_ns = self.quiet_ns.saturating_add(timeout_ns + MARGIN_NS);
         if now_ns < due_ns.max(self.at_ns + every_ns) || run.clients.waits_for_any(&self.requests_begun) {

@@ -3,6 +3,7 @@
 use cartwheel_check::{Load, ServiceLog};
 
 use crate::internal::Scenario;
+use crate::scenario::ArrivalSpec;
 
 /// After a fault, a cluster has this many times `request_timeout` to get back to its load: 15 s with the defaults of real nodes.
 const RECOVERY_TIMEOUTS: u64 = 3;
@@ -12,6 +13,8 @@ pub(crate) struct ServiceRecord {
     pub log: ServiceLog,
     timeout_ns: u64,
     has_had_fault: bool,
+    /// The beginning and the end of a spike of load that is still to come.
+    spike: Option<(u64, u64)>,
 }
 
 impl ServiceRecord {
@@ -19,7 +22,12 @@ impl ServiceRecord {
         let (mut log, mut load) = (ServiceLog::default(), Load::default());
         load.until_ns = scenario.duration.ns();
         log.loads = Some([load; 2]);
-        Self { log, timeout_ns: scenario.cluster.request_timeout.ns(), has_had_fault: false }
+        Self {
+            log,
+            timeout_ns: scenario.cluster.request_timeout.ns(),
+            has_had_fault: false,
+            spike: spike(scenario),
+        }
     }
 
     pub fn has_had_fault(&self) -> bool {
@@ -39,6 +47,9 @@ impl ServiceRecord {
     }
 
     pub fn count(&mut self, began_ns: u64, result: Result<(), ()>) {
+        if let Some((from_ns, until_ns)) = self.spike.take_if(|(from_ns, _)| *from_ns <= began_ns) {
+            self.on_fault(from_ns, until_ns);
+        }
         let Some(loads) = &mut self.log.loads else { return };
         let load = &mut loads[usize::from(self.has_had_fault)];
         if (load.from_ns..load.until_ns).contains(&began_ns) {
@@ -53,4 +64,14 @@ impl ServiceRecord {
         log.failed_gets = self.log.failed_gets.extract_if(.., |get| get.attempt.ended_ns < at_ns).collect();
         log
     }
+}
+
+/// Returns the time in which the load is above the one with which the run begins, if it comes back. A cluster must recover from that as
+/// from a fault.
+fn spike(scenario: &Scenario) -> Option<(u64, u64)> {
+    let ArrivalSpec::Open { rate } = scenario.workload.arrivals else { return None };
+    let changes = scenario.further.workload.rate_changes.as_deref()?;
+    let first = changes.iter().find(|change| change.rate > rate)?;
+    let back = changes.get(changes.iter().rposition(|change| change.rate > rate)? + 1)?;
+    Some((first.at.ns(), back.at.ns() + back.over.ns()))
 }

@@ -55,6 +55,25 @@ impl Scenario {
         positive("settle", self.settle)
     }
 
+    /// Reports print these names, and a line break in one could forge a line.
+    pub(crate) fn check_names(&self) -> Result<(), (String, String)> {
+        let zones =
+            self.zone.iter().enumerate().map(|(index, zone)| (format!("zone[{index}].name"), &zone.name));
+        let types = self.fault.iter().enumerate().flat_map(|(index, fault)| {
+            fault.parts().iter().filter_map(move |part| match part {
+                Fault::SetType { name, .. } => Some((format!("fault[{index}]"), name)),
+                _ => None,
+            })
+        });
+        let mut names = [("name".to_owned(), &self.name)].into_iter().chain(zones).chain(types);
+        match names.find(|(_, name)| name.contains(|letter: char| letter.is_control() && letter != '\t')) {
+            Some((key, name)) => {
+                Err((key, format!("{name:?}; allowed: a name on one line, without control characters")))
+            }
+            None => Ok(()),
+        }
+    }
+
     fn check_client_clocks(&self) -> Result<(), (String, String)> {
         const YEAR: Span = Span::from_ms(365 * 24 * 60 * 60 * 1_000);
         let clock = &self.further.clock;

@@ -11,8 +11,10 @@ use crate::internal::Scenario;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct FurtherNetworkKeys {
-    /// If `true`, nodes queue and encode their messages as real ones do, and send them over ordered byte streams. The other keys need this.
+    /// If `true`, nodes queue and encode their messages as real ones do, and send them over ordered byte streams. The keys of the peer protocol need this.
     pub connections: Option<bool>,
+    /// If `true`, no message overtakes an earlier one on its link. This applies to both designs, and needs no `connections`.
+    pub ordered: Option<bool>,
     /// The version of the peer protocol. The default is the latest one.
     pub connection_version: Option<u32>,
     /// The probability that a write breaks its connection.
@@ -64,6 +66,7 @@ impl Scenario {
         // A byte stream has one latency, and delivers nothing twice.
         let network = &self.network;
         let of_single_messages = [
+            ("network.ordered", keys.ordered == Some(false)),
             ("network.published", network.published.is_some()),
             ("network.write", network.write.is_some()),
             ("network.ack", network.ack.is_some()),

@@ -105,6 +105,7 @@ impl Scenario {
         match (self.custom_read_policy, self.cluster.read_policy) {
             (Some(custom), _) => ReadPolicy::Custom(custom),
             (None, ReadPolicySpec::AllAtOnce) => ReadPolicy::AllAtOnce,
+            (None, ReadPolicySpec::Own(policy)) => ReadPolicy::Stateful(policy),
             (None, ReadPolicySpec::Hedged) => {
                 let after = self.cluster.hedge_after;
                 ReadPolicy::Hedged { after: (!after.is_zero()).then(|| after.duration()) }

@@ -13,6 +13,7 @@ use cartwheel_core::ring::{HOMES_MAX, PREFERENCE_LIST_MAX, Partition, Ring, Ring
 use super::ClusterSpec;
 use crate::internal::Scenario;
 use crate::node_index::NodeIndex;
+use crate::simulator::streams::Streams;
 
 impl Scenario {
     /// Returns the ring with which the founders begin. The id of each node is its number.
@@ -40,6 +41,36 @@ impl Scenario {
         let lists = (0..partitions).map(|partition| ring.partition_preference_list(Partition(partition), n));
         let homes = lists.flat_map(|list| list.homes().to_vec()).collect();
         Ring::from_homes(RingEpoch::FIRST, partitions, homes, None)
+    }
+
+    /// Returns [`Self::first_ring`] with the founders in other places, if the scenario has `shuffle_homes`.
+    pub(crate) fn first_ring_of_run(&self, streams: Streams) -> Ring {
+        let ring = self.first_ring().expect("a checked scenario has a first ring");
+        if self.further.cluster.shuffle_homes != Some(true) {
+            return ring;
+        }
+        let ClusterSpec { nodes, partitions, n, .. } = self.cluster;
+        let mut stream = streams.of_homes();
+        let mut founders: Vec<NodeId> = (1..=u64::from(nodes)).map(NodeId).collect();
+        for last in (1..founders.len()).rev() {
+            founders.swap(last, stream.index(last + 1));
+        }
+        let lists = (0..partitions).map(|partition| ring.partition_preference_list(Partition(partition), n));
+        let homes = lists.flat_map(|list| list.homes().to_vec());
+        let homes = homes.map(|home| founders[NodeIndex::from_id(home).position()]).collect();
+        Ring::from_homes(RingEpoch::FIRST, partitions, homes, None)
+            .expect("the same homes make a valid ring in any order")
+    }
+
+    pub(super) fn check_shuffle(&self) -> Result<(), (String, String)> {
+        let are_alike = self.founders_shares().is_empty() && !self.cluster.old_ring;
+        if self.further.cluster.shuffle_homes == Some(true) && !are_alike {
+            return Err((
+                "cluster.shuffle_homes".into(),
+                "allowed: only without zones, weights and `old_ring`".into(),
+            ));
+        }
+        Ok(())
     }
 
     /// The result is empty in a cluster without zones and weights.

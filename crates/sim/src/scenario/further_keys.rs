@@ -4,8 +4,8 @@ use cartwheel_core::internal::{Limits, ReapLimits};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    FurtherNetworkKeys, LeaderReads, PlantedBug, RateChange, Replication, RequestFile, Routing, SlowDisk,
-    Span,
+    FurtherNetworkKeys, LeaderReads, PlantedBug, Probability, RateChange, Replication, RequestFile, Routing,
+    SlowDisk, Span,
 };
 #[cfg(doc)]
 use crate::ScenarioFile;
@@ -25,6 +25,8 @@ pub struct FurtherKeys {
     pub network: FurtherNetworkKeys,
     /// These settings apply to the clients of an application.
     pub clock: FurtherClockKeys,
+    /// These expectations apply to both designs.
+    pub expect: FurtherExpectKeys,
     /// [`ScenarioFile::with_bug`] sets this for a bug that is no `Flaw`.
     #[serde(skip)]
     pub(crate) bug: Option<PlantedBug>,
@@ -38,6 +40,15 @@ pub struct FurtherClockKeys {
     pub client_offset_max: Option<Span>,
     /// The mean time after which the clock of a client jumps to another such error.
     pub client_jump_every: Option<Span>,
+}
+
+/// The further keys of the section `[expect]`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FurtherExpectKeys {
+    /// The maximum number of keys that do not behave like linearizable registers. By default, only a run with a leader checks that, and
+    /// allows none.
+    pub nonlinearizable_keys_max: Option<u64>,
 }
 
 /// The further keys of the section `[disk]`.
@@ -115,6 +126,10 @@ pub struct FurtherClusterKeys {
     pub deferred_removes_max: Option<u32>,
     /// The ended puts that a node remembers. By default, it has as many as a real node.
     pub puts_remembered_max: Option<u32>,
+    /// The probability that a get repairs the outdated homes that it has found. A get that needs all homes always does. The default is 1.
+    pub read_repair_chance: Option<Probability>,
+    /// If `true`, each seed gives the founders other places in the first ring, so that a fault of certain nodes strikes random places.
+    pub shuffle_homes: Option<bool>,
 }
 
 impl FurtherClusterKeys {
@@ -155,6 +170,8 @@ impl FurtherKeys {
         ("cluster", "retries_remembered_max"),
         ("cluster", "deferred_removes_max"),
         ("cluster", "puts_remembered_max"),
+        ("cluster", "read_repair_chance"),
+        ("cluster", "shuffle_homes"),
         ("workload", "conditional_every"),
         ("workload", "ledger_every"),
         ("workload", "routing"),
@@ -167,6 +184,8 @@ impl FurtherKeys {
         ("clock", "client_offset_max"),
         ("clock", "client_jump_every"),
         ("disk", "slow"),
+        ("expect", "nonlinearizable_keys_max"),
+        ("network", "ordered"),
         ("network", "connections"),
         ("network", "connection_version"),
         ("network", "reset"),

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::{ContextSpec, DiskSpec, FurtherKeys, KindSpec, Probability, QuorumSpec, ReadPolicySpec, Span};
 use crate::internal::Scenario;
 
-const FAULTS: [&str; 11] = [
+const FAULTS: [&str; 15] = [
     "crash",
     "kill",
     "restart",
@@ -18,6 +18,10 @@ const FAULTS: [&str; 11] = [
     "flapping",
     "partial_partition",
     "one_way",
+    "drop_acks",
+    "late_link",
+    "slow_node",
+    "disk_stall",
 ];
 
 const ELECTION_TIMEOUT: Span = Span::from_ms(500);
@@ -47,12 +51,19 @@ pub enum LeaderReads {
     Log,
     /// The leader answers from its own state. It has no lease, so its answer is stale if another one has been elected.
     Local,
+    /// The leader answers from its own state, after a majority has confirmed that it still leads. That takes a round trip, but no sync.
+    Confirmed,
 }
 
 impl Scenario {
     /// Returns whether `cluster.replication` is `leader`.
     pub fn has_leader(&self) -> bool {
         self.further.cluster.replication == Some(Replication::Leader)
+    }
+
+    /// Returns whether a run checks that each key behaves like a linearizable register.
+    pub fn checks_linearizability(&self) -> bool {
+        self.has_leader() || self.further.expect.nonlinearizable_keys_max.is_some()
     }
 
     pub(crate) fn election_timeout(&self) -> Span {
@@ -67,6 +78,12 @@ impl Scenario {
             return Err(("cluster.election_timeout".into(), message));
         }
         if !self.has_leader() {
+            if self.checks_linearizability() && matches!(self.workload.kind, KindSpec::DataTypes { .. }) {
+                return Err((
+                    "expect.nonlinearizable_keys_max".into(),
+                    "data types are no registers; remove it, or choose another workload".into(),
+                ));
+            }
             return Ok(());
         }
         let n = self.cluster.n;
@@ -104,8 +121,6 @@ impl Scenario {
             ("cluster.storage_wait_max", is_on(further.storage_wait_max)),
             ("cluster.careful_operators", further.careful_operators == Some(true)),
             ("network.connections", self.has_connections()),
-            ("network.read", self.network.read.is_some()),
-            ("network.response", self.network.response.is_some()),
             ("disk.device", self.disk.device.is_some()),
             ("disk.record_bytes_max", self.disk.record_bytes_max != DiskSpec::default().record_bytes_max),
             ("clock.drift_max_ppm", self.clock.drift_max_ppm > 0),

@@ -61,7 +61,7 @@ impl Origin {
             None => (
                 version.clone(),
                 format!(
-                    "that build names no commit; this installs its version:\ncargo install --locked cartwheel@{version}"
+                    "that build names no commit; in a clone of Cartwheel, look for one whose Cargo.toml has the version {version}"
                 ),
             ),
         };
@@ -136,7 +136,7 @@ mod tests {
         assert!(
             other("# Lost.\n# Replay: cartwheel sim run a.toml").unwrap().starts_with("a release before")
         );
-        assert!(other("# Written by cartwheel 0.0.9.").unwrap().ends_with("--locked cartwheel@0.0.9"));
+        assert!(other("# Written by cartwheel 0.0.9.").unwrap().ends_with("has the version 0.0.9"));
         assert!(other("# Written by cartwheel 0.1.0 (ab;rm x).").unwrap().ends_with("--rev ab cartwheel"));
         assert_eq!(other("name = 'Written by cartwheel 0.0.9.'"), None);
         let saved = Origin::read("# Written by cartwheel 0.1.0 (a55af26b12), with the trace digest ab12.", 7)

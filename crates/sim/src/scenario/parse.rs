@@ -74,7 +74,9 @@ impl Scenario {
         let origin = Origin::read(text, scenario.seed.unwrap_or(1));
         let scenario = Self { further, origin, ..scenario }.checked(file, text)?;
         let checked = scenario
-            .check_load()
+            .check_names()
+            .and_then(|()| scenario.check_load())
+            .and_then(|()| scenario.check_shuffle())
             .and_then(|()| scenario.check_leader())
             .and_then(|()| scenario.check_connections());
         checked.map_err(|(key, message)| ScenarioError::at_key(file, text, key, message))?;
@@ -115,11 +117,16 @@ fn in_terms_of_toml(message: &str) -> String {
     if message.starts_with("wanted exactly 1 element, more than 1") {
         return "several kinds; allowed: one of them".into();
     }
+    let is_too_large = ["integer `", "too large"].iter().any(|mark| message.contains(mark))
+        && !message.contains("integer `-");
     let mut words: Vec<&str> = Vec::new();
     let mut rest = message.split_whitespace().peekable();
     while let Some(word) = rest.next() {
         words.push(match word {
             "f64" => "a number",
+            "u8" if is_too_large => "a whole number up to 255",
+            "u32" if is_too_large => "a whole number up to 4294967295",
+            "u64" if is_too_large => "a whole number below 2^64",
             "u8" | "u32" | "u64" => "a whole number of 0 or more",
             "i64" => "a whole number",
             "struct" if rest.peek() == Some(&"variant") => {
@@ -203,6 +210,16 @@ think = { fixed = { value = "5ms" } }
         assert_eq!(many, "a.toml:6: cluster.n: 3; allowed: 1 to 2 (cluster.nodes)");
         let count = error_after("nodes = 3", "nodes = -5");
         assert!(count.ends_with("integer `-5`, expected a whole number of 0 or more"), "{count}");
+        assert!(
+            error_after("nodes = 3", "nodes = 3\nn = 300").ends_with("expected a whole number up to 255")
+        );
+        assert!(error_after("5ms", "600years").ends_with("expected a duration of at most 366 days"));
+        let name = error_after("name = \"", "name = \"\\n");
+        assert!(
+            name.contains("name: ")
+                && name.ends_with("allowed: a name on one line, without control characters"),
+            "{name}"
+        );
         let kind = error_after("fixed", "fixd");
         assert!(
             kind.contains("workload.cart.think") && kind.contains("unknown variant `fixd`, expected one of"),

@@ -67,9 +67,14 @@ impl<'de> Deserialize<'de> for Span {
                 f.write_str("a duration of 0 or more with its unit, such as \"250us\", \"5ms\" or \"1m 30s\"")
             }
             fn visit_str<E: de::Error>(self, text: &str) -> Result<Span, E> {
-                let parsed = humantime::parse_duration(text).ok();
-                let bounded = parsed.filter(|span| *span <= Duration::from_secs(366 * 86_400));
-                bounded.map(Span).ok_or_else(|| E::invalid_value(de::Unexpected::Str(text), &self))
+                let found = de::Unexpected::Str(text);
+                match humantime::parse_duration(text) {
+                    Ok(span) if span <= Duration::from_secs(366 * 86_400) => Ok(Span(span)),
+                    Ok(_) | Err(humantime::DurationError::NumberOverflow) => {
+                        Err(E::invalid_value(found, &"a duration of at most 366 days"))
+                    }
+                    Err(_) => Err(E::invalid_value(found, &self)),
+                }
             }
         }
         deserializer.deserialize_str(Text)

@@ -77,7 +77,7 @@ impl Simulator<'_> {
             return call;
         }
         self.agenda.schedule_at(arrives_ns, Event::Request { node, request: Box::new(request) });
-        if self.nodes[node].paused_until_ns > self.agenda.now() {
+        if self.nodes[node].downtime.paused_until_ns > self.agenda.now() {
             self.agenda.schedule_at(expires_ns, Event::ClientTimeout { call });
         }
         call
@@ -88,7 +88,7 @@ impl Simulator<'_> {
             return self.break_connection(request.call);
         }
         // After a pause, a real node looks whether the client of a write has hung up.
-        let is_abandoned = self.nodes[node].paused_until_ns == self.agenda.now()
+        let is_abandoned = self.nodes[node].downtime.paused_until_ns == self.agenda.now()
             && self.calls.get(request.call).is_none()
             && !self.ledger.awaits(request.call);
         if is_abandoned && !matches!(request.op, ClientOp::Get(_)) {

@@ -169,9 +169,10 @@ impl Simulator<'_> {
         let allowance = self.rest.pace.allowance(self.agenda.now(), &self.scenario.cluster);
         let count = (self.clients.keys().len() as u64).div_ceil(checks).min(allowance as u64);
         let nodes = self.nodes.serving();
-        // A get repairs only the homes that it has asked.
-        let r =
-            if self.scenario.read_policy() == ReadPolicy::AllAtOnce { Quorum::Default } else { Quorum::All };
+        // Only a get that needs all homes is sure to ask them, and to repair them.
+        let repairs_all = self.scenario.read_policy() == ReadPolicy::AllAtOnce
+            && self.scenario.further.cluster.read_repair_chance.is_none();
+        let r = if repairs_all { Quorum::Default } else { Quorum::All };
         for _ in 0..count {
             let Some(key) = (self.rest.reads as usize).checked_rem(self.clients.keys().len()) else { return };
             let Some(node) = nodes.get(key % nodes.len().max(1)).copied() else { return };
@@ -231,7 +232,7 @@ impl Simulator<'_> {
     /// Gives the observers what they still wait for, and judges the run.
     pub fn finish(mut self, seed: u64) -> Report {
         self.audience.pass_last_part_on(&self.agenda, self.end_ns());
-        self.audience.pass_scenario_on(self.scenario, seed, &self.clients, &self.faults);
+        self.audience.pass_results_on(self.scenario, seed, &self.clients, &self.faults);
         let (gets, puts) = self.clients.requests();
         let (checkpoints, mut evidence) = self.evidence();
         let verdict = evidence.check_disks(checkpoints);
@@ -273,6 +274,7 @@ impl Simulator<'_> {
         };
         report.set_counts(&counts);
         report.set_violations(&promises(self.scenario, &self.oracle));
+        report.add_linearizability(self.scenario, &self.clients);
         report.judge(verdict, self.scenario, self.clients.keys().len() as u64)
     }
 

@@ -6,6 +6,7 @@ pub(super) mod fault_log;
 mod healing;
 mod injection;
 mod stops;
+pub(super) mod target;
 mod triggers;
 
 use std::ops::RangeInclusive;
@@ -17,8 +18,6 @@ use self::triggers::AimedFault;
 use super::agenda::{Agenda, Event};
 use super::nemesis::Nemesis;
 use super::network::LinkFault;
-use super::nodes::Nodes;
-use super::nodes::process::Process;
 use super::observers::states::Beginning;
 use super::streams::Streams;
 use crate::internal::{Fault, Scenario};
@@ -43,6 +42,14 @@ struct Rollback {
     /// The time at which the oldest of the copies was made.
     copied_ns: u64,
     at_ns: u64,
+}
+
+/// What the nemesis knows of the cluster.
+pub(crate) struct Census {
+    /// The numbers of the nodes that run steadily.
+    up: Vec<u32>,
+    /// The number of nodes that count as down for the budget.
+    down: usize,
 }
 
 pub(crate) struct Faults {
@@ -78,10 +85,8 @@ impl Faults {
         for (index, fault) in scenario.fault.iter().enumerate() {
             agenda.schedule_at(fault.at().ns(), Event::Fault { index });
         }
-        if let Some(nemesis) = &mut self.nemesis
-            && scenario.nemesis.is_some_and(|spec| spec.has_weights())
-        {
-            agenda.schedule_at(nemesis.pause(), Event::NemesisFault);
+        if let Some(at_ns) = self.first_draw_ns(scenario) {
+            agenda.schedule_at(at_ns, Event::NemesisFault);
         }
         if scenario.may_restore_disks() {
             agenda.schedule_at(0, Event::CopyDisks);
@@ -99,20 +104,23 @@ impl Faults {
         self.rollbacks.iter().map(|rollback| rollback.copied_ns..=rollback.at_ns).collect()
     }
 
-    /// Asks the nemesis for a fault, and schedules its next turn.
-    fn draw(&mut self, agenda: &mut Agenda, nodes: &Nodes) -> Option<(Origin, Fault)> {
-        if !agenda.is_fault_phase() {
-            return None;
-        }
-        let (up, down) = self.up_and_down(agenda.now(), nodes);
-        let nemesis = self.nemesis.as_mut()?;
-        let (kind, fault) = nemesis.draw(&up, down);
-        let pause = nemesis.pause();
-        agenda.schedule(pause, Event::NemesisFault);
+    /// Returns the time of the first random fault, if the scenario has any.
+    pub fn first_draw_ns(&mut self, scenario: &Scenario) -> Option<u64> {
+        self.nemesis
+            .as_mut()
+            .filter(|_| scenario.nemesis.is_some_and(|spec| spec.has_weights()))
+            .map(Nemesis::pause)
+    }
+
+    /// Asks the nemesis for a fault, and returns it after the pause until the next turn.
+    pub fn draw(&mut self, now_ns: u64, census: &Census) -> (u64, Option<(Origin, Fault)>) {
+        let nemesis = self.nemesis.as_mut().expect("only a scenario with a nemesis draws faults");
+        let (kind, fault) = nemesis.draw(&census.up, census.down);
+        let pause_ns = nemesis.pause();
         let origin = self.log.drawn(kind);
-        let fault = fault.inspect_err(|reason| self.log.note(origin, Err(reason))).ok()?;
-        self.drawn.push(fault.clone().struck_at(Span::from_ns(agenda.now())));
-        Some((origin, fault))
+        let fault = fault.inspect_err(|reason| self.log.note(origin, Err(reason))).ok();
+        self.drawn.extend(fault.clone().map(|fault| fault.struck_at(Span::from_ns(now_ns))));
+        (pause_ns, fault.map(|fault| (origin, fault)))
     }
 
     /// Lets the nemesis decide whether a fault coincides with a state that has begun on `node`.
@@ -134,31 +142,28 @@ impl Faults {
     fn draw_coinciding(
         &mut self,
         agenda: &Agenda,
-        nodes: &Nodes,
+        census: &Census,
         node: NodeIndex,
         peer: Option<NodeIndex>,
     ) -> Option<(Origin, Fault)> {
-        let (up, down) = self.up_and_down(agenda.now(), nodes);
         let nemesis = self.nemesis.as_mut().filter(|_| agenda.is_fault_phase())?;
-        let (kind, fault) = nemesis.draw_coinciding(node.number(), peer.map(NodeIndex::number), &up, down)?;
+        let (kind, fault) =
+            nemesis.draw_coinciding(node.number(), peer.map(NodeIndex::number), &census.up, census.down)?;
         self.drawn.push(fault.clone().struck_at(Span::from_ns(agenda.now())));
         Some((self.log.drawn(kind), fault))
     }
 
-    /// Returns the numbers of the nodes that run steadily, and how many others count as down for the budget.
-    fn up_and_down(&self, now: u64, nodes: &Nodes) -> (Vec<u32>, usize) {
-        // Nodes that have left the cluster can still run. The nemesis ignores them.
-        let is_steady = |process: &Process| {
-            process.up_since(now).is_some() && process.crash_loop_until_ns <= now && !process.is_gone()
-        };
-        let up: Vec<u32> = nodes
-            .indexed()
-            .filter(|(process, _)| is_steady(process))
-            .map(|(_, node)| node.number())
-            .collect();
+    /// `existing` has each node that exists, and whether it runs steadily.
+    pub fn census(&self, now_ns: u64, existing: impl Iterator<Item = (NodeIndex, bool)>) -> Census {
         // A rolling restart can stop another node at any time, so it counts as one more node that is down.
-        let restarting = usize::from(self.rolling_restart_until_ns > now);
-        let down = nodes.iter().filter(|process| process.exists).count() - up.len() + restarting;
-        (up, down)
+        let mut census = Census { up: Vec::new(), down: usize::from(self.rolling_restart_until_ns > now_ns) };
+        for (node, is_steady) in existing {
+            if is_steady {
+                census.up.push(node.number());
+            } else {
+                census.down += 1;
+            }
+        }
+        census
     }
 }

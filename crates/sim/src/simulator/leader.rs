@@ -3,17 +3,17 @@
 //! The homes of a key form a group, which agrees on a log with Multi-Paxos (`omnipaxos`). A client sends its request to any node, as in
 //! the other design. That node is its router: it forwards the request to the leader, which answers when a majority has synced the entry.
 //!
-//! The oracles of Cartwheel's core assume dots and hints, so this design has a loop of its own. It shares the clients, the network and the
-//! nemesis with the other one, so that a seed gives both the same visits and faults.
+//! The oracles of Cartwheel's core assume dots and hints, so this design has a loop of its own. It shares the clients, the network, the
+//! faults and the check of linearizability with the other one, so that a seed gives both the same visits and faults.
 
 mod clients;
 mod faults;
 mod groups;
-mod history;
 mod judging;
 mod log;
 mod messages;
 mod nodes;
+mod reads;
 mod replica;
 mod router;
 mod store;
@@ -26,16 +26,15 @@ use cartwheel_core::id::CallId;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use self::clients::{Call, Response};
-use self::faults::Faults;
 use self::groups::Groups;
-use self::history::History;
 use self::nodes::{Node, NodeInput};
 use self::store::{Command, Request};
 use super::Observers;
 use super::agenda::event_seeds::EventSeeds;
 use super::agenda::queue::Queue;
+use super::faults::Faults;
 use super::faults::fault_log::Origin;
-use super::network::Network;
+use super::network::{LinkFault, Network};
 use super::streams::Streams;
 use super::workload::Clients;
 use crate::explanation::report::{Report, Traffic};
@@ -69,7 +68,7 @@ enum Event {
     NemesisFault,
     Start { node: NodeIndex },
     Resume { node: NodeIndex },
-    Reconnect { links: Vec<(NodeIndex, NodeIndex)> },
+    Reconnect { links: Vec<(NodeIndex, NodeIndex)>, effect: LinkFault },
     AllFaultsEnd,
     CheckConvergence,
 }
@@ -89,7 +88,8 @@ struct Run<'a> {
     calls: BTreeMap<CallId, Call>,
     calls_begun: u64,
     faults: Faults,
-    history: History,
+    have_faults_ended: bool,
+    log_messages_sent: u64,
     meter: Meter,
     has_converged: bool,
 }
@@ -116,10 +116,9 @@ impl Meter {
 
 impl<'a> Run<'a> {
     fn new(scenario: &'a Scenario, streams: Streams, observers: Observers<'a>) -> Self {
-        let (groups, nodes) = (Groups::of(scenario), scenario.cluster.nodes as usize);
-        let mut clients = Clients::with_visits(scenario, streams);
+        let (groups, nodes) = (Groups::of(scenario, streams), scenario.cluster.nodes as usize);
+        let mut clients = observers.clients(scenario, streams);
         clients.expect_no_siblings();
-        clients.forgets_visits = observers.on_explicit_scenario.is_none();
         clients.learn_ring(&groups.ring);
         Self {
             scenario,
@@ -131,12 +130,13 @@ impl<'a> Run<'a> {
             groups,
             nodes: (0..nodes).map(|_| Node::default()).collect(),
             disk_speeds: DiskSpeeds::new(scenario.further.disk.slow.as_deref(), scenario.duration),
-            network: Network::new(scenario.network.clone(), scenario.sites(), nodes, streams),
+            network: Network::of(scenario, nodes, streams),
             clients,
             calls: BTreeMap::new(),
             calls_begun: 0,
             faults: Faults::new(scenario, streams),
-            history: History::default(),
+            have_faults_ended: false,
+            log_messages_sent: 0,
             meter: Meter::default(),
             has_converged: false,
         }
@@ -177,7 +177,7 @@ impl<'a> Run<'a> {
                 Event::NemesisFault => self.inject_random_fault(),
                 Event::Start { node } => self.end_downtime(node),
                 Event::Resume { node } => self.resume(node),
-                Event::Reconnect { links } => self.reconnect(&links),
+                Event::Reconnect { links, effect } => self.reconnect(&links, effect),
                 Event::AllFaultsEnd => self.end_all_faults(),
                 Event::CheckConvergence => self.check_convergence(),
             }

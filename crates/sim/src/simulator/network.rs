@@ -1,5 +1,6 @@
 //! Simulates the network: directed links between nodes, with latency, loss, duplication, reordering and faults.
 
+mod link_faults;
 pub(crate) mod message_role;
 mod outages;
 mod pending_requests;
@@ -10,17 +11,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use cartwheel_core::internal::Message;
 use cartwheel_core::message::ReplicaMessage;
 
+pub(crate) use self::link_faults::{LinkFailure, NO_LINK};
 use self::message_role::Role;
 use self::outages::LinkOutages;
 pub(super) use self::pending_requests::PendingRequests;
 pub(super) use self::segments::{RETRANSMISSION_NS, Segment};
 use crate::explanation::trace::message_size;
+use crate::internal::Scenario;
 use crate::node_index::NodeIndex;
 use crate::scenario::{Latency, NetworkSpec, Probability, Sites};
 use crate::simulator::agenda::event_seeds::{EventPlace, EventSeed, EventSeeds, Subject};
 use crate::simulator::streams::Streams;
 
-/// All links between nodes. Messages on the same link can overtake each other, because each has its own latency.
+/// All links between nodes. Messages on the same link can overtake each other, because each has its own latency, unless the
+/// scenario sets `network.ordered`.
 #[derive(Debug)]
 pub struct Network {
     spec: NetworkSpec,
@@ -32,9 +36,13 @@ pub struct Network {
     nodes: usize,
     /// For each link, the time at which it has transmitted all messages that were sent on it.
     free_at_ns: Vec<u64>,
+    /// For each link, the time at which its latest message arrives. This is empty unless links keep the order of messages.
+    last_arrival_ns: Vec<u64>,
     faults: BTreeMap<(NodeIndex, NodeIndex), Vec<LinkFault>>,
     /// The last time at which a fault of the link began or ended.
     changed_ns: BTreeMap<(NodeIndex, NodeIndex), u64>,
+    /// The last time at which a cut of the link ended.
+    reconnected_ns: BTreeMap<(NodeIndex, NodeIndex), u64>,
     /// The links whose connections have not recovered from a fault yet.
     disrupted: BTreeSet<(NodeIndex, NodeIndex)>,
     /// A late segment holds up all later ones of its link, even after its fault has ended.
@@ -92,8 +100,10 @@ impl Network {
             pending_requests: PendingRequests::default(),
             nodes,
             free_at_ns: vec![0; nodes * nodes],
+            last_arrival_ns: Vec::new(),
             faults: BTreeMap::new(),
             changed_ns: BTreeMap::new(),
+            reconnected_ns: BTreeMap::new(),
             disrupted: BTreeSet::new(),
             delayed_until_ns: BTreeMap::new(),
             reset: Probability::default(),
@@ -106,15 +116,17 @@ impl Network {
         }
     }
 
-    /// A request must bear messages that are late by a twentieth of its time.
-    pub fn with_request_timeout(mut self, timeout_ns: u64) -> Self {
-        self.outages.late_ns = timeout_ns / 20;
-        self
-    }
-
-    pub fn with_resets(mut self, reset: Option<Probability>) -> Self {
-        self.reset = reset.unwrap_or_default();
-        self
+    /// Returns the network of `scenario`, which is the same for both designs.
+    pub fn of(scenario: &Scenario, nodes: usize, streams: Streams) -> Self {
+        let keys = &scenario.further.network;
+        let mut network = Self::new(scenario.network.clone(), scenario.sites(), nodes, streams);
+        // A request must bear messages that are late by a twentieth of its time.
+        network.outages.late_ns = scenario.cluster.request_timeout.ns() / 20;
+        network.reset = keys.reset.unwrap_or_default();
+        if keys.ordered == Some(true) {
+            network.last_arrival_ns = vec![0; nodes * nodes];
+        }
+        network
     }
 
     /// Returns the delay of each copy that arrives, in nanoseconds. A lost message has no copies.
@@ -178,11 +190,20 @@ impl Network {
         // A healed network has unlimited bandwidth.
         let is_limited = self.spec.bandwidth_kib > 0 && !self.is_healed;
         let queued_ns = if is_limited { self.transmit(now_ns, (from, to), bytes()) } else { 0 };
-        let first = first.saturating_mul(slowness).saturating_add(late_by).saturating_add(queued_ns);
+        let mut first = first.saturating_mul(slowness).saturating_add(late_by).saturating_add(queued_ns);
+        let mut second = second.saturating_mul(slowness);
+        if let Some(last_ns) = self.last_arrival_ns.get_mut(from.position() * self.nodes + to.position()) {
+            first = first.max(last_ns.saturating_sub(now_ns));
+            second = first;
+            *last_ns = now_ns.saturating_add(first);
+            if first > usual_ns + self.outages.late_ns {
+                self.delayed_until_ns.insert((from, to), *last_ns);
+            }
+        }
         if is_of_request {
             self.outages.on_message(now_ns, (from, to), (Some(first), usual_ns));
         }
-        [Some(first), is_doubled.then_some(second.saturating_mul(slowness))].into_iter().flatten()
+        [Some(first), is_doubled.then_some(second)].into_iter().flatten()
     }
 
     /// Returns the delay of a question for the time, or of its answer. `None`: the link is cut.
@@ -246,6 +267,9 @@ impl Network {
         if let Some(at) = faults.iter().position(|other| *other == fault) {
             faults.remove(at);
             self.outages.end(now_ns, (from, to), fault);
+            if fault == LinkFault::Cut {
+                self.reconnected_ns.insert((from, to), now_ns);
+            }
             self.changed_ns.insert((from, to), now_ns);
         }
         if faults.is_empty() {
@@ -255,11 +279,20 @@ impl Network {
 
     /// Ends all faults, and all random loss, duplication and reordering.
     pub fn heal(&mut self, now_ns: u64) {
-        for link in std::mem::take(&mut self.faults).into_keys() {
+        for (link, faults) in std::mem::take(&mut self.faults) {
+            if faults.contains(&LinkFault::Cut) {
+                self.reconnected_ns.insert(link, now_ns);
+            }
             self.changed_ns.insert(link, now_ns);
         }
         self.outages.end_all(now_ns);
         self.is_healed = true;
+        // A message that a fault has delayed must not hold up those that come after all faults.
+        self.last_arrival_ns.fill(0);
+    }
+
+    pub fn was_cut_since(&self, link: (NodeIndex, NodeIndex), since_ns: u64) -> bool {
+        self.is_cut(link) || self.reconnected_ns.get(&link).is_some_and(|at_ns| *at_ns >= since_ns)
     }
 
     /// Returns the time since which the link `from` → `to` has had no faults, or `None` if it has one now.

@@ -7,6 +7,7 @@ mod device;
 pub(crate) mod disk;
 pub(super) mod disk_errors;
 mod driver;
+pub(super) mod feedback;
 pub(crate) mod links;
 mod names;
 pub(crate) mod process;
@@ -47,7 +48,7 @@ pub(crate) struct Nodes {
 impl Nodes {
     pub fn new(scenario: &Scenario, streams: Streams) -> Self {
         let cluster = &scenario.cluster;
-        let ring = scenario.first_ring().expect("a checked scenario has a first ring");
+        let ring = scenario.first_ring_of_run(streams);
         let config = process::config(scenario, ring.clone());
         let process = |node| Process::new(node, scenario, &config, streams);
         Self {
@@ -172,13 +173,14 @@ impl Nodes {
     /// If `event` is for a node that is paused now, or for a disk that stalls, the function returns the end of the wait.
     pub fn paused_until(&mut self, now_ns: u64, event: &Event) -> Option<u64> {
         let process = |node: &NodeIndex| &self[*node];
-        let of_disk =
-            |node, op| process(node).paused_until_ns.max(process(node).disk_errors.stalled_until(op));
+        let of_disk = |node, op| {
+            process(node).downtime.paused_until_ns.max(process(node).disk_errors.stalled_until(op))
+        };
         let until = match event {
             Event::Deliver { to: node, .. }
             | Event::Timer { node, .. }
             | Event::Clock { node, .. }
-            | Event::Request { node, .. } => process(node).paused_until_ns,
+            | Event::Request { node, .. } => process(node).downtime.paused_until_ns,
             Event::Storage { node, request, .. } => of_disk(node, Some(&request.op)),
             Event::Synced { node, .. } => of_disk(node, None),
             _ => return None,

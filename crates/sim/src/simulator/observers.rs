@@ -17,7 +17,9 @@ use self::recorder::Recorder;
 use super::agenda::{Agenda, Event};
 use super::faults::Faults;
 use super::nodes::Nodes;
+use super::streams::Streams;
 use super::workload::Clients;
+use super::workload::transcript::Transcript;
 use crate::explanation::operations::OperationRow;
 use crate::explanation::trace::Recording;
 use crate::internal::Scenario;
@@ -36,10 +38,13 @@ pub struct Observers<'a> {
     pub on_recording: Option<&'a mut dyn FnMut(Recording)>,
     /// The recording comes in one part at the end, as a page needs it. Its memory then grows with the run.
     pub wants_whole_recording: bool,
-    /// This gets every start and every input of every node, with its outputs. That is enough to execute a node again.
+    /// This gets every start and every input of every node, with its outputs. That is enough to execute a node again, unless
+    /// its read policy has state.
     pub on_node_step: Option<&'a mut dyn FnMut(NodeStep<'_>)>,
     /// This gets the [explicit scenario](Scenario::run_and_spell_out) at the end. Its memory grows with the run.
     pub on_explicit_scenario: Option<&'a mut dyn FnMut(Scenario)>,
+    /// This gets all requests and responses at the end. Their memory grows with the run.
+    pub on_transcript: Option<&'a mut dyn FnMut(&Transcript)>,
 }
 
 /// One call of a node's core.
@@ -134,9 +139,36 @@ impl<'a> Audience<'a> {
         recorder.finish(end_ns)
     }
 
-    pub fn pass_scenario_on(&mut self, scenario: &Scenario, seed: u64, clients: &Clients, faults: &Faults) {
-        let Some(on_scenario) = &mut self.observers.on_explicit_scenario else { return };
-        let (visit, fault) = (clients.visits(), faults.spelled_out(scenario));
+    pub fn pass_results_on(&mut self, scenario: &Scenario, seed: u64, clients: &Clients, faults: &Faults) {
+        self.observers.pass_results_on(scenario, seed, clients, faults);
+    }
+}
+
+impl Observers<'_> {
+    /// Creates the clients of `scenario`. They remember only what these observers and the checks need.
+    pub(super) fn clients(&self, scenario: &Scenario, streams: Streams) -> Clients {
+        let mut clients = Clients::with_visits(scenario, streams);
+        clients.forgets_visits = self.on_explicit_scenario.is_none();
+        if scenario.checks_linearizability() || self.on_transcript.is_some() {
+            clients.keep_transcript(self.on_transcript.is_some());
+        }
+        clients
+    }
+
+    /// Call this at the end of a run.
+    pub(super) fn pass_results_on(
+        &mut self,
+        scenario: &Scenario,
+        seed: u64,
+        clients: &Clients,
+        faults: &Faults,
+    ) {
+        if let Some((on_transcript, transcript)) = self.on_transcript.as_mut().zip(clients.transcript()) {
+            on_transcript(transcript);
+        }
+        let Some(on_scenario) = &mut self.on_explicit_scenario else { return };
+        let visit = clients.visits();
+        let fault = faults.spelled_out(scenario);
         let mut explicit = Scenario { seed: Some(seed), visit, fault, nemesis: None, ..scenario.clone() };
         explicit.workload.requests.listed = clients.unusual_visits();
         on_scenario(explicit);

@@ -96,6 +96,13 @@ impl Streams {
         Stream(ChaCha8Rng::from_seed(seed))
     }
 
+    /// Returns the stream for `cluster.shuffle_homes`.
+    pub(crate) fn of_homes(self) -> Stream {
+        let mut seed = self.seed(Component::Keys);
+        seed[31] = 1;
+        Stream(ChaCha8Rng::from_seed(seed))
+    }
+
     /// Each call starts the stream from its beginning.
     pub fn stream(self, component: Component) -> Stream {
         Stream(ChaCha8Rng::from_seed(self.seed(component)))

@@ -24,6 +24,7 @@ mod removals;
 mod routing;
 mod staleness;
 mod tally;
+pub(crate) mod transcript;
 mod truth;
 mod value;
 mod write_set;

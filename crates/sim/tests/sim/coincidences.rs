@@ -16,7 +16,7 @@ fn old_copy(coincide: f64) -> Scenario {
 fn faults_strike_just_when_a_node_finds_its_old_copy_and_the_run_can_be_written_down() {
     let (report, explicit) = old_copy(1.0).run_and_spell_out(1);
     assert!(report.expectations_hold, "{report}");
-    assert!(report.measurements.states.iter().any(|it| it == (State::OldCopyNoticed, Situation::Yielding)));
+    assert!(report.measurements.states().iter().any(|it| it == (State::OldCopyNoticed, Situation::Yielding)));
     assert_eq!(report.count_of(Counter::CoincidingFaults), explicit.fault.len() as u64 - 1);
     let times = explicit.fault.iter().map(Fault::at);
     assert!(

@@ -2,14 +2,15 @@
 
 use parquet::basic::{ConvertedType, LogicalType, TimeUnit, Type};
 use parquet::column::reader::{ColumnReader, ColumnReaderImpl};
-use parquet::data_type::DataType;
+use parquet::data_type::{ByteArray, DataType};
 use parquet::errors::ParquetError;
 use parquet::schema::types::ColumnDescriptor;
 
 use crate::Value;
 use crate::frame::Kind;
 
-const BATCH_ROWS: usize = 1_024;
+/// A batch keeps the pages of its values in memory, and copies those that it converts.
+const BATCH_ROWS: usize = 64;
 const DAY_NS: i128 = 86_400_000_000_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,6 +107,8 @@ impl Meaning {
 enum Stored {
     Plain(Value<'static>),
     Text(String),
+    /// All rows with the same entry of a dictionary share its bytes.
+    Utf8(ByteArray),
 }
 
 pub struct Cursor {
@@ -136,6 +139,7 @@ impl Cursor {
         match self.batch.get(self.next.wrapping_sub(1)) {
             Some(Stored::Plain(value)) => *value,
             Some(Stored::Text(text)) => Value::Text(text),
+            Some(Stored::Utf8(bytes)) => bytes.as_utf8().map_or(Value::Null, Value::Text),
             None => Value::Null,
         }
     }
@@ -156,7 +160,13 @@ impl Cursor {
                 read(reader, |it| float(it.to_string().parse().unwrap_or(f64::NAN)))
             }
             ColumnReader::DoubleColumnReader(reader) => read(reader, float),
-            ColumnReader::ByteArrayColumnReader(reader) => read(reader, |it| meaning.of_bytes(it.data())),
+            ColumnReader::ByteArrayColumnReader(reader) => read(reader, |it| {
+                if meaning == Meaning::Text && it.as_utf8().is_ok() {
+                    Stored::Utf8(it)
+                } else {
+                    meaning.of_bytes(it.data())
+                }
+            }),
             ColumnReader::FixedLenByteArrayColumnReader(reader) => {
                 read(reader, |it| meaning.of_bytes(it.data()))
             }

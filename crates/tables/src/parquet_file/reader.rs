@@ -8,8 +8,8 @@ use parquet::errors::ParquetError;
 use parquet::file::metadata::KeyValue;
 use parquet::file::reader::{FileReader, SerializedFileReader};
 
-use super::arrow_schema;
 use super::column::{Cursor, Meaning};
+use super::{arrow_schema, guard};
 use crate::Value;
 use crate::frame::{Kind, Metadata};
 
@@ -41,7 +41,7 @@ struct RangeIndex {
 
 impl Reader {
     pub fn new(file: File) -> Result<Self, ParquetError> {
-        let file = SerializedFileReader::new(file)?;
+        let file = guard::open(file)?;
         let fields = file.metadata().file_metadata().schema().get_fields();
         let names: Vec<String> = fields.iter().map(|field| field.name().to_owned()).collect();
         let cursors = names.iter().map(|_| None).collect();
@@ -92,6 +92,10 @@ impl Reader {
 
     /// Skips rows in which all selected columns are null, as pandas makes them of the empty rows of a spreadsheet.
     pub fn advance(&mut self) -> Result<bool, ParquetError> {
+        guard::catch(|| self.next_row())
+    }
+
+    fn next_row(&mut self) -> Result<bool, ParquetError> {
         loop {
             self.row += 1;
             while self.rows_left_in_group <= 0 {
@@ -134,13 +138,6 @@ impl Reader {
     fn begin_group(&mut self) -> Result<(), ParquetError> {
         let group = self.file.get_row_group(self.next_group)?;
         for Selected { column, leaf, meaning } in &self.selected {
-            // The library would panic at these numbers.
-            let chunk = group.metadata().column(*leaf);
-            if chunk.dictionary_page_offset().unwrap_or(chunk.data_page_offset()) < 0
-                || chunk.compressed_size() < 0
-            {
-                return Err(ParquetError::General("the place of a column in the file is damaged".into()));
-            }
             self.cursors[*column] = Some(Cursor::new(group.get_column_reader(*leaf)?, *meaning));
         }
         self.rows_left_in_group = group.metadata().num_rows();

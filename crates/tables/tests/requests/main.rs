@@ -155,3 +155,25 @@ fn parquet_is_read_as_polars_pandas_and_arrow_write_it() {
     let refused = "brotli.parquet: it is compressed with brotli; allowed: zstd, snappy, gzip, lz4, none";
     assert_eq!(read_saved("brotli"), Err(refused.into()));
 }
+
+#[test]
+fn no_changed_byte_of_a_parquet_file_causes_a_panic() {
+    let intact = include_bytes!("saved/arrow-milliseconds.parquet");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("a.parquet");
+    let refused = (0..intact.len()).filter(|at| {
+        let mut damaged = intact.to_vec();
+        damaged[*at] ^= 0x06;
+        std::fs::write(&path, damaged).unwrap();
+        read_file(&path).is_err()
+    });
+    assert!(refused.count() > 100);
+}
+
+#[test]
+fn a_deeply_nested_schema_is_refused() {
+    let levels = b"\x35\x00\x18\x01g\x15\x02\x00".repeat(20_000);
+    let footer = [&b"\x15\x02\x19\xfc\xa2\x9c\x01\x48\x01r\x15\x02\x00"[..], &levels].concat();
+    let file = [&b"PAR1"[..], &footer, &(footer.len() as u32).to_le_bytes(), b"PAR1"].concat();
+    assert!(read(file).unwrap_err().ends_with("its schema has 20002 columns and groups; allowed: 2000"));
+}

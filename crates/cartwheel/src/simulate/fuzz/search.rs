@@ -108,7 +108,7 @@ impl Totals {
         }
         self.lost_writes += report.lost_writes;
         self.pairs.add(&report.measurements.pairs);
-        self.states.add(&report.measurements.states);
+        self.states.add(report.measurements.states());
         self.counters.extend(report.counts().into_keys());
         self.requests += report.operations();
         self.requests_succeeded += report.gets.succeeded + report.puts.succeeded;

@@ -138,7 +138,10 @@ fn checks(findings: &Findings<'_>) -> Vec<String> {
         _ => judge.to_string(),
     };
     let mut cases = Vec::from_iter(judgement.rulings().map(|(judge, ruling)| (name(judge), ruling.cases())));
-    cases.extend(linearizability(findings).map(|ruling| (Report::LINEARIZABLE.into(), ruling.cases())));
+    if let Some(ruling) = linearizability(findings) {
+        let remark = if ruling.violations() > 0 { " (apart from the expected violations)" } else { "" };
+        cases.push((format!("{}{remark}", Report::LINEARIZABLE), ruling.cases()));
+    }
     let (held, unchecked): (Vec<_>, Vec<_>) = cases.into_iter().partition(|(_, cases)| *cases > 0);
     let lists = [("held", held), ("not checked", unchecked)].into_iter().filter(|(_, list)| !list.is_empty());
     let mut rows = Vec::from_iter(

@@ -35,6 +35,12 @@ const RULES: &[(&str, &str, Unit)] = &[
     ("spread", "time until all nodes know a change", Count),
     ("gap", "longest time without service for a key", Count),
     ("network_between_zones", "latency between zones", Count),
+    ("behind", "time by which a get is behind", Count),
+    ("hedge_after", "delay of hedged reads", Count),
+    ("read_repair_chance", "chance of read repair", Share),
+    ("linearizable_broken", "keys that are not linearizable", Count),
+    ("storage_wait_max", "limit of the disk's queue", Count),
+    ("slow_node_factor", "slowness of one node", Other("times the usual latency")),
     ("settle", "time to settle", Count),
     ("get_max", "slowest get", Count),
     ("put_max", "slowest put", Count),
@@ -120,11 +126,19 @@ impl Label {
         Self { words, unit: unit.to_owned(), factor }
     }
 
+    /// Works like [`Self::of`] for a column, or for the ratio of two.
+    pub fn of_quantity(name: &str, largest: f64) -> Self {
+        match name.split_once('/') {
+            Some((column, divisor)) => Self::of_ratio(column, divisor, largest),
+            None => Self::of(name, largest),
+        }
+    }
+
     pub fn without_unit(column: &str) -> Self {
         Self { words: translate(column).0, unit: String::new(), factor: 1.0 }
     }
 
-    pub fn of_ratio(column: &str, divisor: &str, largest: f64) -> Self {
+    fn of_ratio(column: &str, divisor: &str, largest: f64) -> Self {
         let ((words, unit), (divisor, divisor_unit)) = (translate(column), translate(divisor));
         let per = |name: &str, divisor_factor: f64| {
             let (unit, factor) = unit.suiting(largest / divisor_factor);
@@ -156,11 +170,6 @@ impl fmt::Display for Label {
     }
 }
 
-/// Returns a setting for a legend, such as `hint interval: 200 ms`.
-pub fn setting(column: &str, cell: &Cell) -> String {
-    format!("{}: {}", translate(column).0, value(column, cell))
-}
-
 /// Returns the value of a setting with its unit.
 pub fn value(column: &str, cell: &Cell) -> String {
     match (cell.as_bool(), cell.as_f64()) {
@@ -170,10 +179,6 @@ pub fn value(column: &str, cell: &Cell) -> String {
             // Twelve digits leave out the error of the product.
             let number: f64 = format!("{:.11e}", number * factor).parse().unwrap_or(number);
             format!("{number} {unit}").trim_end().to_owned()
-        }
-        _ if text(cell).starts_with('{') => {
-            let words = text(cell).replace(['{', '}', '=', '"'], "");
-            Vec::from_iter(words.split_whitespace()).join(" ")
         }
         _ => text(cell),
     }
@@ -249,10 +254,7 @@ mod tests {
             ("put_max_us/get_p50_us", 3.0, "slowest put (times the median of gets)", 3.0),
             ("converge_us/simulated_s", 1e5, "time until the replicas agree (% of simulated time)", 10.0),
         ] {
-            let label = match name.split_once('/') {
-                Some((column, divisor)) => Label::of_ratio(column, divisor, largest),
-                None => Label::of(name, largest),
-            };
+            let label = Label::of_quantity(name, largest);
             assert_eq!(label.to_string(), title);
             assert!((largest * label.factor - shown).abs() < 1e-9, "{label:?}");
         }
@@ -260,10 +262,9 @@ mod tests {
 
     #[test]
     fn a_setting_has_its_value_with_a_unit() {
-        assert_eq!(setting("hint_interval_us", &200_000.into()), "hint interval: 200 ms");
-        assert_eq!(setting("network_loss", &0.07.into()), "lost messages: 7 %");
-        assert_eq!(setting("anti_entropy", &false.into()), "anti-entropy: off");
-        assert_eq!(value("disk_sync", &r#"{ fixed = { value = "1ms" } }"#.into()), "fixed value 1ms");
-        assert_eq!(setting("w", &"quorum".into()), "write quorum W: quorum");
+        assert_eq!(value("hint_interval_us", &200_000.into()), "200 ms");
+        assert_eq!(value("network_loss", &0.07.into()), "7 %");
+        assert_eq!(value("anti_entropy", &false.into()), "off");
+        assert_eq!(value("w", &"quorum".into()), "quorum");
     }
 }

@@ -4,7 +4,7 @@ use std::fmt::Debug;
 
 use cartwheel_sim::internal::{Counter, Promise};
 use cartwheel_sim::report::{
-    Exemption, Guarantee, Measurements, NodeLoad, Quantiles, Report, Requests, Ruling, Traffic,
+    Exemption, Guarantee, Measurements, NodeLoad, Quantiles, Report, Requests, Ruling, Service, Traffic,
 };
 
 use crate::simulate::data_file::frame::{Cell, Column, Kind, count};
@@ -85,6 +85,11 @@ pub fn measures() -> Vec<Measure> {
     }));
     all.push(Measure::new("build", Kind::Text, |report| report.build.as_str().into()));
     add_measurements(&mut all);
+    for measure in Promise::ALL.iter().copied().map(promise_measure) {
+        if all.iter().all(|other| other.column.name != measure.column.name) {
+            all.push(measure);
+        }
+    }
     all
 }
 
@@ -133,6 +138,13 @@ fn add_measurements(all: &mut Vec<Measure>) {
         Measure::new("linearizable_broken", Kind::Int, |it| violations(it.oracles.get(Report::LINEARIZABLE))),
         bytes_measure(Traffic::Log),
     ]);
+    all.extend(Service::ALL.iter().map(|service| {
+        Measure::new(format!("{}_broken", to_snake_case(service)), Kind::Int, |report| {
+            violations(report.judgement.service.get(service))
+        })
+    }));
+    all.push(Measure::new("converge_broken", Kind::Int, |it| violations(it.oracles.get("Converge"))));
+    all.push(Measure::new("false_suspicions", Kind::Int, |it| it.measurements.false_suspicions.into()));
 }
 
 fn bytes_measure(traffic: Traffic) -> Measure {

@@ -31,7 +31,8 @@ pub fn run(args: &Args) -> Result<Frame, String> {
     data_file::check(&args.output, args.force)?;
     let frame = merge(&args.inputs.iter().map(|path| Input::read(path)).collect::<Result<Vec<_>, _>>()?)?;
     warn_of_several_builds(&frame);
-    args.comparison.check(&frame.columns, Some(1))?;
+    args.comparison.check(&frame.columns)?;
+    args.comparison.plot.check_for_table(&frame.columns)?;
     data_file::write(&frame, &args.output, args.force)?;
     Ok(frame)
 }

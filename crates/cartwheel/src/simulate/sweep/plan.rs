@@ -1,7 +1,8 @@
 //! Determines the runs of a sweep, and the columns of its table.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use cartwheel_sim::internal::Scenario;
 use serde::Deserialize;
@@ -9,6 +10,7 @@ use toml::de::DeTable;
 use toml::{Table, Value};
 
 use super::measure::{Measure, measures};
+use super::samples::Samples;
 use super::vary::VariedSetting;
 use crate::common::files::directory;
 use crate::common::output::quoted;
@@ -18,8 +20,11 @@ use crate::simulate::scenario::RequestFiles;
 use crate::simulate::watch::Watch;
 
 const COMBINATIONS_MAX: usize = 100_000;
+/// The column with the name of the file, in a sweep of several.
+const SCENARIO: &str = "scenario";
 
 /// All runs of a sweep: each combination of values with each seed. The values of the first setting change least often.
+/// Several files count as the last setting.
 pub struct Plan {
     scenarios: Vec<Scenario>,
     settings: Vec<Vec<Cell>>,
@@ -32,40 +37,64 @@ pub struct Plan {
 
 impl Plan {
     /// Loads the scenario of every combination, so that no invalid setting is found only after hours.
-    pub fn new(path: &Path, varied: &[VariedSetting], seeds: Range<u64>) -> Result<Self, String> {
+    pub fn new(paths: &[PathBuf], varied: &[VariedSetting], seeds: Range<u64>) -> Result<Self, String> {
         let is_repeated = |&at: &usize| varied[..at].iter().any(|other| other.path() == varied[at].path());
         if let Some(twice) = (1..varied.len()).find(is_repeated) {
             return Err(format!("--vary {}: it occurs twice", varied[twice].path()));
         }
+        for (at, whole) in varied.iter().enumerate() {
+            if let Some(part) = varied[..at].iter().find(|earlier| whole.contains(earlier)) {
+                return Err(format!(
+                    "--vary {}: it would overwrite {}; name it first",
+                    whole.path(),
+                    part.path()
+                ));
+            }
+        }
         if i64::try_from(seeds.end).is_err() {
             return Err(format!("--seeds: up to {}; allowed: up to {}", seeds.end, i64::MAX));
         }
-        let file = path.display().to_string();
-        let text = scenario::read(path)?;
-        // The unchanged file is checked first, because its error messages contain line numbers.
-        scenario::warn_of_other_build(&scenario::parse(path, &text)?);
-        let base = parse_without_seed(&text).map_err(|error| format!("{file}: {}", error.message()))?;
+        let mut files = paths.iter().map(|path| File::read(path)).collect::<Result<Vec<_>, _>>()?;
+        let names = names(paths)?;
         let cells: Vec<Vec<Cell>> = varied.iter().map(VariedSetting::cells).collect();
-        let (mut scenarios, mut settings) = (Vec::new(), Vec::new());
-        let mut request_files = RequestFiles::in_folder(directory(path));
+        let mut scenarios = Vec::new();
+        let mut settings = Vec::new();
         for combination in combinations(varied)? {
-            scenarios.push(request_files.attach(varied_scenario(&file, &base, varied, &combination)?)?);
-            settings
-                .push(cells.iter().zip(&combination).map(|(cells, index)| cells[*index].clone()).collect());
+            for (index, file) in files.iter_mut().enumerate() {
+                let scenario =
+                    varied_scenario(&file.path.display().to_string(), &file.table, varied, &combination)?;
+                scenarios.push(file.requests.attach(scenario)?);
+                let values = cells.iter().zip(&combination).map(|(cells, index)| cells[*index].clone());
+                settings.push(values.chain(names.get(index).map(|name| name.as_str().into())).collect());
+            }
         }
         let runs = (scenarios.len() as u64).saturating_mul(seeds.end - seeds.start);
-        let mut metadata = metadata(path, &text, varied, &seeds, runs);
-        metadata.extend(request_files.digests().map(|digests| ("cartwheel.requests".into(), digests)));
+        let metadata = metadata(&files, varied, &seeds, runs);
         let measures = measures();
-        let columns = columns(varied, &measures);
+        let columns = columns(varied, !names.is_empty(), &measures);
         Ok(Self { scenarios, settings, seeds, measures, runs, columns, metadata })
     }
 
+    /// Returns the number of values of each setting.
+    pub fn dimensions(&self, varied: &[VariedSetting]) -> Vec<usize> {
+        let mut dimensions: Vec<usize> = varied.iter().map(|setting| setting.values.len()).collect();
+        let files = self.scenarios.len() / dimensions.iter().product::<usize>();
+        dimensions.extend((files > 1).then_some(files));
+        dimensions
+    }
+
+    pub fn runs_per_combination(&self) -> u64 {
+        self.seeds.end - self.seeds.start
+    }
+
     /// Returns `None` if the sweep was stopped.
-    pub fn run(&self, run: u64, watch: &Watch) -> Option<Vec<Cell>> {
-        let seeds = self.seeds.end - self.seeds.start;
+    pub fn run(&self, run: u64, watch: &Watch, samples: &Samples) -> Option<Vec<Cell>> {
+        let seeds = self.runs_per_combination();
         let (combination, seed) = ((run / seeds) as usize, self.seeds.start + run % seeds);
-        let report = watch.run(&format!("run {run} (seed {seed})"), &self.scenarios[combination], seed)?;
+        let scenario = &self.scenarios[combination];
+        let name = format!("run {run} (seed {seed})");
+        let report = samples
+            .collect(run, scenario, |on_operation| watch.run_observed(&name, scenario, seed, on_operation))?;
         let mut row = Vec::with_capacity(self.columns.len());
         row.push(count(run));
         row.extend(self.settings[combination].iter().cloned());
@@ -75,6 +104,38 @@ impl Plan {
     }
 }
 
+struct File<'a> {
+    path: &'a Path,
+    text: String,
+    table: Table,
+    requests: RequestFiles<'a>,
+}
+
+impl<'a> File<'a> {
+    fn read(path: &'a Path) -> Result<Self, String> {
+        let text = scenario::read(path)?.into_owned();
+        // The unchanged file is checked first, because its error messages contain line numbers.
+        scenario::warn_of_other_build(&scenario::parse(path, &text)?);
+        let table =
+            parse_without_seed(&text).map_err(|error| format!("{}: {}", path.display(), error.message()))?;
+        Ok(Self { path, text, table, requests: RequestFiles::in_folder(directory(path)) })
+    }
+}
+
+/// Returns the values of the column [`SCENARIO`], which one file alone does not have.
+fn names(paths: &[PathBuf]) -> Result<Vec<String>, String> {
+    if paths.len() == 1 {
+        return Ok(Vec::new());
+    }
+    let stems = paths.iter().map(|path| path.file_stem().unwrap_or_default().to_string_lossy().into_owned());
+    let whole = paths.iter().map(|path| path.display().to_string());
+    let are_distinct = |names: &Vec<String>| BTreeSet::from_iter(names).len() == names.len();
+    [stems.collect::<Vec<String>>(), whole.collect()]
+        .into_iter()
+        .find(are_distinct)
+        .ok_or_else(|| "a scenario occurs twice".into())
+}
+
 /// A sweep does not use the file's seed. A `Table` has no integers from 2^63 on, but a seed can be that large.
 fn parse_without_seed(text: &str) -> Result<Table, toml::de::Error> {
     let mut document = DeTable::parse(text)?;
@@ -82,12 +143,13 @@ fn parse_without_seed(text: &str) -> Result<Table, toml::de::Error> {
     Table::deserialize(toml::Deserializer::from(document))
 }
 
-fn columns(varied: &[VariedSetting], measures: &[Measure]) -> Vec<Column> {
+fn columns(varied: &[VariedSetting], has_several_files: bool, measures: &[Measure]) -> Vec<Column> {
     let is_taken = |name: &str| {
         [RUN, "seed"].contains(&name) || measures.iter().any(|measure| measure.column.name == name)
     };
     let mut columns = vec![Column::new(RUN, Kind::Int)];
     columns.extend(varied.iter().map(|vary| vary.column(is_taken)));
+    columns.extend(has_several_files.then(|| Column::new(SCENARIO, Kind::Text)));
     columns.push(Column::new("seed", Kind::Int));
     columns.extend(measures.iter().map(|measure| measure.column.clone()));
     columns
@@ -95,17 +157,22 @@ fn columns(varied: &[VariedSetting], measures: &[Measure]) -> Vec<Column> {
 
 /// The metadata does not depend on the shard or the machine, so the merged table is the same as that of a single
 /// machine.
-fn metadata(path: &Path, text: &str, varied: &[VariedSetting], seeds: &Range<u64>, rows: u64) -> Metadata {
-    let name = path.file_name().unwrap_or_default();
+fn metadata(files: &[File<'_>], varied: &[VariedSetting], seeds: &Range<u64>, rows: u64) -> Metadata {
+    let names: String =
+        files.iter().map(|file| format!(" {}", quoted(file.path.file_name().unwrap_or_default()))).collect();
     let varied: String = varied.iter().map(|vary| format!(" --vary {vary}")).collect();
-    let command = format!("cartwheel sweep {}{varied} --seeds {}..{}", quoted(name), seeds.start, seeds.end);
     let entry = |name: &str, value: String| (format!("cartwheel.{name}"), value);
-    vec![
+    let mut metadata = vec![
         entry("version", env!("CARGO_PKG_VERSION").to_owned()),
-        entry("command", command),
+        entry("command", format!("cartwheel sweep{names}{varied} --seeds {}..{}", seeds.start, seeds.end)),
         entry("rows", rows.to_string()),
-        entry("scenario", text.to_owned()),
-    ]
+    ];
+    for (number, file) in (1..).zip(files) {
+        let suffix = if number == 1 { String::new() } else { format!(".{number}") };
+        metadata.push(entry(&format!("scenario{suffix}"), file.text.clone()));
+        metadata.extend(file.requests.digests().map(|digests| entry(&format!("requests{suffix}"), digests)));
+    }
+    metadata
 }
 
 fn varied_scenario(

@@ -9,7 +9,21 @@ use crate::common::output::quoted;
 use crate::simulate::data_file::frame::{Cell, Column, Kind, count};
 
 /// The top-level keys of a scenario file that can be varied. Every other name without a path belongs to `[cluster]`.
-const TOP_LEVEL_KEYS: [&str; 3] = ["duration", "settle", "judge_every"];
+const TOP_LEVEL_KEYS: [&str; 13] = [
+    "duration",
+    "settle",
+    "rest",
+    "judge_every",
+    "fault",
+    "nemesis",
+    "zone",
+    "listing",
+    "expiry",
+    "network",
+    "disk",
+    "clock",
+    "expect",
+];
 
 const RANGE_MAX: i64 = 100_000;
 
@@ -17,6 +31,8 @@ const RANGE_MAX: i64 = 100_000;
 pub struct VariedSetting {
     path: Vec<Step>,
     pub values: Vec<Value>,
+    /// The names that the user has given to the values, if any. They stand for the values in the table.
+    names: Vec<Option<String>>,
     /// The values as the user has written them.
     text: String,
 }
@@ -37,8 +53,11 @@ impl FromStr for VariedSetting {
         let values = values.trim();
         let path = steps(path.trim())?;
         let text = values.to_owned();
-        let values = if let Some(range) = range(values)? { range } else { list(values)? };
-        Ok(Self { path, values, text })
+        let (names, values) = match range(values)? {
+            Some(range) => (vec![None; range.len()], range),
+            None => list(values)?,
+        };
+        Ok(Self { path, values, names, text })
     }
 }
 
@@ -50,6 +69,11 @@ impl VariedSetting {
             Step::Key(key) => format!("{path}.{key}"),
             Step::Index(index) => format!("{path}[{index}]"),
         })
+    }
+
+    /// Returns whether the values of this setting replace those of `other`, which is a part of it.
+    pub fn contains(&self, other: &Self) -> bool {
+        other.path.starts_with(&self.path)
     }
 
     /// Settings of the cluster have no prefix, unless `is_taken` says that another column already has this name.
@@ -68,7 +92,10 @@ impl VariedSetting {
             return counts.into_iter().map(|it| count(u64::try_from(it).unwrap_or(u64::MAX))).collect();
         }
         let kind = self.kind();
-        self.values.iter().map(|value| cell(kind, value)).collect()
+        let cell = |(value, name): (&Value, &Option<String>)| {
+            name.as_deref().map_or_else(|| cell(kind, value), Cell::from)
+        };
+        self.values.iter().zip(&self.names).map(cell).collect()
     }
 
     /// Sets value `index` in a scenario. This does not check whether the scenario is still valid; the loader does.
@@ -94,15 +121,24 @@ impl VariedSetting {
 
     /// Returns a unit and the values in this unit, if all values are durations.
     fn durations(&self) -> Option<(&'static str, Vec<u128>)> {
+        if self.has_names() {
+            return None;
+        }
         let to_ns = |value: &Value| Some(humantime::parse_duration(value.as_str()?).ok()?.as_nanos());
         let all_ns: Vec<u128> = self.values.iter().map(to_ns).collect::<Option<_>>()?;
         let (unit, unit_ns) = if all_ns.iter().all(|ns| ns % 1_000 == 0) { ("us", 1_000) } else { ("ns", 1) };
         Some((unit, all_ns.iter().map(|ns| ns / unit_ns).collect()))
     }
 
+    fn has_names(&self) -> bool {
+        self.names.iter().any(Option::is_some)
+    }
+
     fn kind(&self) -> Kind {
         let all = |predicate: fn(&Value) -> bool| self.values.iter().all(predicate);
-        if all(Value::is_integer) {
+        if self.has_names() {
+            Kind::Text
+        } else if all(Value::is_integer) {
             Kind::Int
         } else if all(|value| value.is_integer() || value.is_float()) {
             Kind::Float
@@ -182,13 +218,35 @@ fn range(text: &str) -> Result<Option<Vec<Value>>, String> {
     Ok(Some((from..end).map(Value::Integer).collect()))
 }
 
-/// Commas separate the values. Each value is a TOML value or a word without quotes.
-fn list(text: &str) -> Result<Vec<Value>, String> {
-    let values: Vec<Value> = split(text).into_iter().map(str::trim).map(value).collect::<Result<_, _>>()?;
-    if values.iter().enumerate().any(|(index, value)| values[..index].contains(value)) {
-        return Err("a value occurs twice".into());
+/// Commas separate the values. Each value is a TOML value or a word without quotes, and can have `NAME=` before it.
+fn list(text: &str) -> Result<(Vec<Option<String>>, Vec<Value>), String> {
+    let mut names = Vec::new();
+    let mut values = Vec::new();
+    for item in split(text) {
+        let is_name = |name: &str| {
+            !name.trim().is_empty() && name.chars().all(|it| it.is_alphanumeric() || " _-+%".contains(it))
+        };
+        let named = item.split_once('=').filter(|(name, _)| is_name(name));
+        let name = named.map(|(name, _)| name.trim().to_owned());
+        let value = value(named.map_or(item, |(_, value)| value).trim())?;
+        if values.contains(&value) {
+            return Err("a value occurs twice".into());
+        }
+        names.push(name);
+        values.push(value);
     }
-    Ok(values)
+    let shown = |(name, value): (&Option<String>, &Value)| {
+        name.as_deref().map_or_else(|| cell(Kind::Text, value), Cell::from)
+    };
+    let shown: Vec<Cell> = names.iter().zip(&values).map(shown).collect();
+    if names
+        .iter()
+        .zip(&shown)
+        .any(|(name, own)| name.is_some() && shown.iter().filter(|other| *other == own).count() > 1)
+    {
+        return Err("a name occurs twice".into());
+    }
+    Ok((names, values))
 }
 
 fn value(text: &str) -> Result<Value, String> {

@@ -55,3 +55,43 @@ fn a_wrong_column_or_plot_is_refused_before_the_runs() {
     }
     assert_eq!(list_files(directory.path()), [""; 0]);
 }
+
+fn plot_of(args: &[&str]) -> String {
+    let directory = directory();
+    std::fs::copy(directory.path().join("small.toml"), directory.path().join("other.toml")).unwrap();
+    run_successfully(directory.path(), &[&["--seeds", "1", "--plot", "a.svg"], args].concat());
+    String::from_utf8(read_file(directory.path(), "a.svg")).unwrap()
+}
+
+fn assert_has_texts(plot: &str, texts: &[&str]) {
+    for text in texts {
+        assert!(plot.lines().any(|line| line == *text), "{text}: {plot}");
+    }
+}
+
+#[test]
+fn lists_of_faults_and_files_are_categories() {
+    let faults = r#"fault=[],[{crash={at="10ms",lasts="10ms",node=1}}]"#;
+    let plot = plot_of(&["small.toml", "other.toml", "--vary", faults]);
+    assert_has_texts(&plot, &["none", "crash", "scenario: small", "scenario: other"]);
+}
+
+#[test]
+fn an_adaptive_delay_is_no_number() {
+    assert_has_texts(&plot_of(&["small.toml", "--vary", "hedge_after=0s,2ms"]), &["adaptive", "2 ms"]);
+}
+
+#[test]
+fn a_plot_can_show_distributions_or_the_course_of_runs() {
+    let plot = plot_of(&["small.toml", "--vary", "r=1,3", "--cdf", "get_latency_us,gets", "--log", "x,y"]);
+    assert_has_texts(
+        &plot,
+        &["get latency (ms)", "90 %", "runs with at most this value", "read quorum R: 3"],
+    );
+    assert_has_texts(
+        &plot_of(&["small.toml", "--vary", "r=1,3", "--over-time"]),
+        &["simulated time (s)", "read quorum R: 1"],
+    );
+    let error = run_refused(directory().path(), &["small.toml", "--plot", "a.svg", "--cdf", "latency"]);
+    assert!(error.starts_with("--cdf latency: ") && error.contains("get_latency_us"), "{error}");
+}

@@ -9,8 +9,8 @@ use cartwheel_core::time::WallTime;
 
 use super::Cause;
 use super::trail::{Event, Trail, lane, strikes};
-use crate::explanation::trace::Lane;
 use crate::explanation::trace::recording::Arrival;
+use crate::explanation::trace::{Lane, MessageKind};
 use crate::explanation::words::{and, seconds};
 use crate::internal::Fault;
 use crate::scenario::Span;
@@ -78,7 +78,8 @@ fn stamping(trail: &Trail, (write, stamp): Stamp) -> Option<Stamping<'_>> {
     let ((stored, _), _) =
         trail.coordinations().find(|(_, it)| it.write == write && it.written_at == stamp)?;
     let arrivals = || {
-        let arrivals = trail.before(stored).filter(|it| it.receives("put") && it.field("write") == write.0);
+        let arrivals =
+            trail.before(stored).filter(|it| it.receives(MessageKind::Put) && it.write() == Some(write));
         arrivals.filter_map(|event| Some(Stamping { write, event, clock: event.arrival()? }))
     };
     arrivals().find(|it| it.clock.wall == stamp).or_else(|| arrivals().next())

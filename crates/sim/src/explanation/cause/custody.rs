@@ -10,12 +10,14 @@ use cartwheel_core::version::Dot;
 
 use super::Cause;
 use super::trail::{Event, Trail, strikes};
+use crate::explanation::trace::fields::UpdateKind;
 use crate::explanation::trace::record_change::{DiskChange, Occasion, State};
-use crate::explanation::trace::{Lane, request_name};
+use crate::explanation::trace::{Lane, MessageKind, request_name};
 use crate::explanation::words::{and, join};
 use crate::internal::Fault;
+use crate::simulator::ledger::entries::{self, Entries};
 
-/// A plain write, or a change of a data type.
+/// A plain write, a change of a data type, or an entry of the ledger.
 pub struct Subject<'a> {
     /// This is a name such as `w4` or `c1.7`.
     pub name: String,
@@ -25,6 +27,8 @@ pub struct Subject<'a> {
     /// The index of a plain write among those of its key.
     place: Option<usize>,
     dots: Vec<Dot>,
+    /// An entry of the ledger has these bits.
+    entry: Entries,
 }
 
 impl<'a> Subject<'a> {
@@ -41,6 +45,7 @@ impl<'a> Subject<'a> {
             coordination,
             place: issued.place,
             dots: Vec::new(),
+            entry: 0,
         })
     }
 
@@ -49,18 +54,33 @@ impl<'a> Subject<'a> {
             || trail.stores().filter(move |(it, change)| it.request == Some(request) && change.dot.is_some());
         let (coordination, dots) =
             (stores().next()?.0, stores().filter_map(|(_, change)| change.dot).collect());
-        Some(Self { name: request_name(request), write: None, coordination, place: None, dots })
+        Some(Self { name: request_name(request), write: None, coordination, place: None, dots, entry: 0 })
+    }
+
+    pub fn of_entry(trail: &'a Trail, number: u8) -> Option<Self> {
+        // The higher bit is set instead if a counter has counted the entry twice.
+        let entry = 3 * entries::entry(number);
+        let (coordination, _) = trail.stores().find(|(_, change)| change.after.entries() & entry != 0)?;
+        Some(Self {
+            name: format!("entry {number}"),
+            write: None,
+            coordination,
+            place: None,
+            dots: Vec::new(),
+            entry,
+        })
     }
 
     pub fn is_in(&self, state: &State) -> bool {
         self.place.is_some_and(|place| state.known.contains(place))
             || self.dots.iter().any(|dot| state.has_seen(*dot))
+            || (self.entry != 0 && state.entries() & self.entry != 0)
     }
 
     /// Returns the event in which its client was told that it had succeeded.
     pub fn acknowledgement(&self, trail: &'a Trail) -> Option<&'a Event> {
         let request = self.write.and_then(|write| trail.put(write)).unwrap_or(self.coordination).request;
-        trail.after(self.coordination).find(|it| it.receives("answer") && it.request == request)
+        trail.after(self.coordination).find(|it| it.receives(MessageKind::Answer) && it.request == request)
     }
 
     pub fn holders(&self, trail: &'a Trail, now: &Event) -> Vec<Lane> {
@@ -101,13 +121,15 @@ impl Custody<'_> {
             return Some(self.loss(trail, (event, change), cause));
         }
         let ((_, change), at) = (event.store()?, event.at());
-        let (kind, how) = match event.field("update").as_str() {
-            Some("expire") => ("expiry", format!("deleted it at {at} because it had expired")),
-            Some("delete_hint") => ("delivery", format!("deleted it at {at} together with the last hint")),
-            Some("drop") if change.before.is_deleted() => {
+        let (kind, how) = match event.update() {
+            Some(UpdateKind::Expire) => ("expiry", format!("deleted it at {at} because it had expired")),
+            Some(UpdateKind::DeleteHint) => {
+                ("delivery", format!("deleted it at {at} together with the last hint"))
+            }
+            Some(UpdateKind::Drop) if change.before.is_deleted() => {
                 ("reaping", format!("reaped the tombstone that stood for it at {at}"))
             }
-            Some("drop") => ("handoff", format!("dropped it at {at} in a handoff to the homes")),
+            Some(UpdateKind::Drop) => ("handoff", format!("dropped it at {at} in a handoff to the homes")),
             _ => {
                 ("replacement", format!("kept {} instead of {} at {at}", change.after.names(), subject.name))
             }
@@ -173,12 +195,19 @@ impl Custody<'_> {
 }
 
 fn brings_old_data(fault: &Fault) -> bool {
-    ["restore_disk", "start_copy", "copy_beside", "roll_back", "damage_disk", "lying_sync"]
-        .contains(&fault.name())
+    matches!(
+        fault,
+        Fault::RestoreDisk { .. }
+            | Fault::StartCopy { .. }
+            | Fault::CopyBeside { .. }
+            | Fault::RollBack { .. }
+            | Fault::DamageDisk { .. }
+            | Fault::LyingSync { .. }
+    )
 }
 
 pub fn destroys(fault: &Fault) -> bool {
-    ["remove", "replace", "cancel"].contains(&fault.name())
+    matches!(fault, Fault::Remove { .. } | Fault::Replace { .. } | Fault::Cancel { .. })
 }
 
 /// Joins the nodes that share a predicate: `n1 and n2 lost it; n3 dropped it`. So a predicate must fit one node and several.

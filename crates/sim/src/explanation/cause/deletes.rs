@@ -5,7 +5,8 @@ use cartwheel_check::{Violation, WriteId};
 use super::custody::Subject;
 use super::trail::{Event, Store, Trail, lane};
 use super::{Cause, missing_copies, obstacles, versions};
-use crate::explanation::trace::{Lane, MessageTrace};
+use crate::explanation::report::Traffic;
+use crate::explanation::trace::{Lane, MessageKind, MessageTrace};
 use crate::explanation::words::{and, seconds};
 
 pub const HINT: &str = "hint (a note that a home still lacks a write)";
@@ -101,7 +102,8 @@ fn accepted_late(
             own.at()
         ),
     );
-    let is_it = |it: &&Event| it.lane == message.from && it.sends("write") && it.peer() == Some(node);
+    let is_it =
+        |it: &&Event| it.lane == message.from && it.sends(MessageKind::Write) && it.peer() == Some(node);
     let sent = trail.during(message.sent_ns..=message.sent_ns).find(is_it).filter(|it| it.seq < own.seq)?;
     let (from, at, took) = (message.from, sent.at(), seconds(event.at_ns - sent.at_ns));
     cause.tell(
@@ -113,12 +115,12 @@ fn accepted_late(
     Some(())
 }
 
-fn purpose(arrival: &Event) -> &'static str {
-    match arrival.field("purpose").as_str() {
-        Some("read_repair") => "a read repair, which updates a copy that a read has found behind",
-        Some("hints") => "hinted handoff, which delivers a write that a home has missed",
-        Some("anti_entropy") => "anti-entropy, which compares copies in the background",
-        Some("handoff") => "a handoff, which moves a record to its homes",
+pub fn purpose(arrival: &Event) -> &'static str {
+    match arrival.purpose() {
+        Some(Traffic::ReadRepair) => "a read repair, which updates a copy that a read has found behind",
+        Some(Traffic::Hints) => "hinted handoff, which delivers a write that a home has missed",
+        Some(Traffic::AntiEntropy) => "anti-entropy, which compares copies in the background",
+        Some(Traffic::Handoff) => "a handoff, which moves a record to its homes",
         _ => "as part of a client's request",
     }
 }
@@ -162,29 +164,31 @@ pub fn reaped_early(
 
 /// Tells the part of `holder` in the round that allowed `reaping`.
 fn agreement(trail: &Trail, reaping: &Event, holder: Lane, cause: &mut Cause) -> Option<()> {
-    let ask = trail.before(reaping).find(|it| it.has_key && it.sends("reap-ask"))?;
+    let ask = trail.before(reaping).find(|it| it.has_key && it.sends(MessageKind::ReapAsk))?;
     let orders = trail
         .before(reaping)
         .take_while(|it| it.seq > ask.seq)
-        .filter(|it| it.has_key && it.sends("reap-drop"));
+        .filter(|it| it.has_key && it.sends(MessageKind::ReapDrop));
     let (leader, decision) = (ask.lane, orders.last().unwrap_or(reaping));
-    let round = || trail.before(decision).filter(|it| it.lane == leader && it.field("op") == ask.field("op"));
+    let round = || trail.before(decision).filter(|it| it.lane == leader && it.op() == ask.op());
     let peers = |is_wanted: fn(&Event) -> bool| {
         let mut peers: Vec<Lane> = round().filter(|it| is_wanted(it)).filter_map(Event::peer).collect();
         peers.sort();
         peers.dedup();
         peers
     };
-    let (asked, agreed) =
-        (peers(|it| it.sends("reap-ask")), peers(|it| it.has_key && it.receives("reap-agree")));
+    let (asked, agreed) = (
+        peers(|it| it.sends(MessageKind::ReapAsk)),
+        peers(|it| it.has_key && it.receives(MessageKind::ReapAgree)),
+    );
     let opening = format!(
         "All members must agree to a reaping, and {leader} had asked {} at {}",
         and(&asked),
         ask.at()
     );
     if agreed.contains(&holder) {
-        let consent =
-            round().find(|it| it.has_key && it.receives("reap-agree") && it.peer() == Some(holder))?;
+        let consent = round()
+            .find(|it| it.has_key && it.receives(MessageKind::ReapAgree) && it.peer() == Some(holder))?;
         cause.tell(consent, format!("{opening}; {holder} agreed in spite of its copy"));
     } else if asked.contains(&holder) {
         let agreed =

@@ -5,6 +5,7 @@ use cartwheel_core::version::Dot;
 
 use super::Cause;
 use super::trail::{Event, Store, Trail};
+use crate::explanation::trace::recording::StepKind;
 use crate::explanation::words::seconds;
 
 pub const DOT: &str = "dot (the name of a write: an actor and its count)";
@@ -61,7 +62,7 @@ pub fn reused_dot(trail: &Trail, dot: Dot, subject: &str, cause: &mut Cause) -> 
 }
 
 fn last_start<'a>(trail: &'a Trail, event: &Event) -> Option<&'a Event> {
-    trail.before(event).find(|it| it.lane == event.lane && !it.field("boot").is_null())
+    trail.before(event).find(|it| it.lane == event.lane && it.what == StepKind::Up)
 }
 
 /// Looks for a gap between two updates of the node, in which its record was gone or changed by itself.

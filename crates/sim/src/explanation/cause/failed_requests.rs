@@ -1,14 +1,16 @@
 //! Finds out why a request has failed: for each attempt, which nodes it needed, and what kept them from answering.
 
 use cartwheel_check::{Service, Violation};
+use cartwheel_core::ClientError;
 
 use super::custody::clauses;
 use super::obstacles::{self, Kind, Obstacle};
 use super::trail::{Event, Trail, strikes};
 use super::{Cause, members, requests, settings};
-use crate::explanation::report::percent;
-use crate::explanation::trace::Lane;
+use crate::explanation::report::{Traffic, percent};
+use crate::explanation::trace::fields::Error;
 use crate::explanation::trace::recording::StepKind;
+use crate::explanation::trace::{Lane, MessageKind};
 use crate::explanation::words::{counted, seconds};
 use crate::internal::Counter;
 
@@ -28,19 +30,19 @@ pub fn failed(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option
     let is_whole = violation.request.is_some();
     attempts.truncate(if is_whole { ATTEMPTS_MAX } else { 1 });
     cause.tell(end, if is_whole { availability(trail, violation) } else { trail.summary.clone() });
-    cause.note(attempts.first()?.message.as_ref()?.kind);
-    cause.note(end.field("error").as_str().unwrap_or("no error"));
+    cause.note(attempts.first()?.message.as_ref()?.kind.name());
+    cause.note(end.error().map_or("no error".into(), ToString::to_string));
     let (mut met, first) = (Vec::new(), *attempts.last()?);
     for sent in attempts.into_iter().rev() {
         let end = trail.after(sent).find(|it| it.lane == sent.lane && ends_attempt(it))?;
         let result = match end.message.as_ref().map(|it| it.kind) {
-            Some("answer") => "succeeded".into(),
+            Some(MessageKind::Answer) => "succeeded".into(),
             Some(_) => format!("got the error \"{}\"", end.text),
             None => "the attempt ended without a response".into(),
         };
         let mut found = obstacles_of(trail, sent, end);
         found.retain(|(_, it)| {
-            !end.receives("answer") || it.fault.is_some() || matches!(it.kind, Kind::SlowDisk(_))
+            !end.receives(MessageKind::Answer) || it.fault.is_some() || matches!(it.kind, Kind::SlowDisk(_))
         });
         met.extend(found.iter().filter(|(_, it)| it.fault.is_none()).map(|(_, it)| it.kind));
         let reasons =
@@ -60,7 +62,7 @@ pub fn failed(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option
         );
     }
     name_setting(trail, (first, end), &met, cause);
-    settings::quorums(trail, Some(end).filter(|it| it.receives("refusal")), cause);
+    settings::quorums(trail, Some(end).filter(|it| it.receives(MessageKind::Refusal)), cause);
     if violation.check == Service::Recovers.to_string() {
         overload(trail, end, cause);
     }
@@ -69,10 +71,12 @@ pub fn failed(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option
 
 /// Names the setting behind a request that began with `first`, and has `met` these obstacles without a fault.
 fn name_setting(trail: &Trail, (first, end): (&Event, &Event), met: &[Kind<'_>], cause: &mut Cause) {
-    let is_overloaded = met.iter().any(|it| matches!(it, Kind::Overloaded | Kind::Error("overloaded")));
+    let is_overloaded = met
+        .iter()
+        .any(|it| *it == Kind::Overloaded || matches!(it, Kind::Error(error) if error.is_overload()));
     let has_queued =
         met.iter().any(|it| matches!(it, Kind::Busy | Kind::SlowDisk(_) | Kind::FullSlowDisk(_)));
-    if end.receives("answer") {
+    if end.receives(MessageKind::Answer) {
         let way = way_of_client(trail, first, end).map(|ns| {
             format!("{} of it passed between the client and its node (`network.client`), and a", seconds(ns))
         });
@@ -81,14 +85,14 @@ fn name_setting(trail: &Trail, (first, end): (&Event, &Event), met: &[Kind<'_>],
     } else if trail.has_device && (has_queued || is_overloaded) {
         cause.note("queue");
         cause.tell(end, "Each disk serves one request at a time (`disk.device`), so its queue grows with the load (`rate`, `clients`)");
-    } else if first.field("strict") == true {
+    } else if first.is_strict() {
         cause.note("strict");
         cause.tell(first, "The request was `strict`, so no fallback could stand in for a home");
     } else if is_overloaded {
         cause.tell(end, "A node refuses work that would wait too long for its disk (`storage_wait_max`), which depends on the load and on `[disk]`");
-    } else if let Some(cluster) =
-        trail.cluster.as_ref().filter(|_| cause.faults.is_empty() && end.field("error") == "timeout")
-    {
+    } else if let Some(cluster) = trail.cluster.as_ref().filter(|_| {
+        cause.faults.is_empty() && matches!(end.error(), Some(Error::Client(ClientError::Timeout { .. })))
+    }) {
         cause.tell(
             end,
             format!(
@@ -166,7 +170,7 @@ fn obstacles_of<'a>(trail: &'a Trail, sent: &'a Event, end: &'a Event) -> Obstac
         return only(Some(stop));
     }
     let end = response.unwrap_or(end);
-    let mut found = match requests::reads(trail, end).filter(|_| sent.sends("get")) {
+    let mut found = match requests::reads(trail, end).filter(|_| sent.sends(MessageKind::Get)) {
         Some((_, reads)) => of_peers(trail, (arrival, end), &reads),
         None => of_put(trail, sent, (arrival, end)),
     };
@@ -194,7 +198,7 @@ fn of_put<'a>(trail: &'a Trail, sent: &'a Event, (arrival, end): (&'a Event, &'a
     let node = arrival.lane;
     let offers = trail
         .between(arrival, end)
-        .filter(|it| it.lane == node && it.sends("forward") && it.request == sent.request);
+        .filter(|it| it.lane == node && it.sends(MessageKind::Forward) && it.request == sent.request);
     let offers: Vec<&Event> = offers.collect();
     let is_candidate = |lane| lane == node || offers.iter().any(|it| it.peer() == Some(lane));
     let stored = trail
@@ -210,11 +214,13 @@ fn of_put<'a>(trail: &'a Trail, sent: &'a Event, (arrival, end): (&'a Event, &'a
         found.extend(offers.iter().filter_map(|it| Some((it.peer()?, of_coordinator(trail, it, end)?))));
         return found;
     };
-    let is_write = |it: &&Event| it.lane == stored.lane && it.sends("write") && it.field("purpose") == "puts";
+    let is_write = |it: &&Event| {
+        it.lane == stored.lane && it.sends(MessageKind::Write) && it.purpose() == Some(Traffic::Puts)
+    };
     let writes = || trail.between(stored, end).filter(is_write);
-    let first = writes().find(|it| it.field("dots") == stored.field("dots"));
+    let first = writes().find(|it| it.dots() == stored.dots());
     let writes: Vec<&Event> =
-        writes().filter(|it| first.is_some_and(|first| it.field("op") == first.field("op"))).collect();
+        writes().filter(|it| first.is_some_and(|first| it.op() == first.op())).collect();
     let offer = offers.iter().find(|it| it.peer() == Some(stored.lane));
     match offer.and_then(|offer| of_coordinator(trail, offer, end)) {
         Some(obstacle) if obstacle.kind != Kind::Busy => vec![(stored.lane, obstacle)],
@@ -229,11 +235,8 @@ fn of_put<'a>(trail: &'a Trail, sent: &'a Event, (arrival, end): (&'a Event, &'a
 fn of_coordinator<'a>(trail: &'a Trail, offer: &'a Event, end: &'a Event) -> Option<Obstacle<'a>> {
     let (node, peer) = (offer.lane, offer.peer()?);
     let arrival = trail.arrival(offer, end).filter(|it| it.what == StepKind::Receive)?;
-    let of_offer = || {
-        trail
-            .between(arrival, end)
-            .filter(|it| it.what == StepKind::Send && it.field("op") == offer.field("op"))
-    };
+    let of_offer =
+        || trail.between(arrival, end).filter(|it| it.what == StepKind::Send && it.op() == offer.op());
     let lost = of_offer()
         .rfind(|it| it.is_lost() && [(node, Some(peer)), (peer, Some(node))].contains(&(it.lane, it.peer())));
     let lost = lost.map(|event| {
@@ -242,10 +245,10 @@ fn of_coordinator<'a>(trail: &'a Trail, offer: &'a Event, end: &'a Event) -> Opt
         Obstacle { kind, event, fault: obstacles::cut(trail, event, |link| link == ends) }
     });
     let declined = of_offer()
-        .find(|it| it.lane == peer && it.sends("forward-declined"))
-        .and_then(|event| Some(obstacles::of_error(trail, event.field("error").as_str()?, offer, event)));
+        .find(|it| it.lane == peer && it.sends(MessageKind::ForwardDeclined))
+        .and_then(|event| Some(obstacles::of_error(trail, event.error()?, offer, event)));
     let failed =
-        of_offer().find(|it| it.lane == peer && it.sends("forward-reply") && !it.field("error").is_null());
+        of_offer().find(|it| it.lane == peer && it.sends(MessageKind::ForwardReply) && it.error().is_some());
     let failed = failed.and_then(|event| {
         Some(Obstacle {
             kind: Kind::DiskErrors,
@@ -273,9 +276,9 @@ fn of_own<'a>(
     sent: &Event,
     (arrival, end): (&'a Event, &'a Event),
 ) -> Option<Obstacle<'a>> {
-    let (node, error) = (arrival.lane, end.field("error").as_str());
+    let (node, error) = (arrival.lane, end.error());
     let found = |kind, fault| Some(Obstacle { kind, event: end, fault });
-    if error == Some("not_a_member") {
+    if error == Some(&Error::Client(ClientError::NotAMember)) {
         let change =
             || trail.fault(..end.at_ns, |fault| members::changes_members(fault) && strikes(fault, node));
         return found(
@@ -287,18 +290,18 @@ fn of_own<'a>(
     }
     let is_own = |it: &Event| it.lane == node && it.store().is_some() && it.request == sent.request;
     let is_stored = trail.before(end).any(is_own);
-    let uses_disk = is_stored || arrival.homes().contains(&node) || error == Some("storage_failed");
+    let uses_disk = is_stored || arrival.homes().contains(&node) || error.is_some_and(Error::is_of_storage);
     let of_error = obstacles::disk_error(trail, node, sent, end).filter(|_| uses_disk && !is_stored);
     let busy = Some(obstacles::busy(trail, sent, (arrival, end)))
         .filter(|it| uses_disk && (it.fault.is_some() || it.kind != Kind::Busy));
     match (of_error, busy) {
         (Some(_), _) => found(Kind::DiskErrors, of_error),
         (_, Some(_)) => busy,
-        _ if error == Some("overloaded") => match obstacles::behind_start(trail, node, end) {
+        _ if error.is_some_and(Error::is_overload) => match obstacles::behind_start(trail, node, end) {
             None => found(obstacles::slowness(trail, end).map_or(Kind::Overloaded, Kind::FullSlowDisk), None),
             start => found(Kind::NotServing, start),
         },
-        _ if sent.sends("get") && uses_disk => {
+        _ if sent.sends(MessageKind::Get) && uses_disk => {
             let last = trail.before(end).find(|it| it.lane == node && it.state().is_some())?;
             found(
                 Kind::CopyLost,

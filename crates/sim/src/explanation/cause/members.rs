@@ -1,21 +1,41 @@
 //! Finds out how the ring, or what the members know of each other, went wrong.
 
 use cartwheel_check::{Violation, ViolationKind};
+use cartwheel_core::internal::Event as Note;
 
 use super::Cause;
 use super::trail::{Event, Trail, lane, strikes};
+use crate::explanation::trace::MessageKind;
 use crate::explanation::trace::recording::StepKind;
 use crate::explanation::words::{and, counted};
 use crate::internal::Fault;
 
 pub fn changes_members(fault: &Fault) -> bool {
-    ["join", "leave", "replace", "remove", "reshare", "raise_n", "cancel"].contains(&fault.name())
+    matches!(
+        fault,
+        Fault::Join { .. }
+            | Fault::Leave { .. }
+            | Fault::Replace { .. }
+            | Fault::Remove { .. }
+            | Fault::Reshare { .. }
+            | Fault::RaiseN { .. }
+            | Fault::Cancel { .. }
+    )
+}
+
+pub fn sets_props(fault: &Fault) -> bool {
+    matches!(
+        fault,
+        Fault::SetBucketProps { .. }
+            | Fault::SetProps { .. }
+            | Fault::ResetProps { .. }
+            | Fault::SetQuorums { .. }
+    )
 }
 
 pub fn misplaced(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let (node, problem) = (lane(violation.node?), &violation.detail);
-    let event =
-        trail.at(violation.at_ns?).find(|it| it.lane == node && it.field("event") == "ring_changed")?;
+    let event = trail.at(violation.at_ns?).find(|it| it.lane == node && it.ring_change().is_some())?;
     let partitions = trail.partitions;
     let ring = format!(
         "ring (the table of the N different homes for each of the {partitions} partitions of the keys)"
@@ -31,7 +51,7 @@ pub fn disagreement(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
     let (one, other) = (lane(violation.node?), lane(violation.peer?));
     let peace = trail.events.iter().find(|it| it.what == StepKind::FaultsEnd)?;
     let is_exchange = |it: &&Event| {
-        it.receives("gossip-state")
+        it.receives(MessageKind::GossipState)
             && [(one, other), (other, one)].contains(&(it.lane, it.peer().unwrap_or(it.lane)))
     };
     let exchanges: Vec<&Event> = trail.during(peace.at_ns..).filter(is_exchange).collect();
@@ -42,15 +62,13 @@ pub fn disagreement(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
             counted(exchanges.len(), "time")
         ),
     );
-    let sets_props = |it: &&Event| {
-        it.fault().is_some_and(|fault| fault.name().ends_with("_props") || fault.name() == "set_quorums")
-    };
-    let changes: Vec<&Event> = trail.events.iter().filter(sets_props).rev().take(2).collect();
+    let changes: Vec<&Event> =
+        trail.events.iter().filter(|it| it.fault().is_some_and(sets_props)).rev().take(2).collect();
     let [second, first] = changes[..] else { return None };
     let (from, to) = (first.fault()?.nodes(), second.fault()?.nodes());
     let names = and([first, second].map(|it| cause.blame(it)));
     let hears = |it: &Event| {
-        it.receives("gossip-state") && second.fault().is_some_and(|fault| strikes(fault, it.lane))
+        it.receives(MessageKind::GossipState) && second.fault().is_some_and(|fault| strikes(fault, it.lane))
     };
     let unheard = from != to && !trail.during(first.at_ns..=second.at_ns).any(hears);
     let how = if unheard { ", where neither node knew of the other change" } else { "" };
@@ -68,13 +86,13 @@ pub fn taken_for_old_copy(trail: &Trail, violation: &Violation, cause: &mut Caus
     let event = trail
         .during(..=violation.at_ns?)
         .rev()
-        .find(|it| it.lane == node && it.field("event") == "old_copy")?;
+        .find(|it| it.lane == node && matches!(it.note(), Some(Note::OldCopy { .. })))?;
     let last = trail.at(violation.at_ns?).find(|it| it.lane == node).unwrap_or(event);
     cause.tell(
         last,
         format!("{node} {effect} at {} as an old copy of its disk, although no newer copy exists", last.at()),
     );
-    let (seen, number) = (event.field("seen"), event.field("number"));
+    let Note::OldCopy { seen, number } = event.note()? else { return None };
     cause.tell(
         event,
         format!(

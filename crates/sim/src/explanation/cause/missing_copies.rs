@@ -28,9 +28,9 @@ pub fn lost(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<(
         (false, true) => "it is undone",
         (false, false) => "no node has it",
     };
-    let (client, at, by) = (answer.lane, answer.at(), answer.list("by"));
+    let (client, at, by) = (answer.lane, answer.at(), answer.by());
     cause.note(format!("W = {}", by.len()));
-    if answer.lanes("by").iter().any(|node| !subject.coordination.homes().contains(node)) {
+    if answer.by().iter().any(|node| !subject.coordination.homes().contains(node)) {
         cause.note("sloppy quorum");
     }
     cause.tell(

@@ -2,11 +2,16 @@
 //!
 //! The recording shows how far the message and its reply got. A fault is named only if it was in effect at that place and time.
 
+use cartwheel_core::internal::Event as Note;
+use cartwheel_core::message::ReplicaError;
+
 use super::custody::{Subject, destroys};
 use super::trail::{Event, Store, Trail, lane, strikes};
 use super::{Cause, members};
-use crate::explanation::trace::Lane;
+use crate::explanation::report::Traffic;
+use crate::explanation::trace::fields::Error;
 use crate::explanation::trace::recording::StepKind;
+use crate::explanation::trace::{Lane, MessageKind};
 use crate::internal::{Fault, Stall};
 use crate::scenario::SlowDisk;
 
@@ -30,7 +35,7 @@ pub enum Kind<'a> {
     Busy,
     SlowDisk(u32),
     FullSlowDisk(u32),
-    Error(&'a str),
+    Error(&'a Error),
     ReplyLost,
     ReplyUnderWay,
     KeptOther,
@@ -114,10 +119,7 @@ pub fn of_message<'a>(trail: &'a Trail, sent: &'a Event, end: &'a Event) -> Opti
         return standstill(trail, to, arrival);
     }
     let is_reply = |it: &&Event| {
-        it.lane == to
-            && it.what == StepKind::Send
-            && it.peer() == Some(from)
-            && it.field("op") == sent.field("op")
+        it.lane == to && it.what == StepKind::Send && it.peer() == Some(from) && it.op() == sent.op()
     };
     let Some(reply) = trail.between(arrival, end).find(is_reply) else {
         let is_held_up = |it: &Obstacle<'_>| {
@@ -133,7 +135,7 @@ pub fn of_message<'a>(trail: &'a Trail, sent: &'a Event, end: &'a Event) -> Opti
             (arrival, end),
         )));
     };
-    if let Some(error) = reply.field("error").as_str() {
+    if let Some(error) = reply.error() {
         return Some(of_error(trail, error, sent, reply));
     }
     if reply.is_lost() {
@@ -151,14 +153,11 @@ pub fn between_nodes<'a>(trail: &'a Trail, (from, to): (Lane, Lane), now: &'a Ev
             .or_else(|| Some(Obstacle { kind: Kind::CutOff, event: now, fault: Some(cut()?) }))
     };
     hindrance(now).or_else(|| {
-        let is_opinion = |it: &Event| {
-            *it.field("peer") == to.to_string()
-                && ["suspected", "alive"].iter().any(|name| it.field("event") == *name)
-        };
-        let event =
-            trail.before(now).find(|it| it.lane == from && (it.what == StepKind::Up || is_opinion(it)))?;
+        let event = trail
+            .before(now)
+            .find(|it| it.lane == from && (it.what == StepKind::Up || it.suspicion(to).is_some()))?;
         let fault = hindrance(event).and_then(|it| it.fault);
-        (event.field("event") == "suspected").then_some(Obstacle { kind: Kind::Suspected, event, fault })
+        (event.suspicion(to) == Some(true)).then_some(Obstacle { kind: Kind::Suspected, event, fault })
     })
 }
 
@@ -176,13 +175,13 @@ pub fn of_write<'a>(
         return vec![Obstacle { kind: Kind::KeptOther, event, fault: None }];
     }
     let states: Vec<_> =
-        trail.stores().filter(|(_, it)| subject.is_in(&it.after)).map(|(it, _)| it.field("dots")).collect();
+        trail.stores().filter(|(_, it)| subject.is_in(&it.after)).map(|(it, _)| it.dots()).collect();
     let has_write =
-        |it: &&Event| it.sends("write") && it.peer() == Some(node) && states.contains(&it.field("dots"));
+        |it: &&Event| it.sends(MessageKind::Write) && it.peer() == Some(node) && states.contains(&it.dots());
     let sent = trail.between(start, end).find(has_write);
     let was_home = start.homes().contains(&node);
     let of_put = sent.filter(|it| {
-        it.lane == start.lane && *it.field("dots") == *start.field("dots") && it.field("purpose") == "puts"
+        it.lane == start.lane && it.dots() == start.dots() && it.purpose() == Some(Traffic::Puts)
     });
     let first = of_put
         .and_then(|sent| of_message(trail, sent, end))
@@ -201,8 +200,9 @@ pub fn of_write<'a>(
     let later = against_repair(trail, subject, node, end)
         .filter(|it| is_over && it.fault.map(|it| it.index) != first.fault.map(|it| it.index));
     let is_refusal =
-        |it: &&Event| it.field("event") == "hint_refused" && *it.field("peer") == node.to_string();
-    let is_hint = |it: &Event| it.field("event") == "hint_stored" && *it.field("peer") == node.to_string();
+        |it: &&Event| matches!(it.note(), Some(Note::HintRefused { home, .. }) if Lane::of(*home) == node);
+    let is_hint =
+        |it: &Event| matches!(it.note(), Some(Note::HintStored { home, .. }) if Lane::of(*home) == node);
     let lacks_hint =
         trail.cluster.as_ref().is_some_and(|it| it.hints) && !trail.between(start, end).any(is_hint);
     let refusal = trail.between(start, end).find(is_refusal).filter(|_| lacks_hint);
@@ -274,7 +274,7 @@ fn fault_takes(fault: &Fault, node: Lane) -> bool {
 
 /// Returns the fault that loses the messages on a link for whose ends `is_wanted` is true, at the time of `now`.
 pub fn cut<'a>(trail: &'a Trail, now: &Event, is_wanted: impl Fn((Lane, Lane)) -> bool) -> Option<&'a Event> {
-    let is_reply = now.sends("read-reply") || now.sends("write-reply");
+    let is_reply = now.sends(MessageKind::ReadReply) || now.sends(MessageKind::WriteReply);
     let links = || (1..=trail.nodes).flat_map(|from| (1..=trail.nodes).map(move |to| (from, to)));
     let wanted: Vec<(u32, u32)> = links()
         .filter(|(from, to)| from != to && is_wanted((Lane::Node(from - 1), Lane::Node(to - 1))))
@@ -303,7 +303,7 @@ fn delay<'a>(trail: &'a Trail, sent: &Event) -> Option<&'a Event> {
 }
 
 fn is_read(request: &Event) -> bool {
-    request.message.as_ref().is_some_and(|it| ["read", "get"].contains(&it.kind))
+    request.message.as_ref().is_some_and(|it| matches!(it.kind, MessageKind::Read | MessageKind::Get))
 }
 
 /// The node has got `request` at `arrival`, and its disk has not done the work by `now`.
@@ -323,9 +323,9 @@ pub fn slowness(trail: &Trail, now: &Event) -> Option<u32> {
 }
 
 /// A node has answered the request `sent` with `reply`, which has this error.
-pub fn of_error<'a>(trail: &'a Trail, error: &'a str, sent: &Event, reply: &'a Event) -> Obstacle<'a> {
+pub fn of_error<'a>(trail: &'a Trail, error: &'a Error, sent: &Event, reply: &'a Event) -> Obstacle<'a> {
     let fault = behind_error(trail, error, sent, reply);
-    let slowness = slowness(trail, reply).filter(|_| error == "overloaded" && fault.is_none());
+    let slowness = slowness(trail, reply).filter(|_| error.is_overload() && fault.is_none());
     Obstacle { kind: slowness.map_or(Kind::Error(error), Kind::FullSlowDisk), event: reply, fault }
 }
 
@@ -352,15 +352,15 @@ pub fn disk_error<'a>(trail: &'a Trail, node: Lane, request: &Event, now: &Event
     damage().or_else(|| trail.lasting_fault(now, is_fault)).or_else(|| trail.lasting_fault(request, is_fault))
 }
 
-fn behind_error<'a>(trail: &'a Trail, error: &str, sent: &Event, reply: &Event) -> Option<&'a Event> {
+fn behind_error<'a>(trail: &'a Trail, error: &Error, sent: &Event, reply: &Event) -> Option<&'a Event> {
     match error {
-        "storage" | "storage_failed" => {
+        _ if error.is_of_storage() => {
             disk_error(trail, reply.lane, sent, reply).or_else(|| stall(trail, reply.lane, sent, reply))
         }
-        "overloaded" => {
+        _ if error.is_overload() => {
             stall(trail, reply.lane, sent, reply).or_else(|| behind_start(trail, reply.lane, reply))
         }
-        "recovering" => behind_recovery(trail, reply.lane, reply),
+        Error::Replica(ReplicaError::Recovering) => behind_recovery(trail, reply.lane, reply),
         _ => None,
     }
 }
@@ -376,16 +376,16 @@ pub fn behind_start<'a>(trail: &'a Trail, node: Lane, now: &Event) -> Option<&'a
 /// Returns the last fault after which `node` has to fetch its data again.
 pub fn behind_recovery<'a>(trail: &'a Trail, node: Lane, now: &Event) -> Option<&'a Event> {
     let takes_data = |fault: &Fault| {
-        [
-            "wipe_disk",
-            "restore_disk",
-            "start_copy",
-            "damage_disk",
-            "roll_back",
-            "restore_cluster",
-            "lying_sync",
-        ]
-        .contains(&fault.name())
+        matches!(
+            fault,
+            Fault::WipeDisk { .. }
+                | Fault::RestoreDisk { .. }
+                | Fault::StartCopy { .. }
+                | Fault::DamageDisk { .. }
+                | Fault::RollBack { .. }
+                | Fault::RestoreCluster { .. }
+                | Fault::LyingSync { .. }
+        )
     };
     trail.fault(..=now.at_ns, |fault| takes_data(fault) && strikes(fault, node))
 }

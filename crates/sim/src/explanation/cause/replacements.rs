@@ -6,8 +6,11 @@ use super::custody::Subject;
 use super::dots::{DOT, VECTOR_CLOCK, reused_dot};
 use super::trail::{Event, Store, Trail};
 use super::{Cause, clocks, settings, stale_reads};
+use crate::explanation::trace::MessageKind;
 use crate::explanation::trace::record_change::{Reason, Replacement};
 use crate::simulator::since_epoch;
+
+pub const LAST_WRITE_WINS: &str = "last-write-wins";
 
 /// It adds nothing if no node has done that.
 pub fn replaced(trail: &Trail, write: WriteId, cause: &mut Cause) -> Option<()> {
@@ -105,7 +108,7 @@ fn by_clock(
         [kept, lost] => format!("{new} is stamped {kept}, and {old} {lost}"),
     };
     let since = cause.blame_with(" since", settings::one_value(trail, event));
-    cause.note("last-write-wins");
+    cause.note(LAST_WRITE_WINS);
     cause.tell(
         event,
         format!("{opening} and kept {new}, because the bucket keeps only the version with the latest stamp (last-write-wins){since}: {stamps}"),
@@ -125,11 +128,12 @@ fn concurrency(trail: &Trail, Replacement { old, new, .. }: Replacement, cause: 
     );
     let just_before = trail.before(second).take_while(|it| it.at_ns == second.at_ns);
     let read = { just_before }
-        .find(|it| it.lane == second.lane && it.receives("answer") && it.field("dot").is_null());
-    let began =
-        read.and_then(|read| trail.before(read).find(|it| it.sends("get") && it.request == read.request));
+        .find(|it| it.lane == second.lane && it.receives(MessageKind::Answer) && it.dot().is_none());
+    let began = read.and_then(|read| {
+        trail.before(read).find(|it| it.sends(MessageKind::Get) && it.request == read.request)
+    });
     let was_heard = |read: &Event| {
-        subject.holders(trail, began.unwrap_or(read)).iter().any(|node| read.lanes("by").contains(node))
+        subject.holders(trail, began.unwrap_or(read)).iter().any(|node| read.by().contains(node))
     };
     match read.zip(began).zip(subject.acknowledgement(trail)) {
         Some(((read, _), _)) if was_heard(read) => {

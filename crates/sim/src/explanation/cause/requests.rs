@@ -7,8 +7,9 @@ use super::deletes::HINT;
 use super::dots::DOT;
 use super::trail::{Event, Trail, lane};
 use super::{Cause, obstacles};
-use crate::explanation::trace::Lane;
+use crate::explanation::trace::fields::{Error, UpdateKind};
 use crate::explanation::trace::recording::StepKind;
+use crate::explanation::trace::{Lane, MessageKind};
 use crate::explanation::words::and;
 
 pub fn unknown_request(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
@@ -17,12 +18,13 @@ pub fn unknown_request(trail: &Trail, violation: &Violation, cause: &mut Cause) 
         return done_twice(trail, violation, cause);
     }
     let node = lane(violation.node?);
-    let (event, _) = trail.stores_of(violation).find(|(it, _)| it.field("update") == "coordinate")?;
+    let (event, _) =
+        trail.stores_of(violation).find(|(it, _)| it.update() == Some(UpdateKind::Coordinate))?;
     let (key, at) = (trail.key(), event.at());
     cause.tell(event, format!("{node} stored a put to {key} at {at} under a request id that no client had sent, so it could take effect twice"));
     let forward = trail
         .before(event)
-        .find(|it| it.sends("forward") && it.peer() == Some(node) && it.field("write").is_null())?;
+        .find(|it| it.sends(MessageKind::Forward) && it.peer() == Some(node) && it.write().is_none())?;
     cause.tell(forward, format!("{} had forwarded it there under that id at {}", forward.lane, forward.at()));
     Some(())
 }
@@ -41,7 +43,7 @@ pub fn done_twice(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Op
         }
     };
     cause.tell(second, format!("The put {write} of client {} to {key} {what} at {}", put.lane, second.at()));
-    let is_offer = |it: &Event| it.sends("forward") && it.field("write") == write.0;
+    let is_offer = |it: &Event| it.sends(MessageKind::Forward) && it.write() == Some(write);
     let forward = trail.before(second).find(|it| is_offer(it) && it.peer() == Some(node))?;
     let request = |event: &Event| event.message.as_ref()?.request;
     let id =
@@ -59,8 +61,7 @@ pub fn done_twice(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Op
     let earlier =
         trail.before(forward).find(|it| it.lane == from && is_offer(it) && it.peer() != Some(node))?;
     let other = earlier.peer()?;
-    let is_reply =
-        |it: &&Event| it.lane == other && it.peer() == Some(from) && it.field("op") == earlier.field("op");
+    let is_reply = |it: &&Event| it.lane == other && it.peer() == Some(from) && it.op() == earlier.op();
     let is_lost = trail.during(earlier.at_ns..=forward.at_ns).filter(is_reply).any(Event::is_lost);
     let reply = if is_lost { format!(", but a reply of {other} was lost") } else { String::new() };
     cause.tell(earlier, format!("{from} had forwarded the same put to {other} at {}{reply}", earlier.at()));
@@ -68,10 +69,10 @@ pub fn done_twice(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Op
 }
 
 fn new_home(trail: &Trail, event: &Event, cause: &mut Cause) -> Option<()> {
-    let ring = trail.before(event).find(|it| it.lane == event.lane && it.field("event") == "ring_changed")?;
+    let ring = trail.before(event).find(|it| it.lane == event.lane && it.ring_change().is_some())?;
     let fault = trail
         .fault(..event.at_ns, super::members::changes_members)
-        .filter(|_| !ring.field("status").is_null())?;
+        .filter(|_| ring.ring_change() == Some(true))?;
     let name = cause.blame(fault);
     cause.tell(fault, format!("Keys were moving to new homes then, since {name}"));
     Some(())
@@ -79,30 +80,30 @@ fn new_home(trail: &Trail, event: &Event, cause: &mut Cause) -> Option<()> {
 
 /// Returns the arrival of the get that a node ends with `response`, and the reads that it has sent for it.
 pub fn reads<'a>(trail: &'a Trail, response: &Event) -> Option<(&'a Event, Vec<&'a Event>)> {
-    let began = trail.before(response).find(|it| it.receives("get") && it.request == response.request)?;
-    let reads = || trail.between(began, response).filter(|it| it.lane == began.lane && it.sends("read"));
-    let is_new = |read: &&Event| {
-        !trail.before(began).any(|it| it.lane == began.lane && it.field("op") == read.field("op"))
-    };
-    let op = reads().find(is_new).map(|first| first.field("op"));
-    Some((began, reads().filter(|it| Some(it.field("op")) == op).collect()))
+    let began =
+        trail.before(response).find(|it| it.receives(MessageKind::Get) && it.request == response.request)?;
+    let reads =
+        || trail.between(began, response).filter(|it| it.lane == began.lane && it.sends(MessageKind::Read));
+    let is_new = |read: &&Event| !trail.before(began).any(|it| it.lane == began.lane && it.op() == read.op());
+    let op = reads().find(is_new).map(|first| first.op());
+    Some((began, reads().filter(|it| Some(it.op()) == op).collect()))
 }
 
 /// Tells what each node that `answer` names had replied.
 pub fn read_quorum(trail: &Trail, answer: &Event, cause: &mut Cause) -> Option<()> {
     let (began, reads) = reads(trail, answer)?;
     let own = || trail.between(began, answer).filter(|it| it.lane == answer.lane);
-    let op = reads.first()?.field("op");
-    let by = answer.list("by");
-    let is_named = |lane: Lane| by.contains(&&*lane.to_string());
+    let op = reads.first()?.op();
+    let by = answer.by();
+    let is_named = |lane: Lane| by.contains(&lane);
     let replies = own()
-        .filter(|it| it.receives("read-reply") && it.field("op") == op && it.peer().is_some_and(is_named));
+        .filter(|it| it.receives(MessageKind::ReadReply) && it.op() == op && it.peer().is_some_and(is_named));
     let replies: Vec<&Event> = replies.collect();
-    let said = |reply: &&Event| match reply.field("error").is_null() {
+    let said = |reply: &&Event| match reply.error().is_none() {
         true => Some(format!("{} had replied {}", reply.peer()?, reply.text)),
         false => Some(format!("{} had replied with an error, {}", reply.peer()?, reply.text)),
     };
-    let error = replies.iter().find(|it| !it.field("error").is_null());
+    let error = replies.iter().find(|it| it.error().is_some());
     let word = if error.is_some() { "although" } else { "where" };
     cause.tell(
         error.or(replies.last())?,
@@ -111,14 +112,14 @@ pub fn read_quorum(trail: &Trail, answer: &Event, cause: &mut Cause) -> Option<(
             and(&by),
             and(replies
                 .iter()
-                .filter(|it| error.is_none() || !it.field("error").is_null())
+                .filter(|it| error.is_none() || it.error().is_some())
                 .filter_map(said)
                 .collect::<Vec<_>>())
         ),
     );
     let (peer, error) = (error?.peer()?, error?);
-    let fault =
-        obstacles::disk_error(trail, peer, reads[0], error).filter(|_| error.field("error") == "storage");
+    let fault = obstacles::disk_error(trail, peer, reads[0], error)
+        .filter(|_| error.error().is_some_and(Error::is_of_storage));
     let Some(fault) = fault else { return Some(()) };
     let name = cause.blame(fault);
     cause.tell(fault, format!("That error came after {name}"));
@@ -128,7 +129,7 @@ pub fn read_quorum(trail: &Trail, answer: &Event, cause: &mut Cause) -> Option<(
 /// A node learns of its loss from its peers. So the chain tells why none of them has told it.
 pub fn empty_after_loss(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let (node, peer) = (lane(violation.node?), lane(violation.peer?));
-    let reply = trail.at(violation.at_ns?).find(|it| it.lane == node && it.sends("read-reply"))?;
+    let reply = trail.at(violation.at_ns?).find(|it| it.lane == node && it.sends(MessageKind::ReadReply))?;
     let fault = obstacles::behind_recovery(trail, node, reply)?;
     let (loss, key, at) = (cause.blame(fault), trail.key(), reply.at());
     cause.tell(reply, format!("{node} told {peer} at {at} that there is nothing of {key}, although it had not fetched its data again since {loss}"));
@@ -161,14 +162,13 @@ pub fn short_quorum(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
     let is_read = violation.kind == ViolationKind::ShortReadQuorum;
     let is_it = |it: &&Event| {
         it.lane == node
-            && (it.sends("answer") || it.sends("forward-reply"))
-            && it.field("dot").is_null() == is_read
+            && (it.sends(MessageKind::Answer) || it.sends(MessageKind::ForwardReply))
+            && it.dot().is_none() == is_read
     };
     let of_write = |it: &&Event| violation.write.is_none_or(|write| it.has_write(write));
     let answers = || trail.at(violation.at_ns.unwrap_or(u64::MAX)).filter(is_it);
     let answer = answers().find(of_write).or_else(|| answers().next())?;
-    let (what, by) =
-        (if is_read { "answered a read" } else { "acknowledged a write" }, and(answer.list("by")));
+    let (what, by) = (if is_read { "answered a read" } else { "acknowledged a write" }, and(answer.by()));
     cause.tell(
         answer,
         format!("{node} {what} of {} at {} in the name of {by}, but {problem}", trail.key(), answer.at()),
@@ -177,9 +177,9 @@ pub fn short_quorum(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
         return read_quorum(trail, answer, cause);
     }
     let (store, change) = trail.stores_before(answer, node).next()?;
-    let written = trail.stores_before(answer, node).find(|(it, _)| it.field("dot") == answer.field("dot"))?.0;
+    let written = trail.stores_before(answer, node).find(|(it, _)| it.dot() == answer.dot())?.0;
     let is_acknowledgement =
-        |it: &Event| it.lane == node && it.receives("write-reply") && it.field("error").is_null();
+        |it: &Event| it.lane == node && it.receives(MessageKind::WriteReply) && it.error().is_none();
     if change.hints.is_empty() || trail.during(written.at_ns..=answer.at_ns).any(is_acknowledgement) {
         return None;
     }

@@ -2,6 +2,7 @@
 
 use super::Cause;
 use super::trail::{Event, Trail};
+use crate::explanation::trace::MessageKind;
 use crate::explanation::words::and;
 use crate::internal::Fault;
 
@@ -28,8 +29,8 @@ pub fn one_value<'a>(trail: &'a Trail, now: &Event) -> Option<&'a Event> {
 /// Tells of the faults that have set the quorums for the response `answer`, if any have.
 pub fn quorums(trail: &Trail, answer: Option<&Event>, cause: &mut Cause) {
     let Some(answer) = answer else { return };
-    let is_get = trail.before(answer).any(|it| it.sends("get") && it.request == answer.request);
-    let is_success = answer.receives("answer");
+    let is_get = trail.before(answer).any(|it| it.sends(MessageKind::Get) && it.request == answer.request);
+    let is_success = answer.receives(MessageKind::Answer);
     let of_quorums = last_change(trail, answer, |fault| match fault {
         Fault::SetQuorums { r, pr, .. } if is_get => r.is_some() || (!is_success && pr.is_some()),
         Fault::SetQuorums { w, pw, dw, .. } => w.is_some() || dw.is_some() || (!is_success && pw.is_some()),

@@ -5,12 +5,11 @@ use cartwheel_check::Violation;
 use super::custody::Subject;
 use super::deletes::HINT;
 use super::trail::{Event, Trail, lane};
-use super::{Cause, members, missing_copies, obstacles, versions};
-use crate::explanation::report::{CONVERGE, describe_copies};
-use crate::explanation::trace::Lane;
+use super::{Cause, members, missing_copies, obstacles, operators, versions};
+use crate::explanation::report::{CONVERGE, Traffic, describe_copies};
 use crate::explanation::trace::recording::StepKind;
+use crate::explanation::trace::{Lane, MessageKind};
 use crate::explanation::words::{and, counted, seconds};
-use crate::internal::Fault;
 
 pub fn diverged(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let (end, key) = (trail.moment(violation), trail.key());
@@ -68,7 +67,10 @@ pub fn hint_left(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opt
     cause.tell(stored, format!("{node} had stored that hint at {}{reason}", stored.at()));
     let start = trail.between(stored, end).rfind(|it| it.lane == node && it.what == StepKind::Up);
     let is_delivery = |it: &&Event| {
-        it.lane == node && it.sends("write") && it.peer() == Some(home) && it.field("purpose") == "hints"
+        it.lane == node
+            && it.sends(MessageKind::Write)
+            && it.peer() == Some(home)
+            && it.purpose() == Some(Traffic::Hints)
     };
     let deliveries: Vec<&Event> = trail.between(start.unwrap_or(stored), end).filter(is_delivery).collect();
     let tries = match deliveries.last() {
@@ -102,32 +104,17 @@ pub fn out_of_time(trail: &Trail, cause: &mut Cause) -> Option<()> {
     }
     let peace = trail.events.iter().find(|it| it.what == StepKind::FaultsEnd)?;
 
-    let ring = trail.before(end).find(|it| it.field("event") == "ring_changed");
-    let change = ring
-        .filter(|it| !it.field("status").is_null())
-        .and_then(|it| trail.fault(..=it.at_ns, members::changes_members));
+    // A later change that was refused has moved nothing.
+    let rings = trail.before(end).filter(|it| it.ring_change().is_some());
+    let first_move = rings.take_while(|it| it.ring_change() == Some(true)).last();
+    let change = first_move.and_then(|it| trail.fault(..=it.at_ns, members::changes_members));
     if let Some(change) = change {
         let name = cause.blame(change);
         let rate = trail.cluster.as_ref().map(|it| it.background_rate_max);
         let limit = rate.map(|it| format!(" (`background_rate_max` is {it})")).unwrap_or_default();
         cause.tell(change, format!("Partitions were still moving to new homes{limit}, after {name}"));
     }
-    if let Some(reply) =
-        trail.after(peace).rfind(|it| it.what == StepKind::Operator).filter(|it| it.is_refusal())
-    {
-        // The node that refuses a request need not be the one that it is about.
-        let mut acts = trail.events.iter().filter(|it| it.fault().is_some_and(is_of_operator));
-        let only = acts.next().filter(|_| acts.next().is_none());
-        let (node, at, of) = (reply.lane, reply.at(), cause.blame_with(" for", only));
-        cause.note("operator");
-        cause.tell(
-            reply,
-            format!(
-                "At {at}, {node} still refused the request that an operator repeated{of}, with `{}`",
-                reply.text
-            ),
-        );
-    }
+    operators::refusal(trail, peace, cause);
     let work = match &report.unfinished[..] {
         [] => String::new(),
         all => format!(", when this was unfinished: {}", and(all.iter().take(8))),
@@ -139,18 +126,17 @@ pub fn out_of_time(trail: &Trail, cause: &mut Cause) -> Option<()> {
         )
     });
     let (pace, settle) = (pace.unwrap_or_default(), seconds(end.at_ns - peace.at_ns));
+    let hints = trail.cluster.as_ref().filter(|_| report.hints_left > 0);
+    let hints = hints
+        .map(|it| format!("; hints are delivered every {} (`hint_interval`)", it.hint_interval))
+        .unwrap_or_default();
     cause.note("out of time");
     cause.tell(
         peace,
         format!(
-            "All faults ended at {}, and the time to converge (`settle`) was up {settle} later{work}{pace}",
+            "All faults ended at {}, and the time to converge (`settle`) was up {settle} later{work}{hints}{pace}",
             peace.at()
         ),
     );
     Some(())
-}
-
-fn is_of_operator(fault: &Fault) -> bool {
-    members::changes_members(fault)
-        || ["set_props", "set_quorums", "reset_props", "set_type"].contains(&fault.name())
 }

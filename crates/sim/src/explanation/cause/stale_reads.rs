@@ -4,24 +4,25 @@ use cartwheel_check::Violation;
 
 use super::custody::{Subject, clauses};
 use super::obstacles::{self, Kind, Obstacle};
+use super::replacements::LAST_WRITE_WINS;
 use super::trail::{Event, Trail, lane};
 use super::{Cause, missing_copies, replacements, requests, settings};
-use crate::explanation::trace::Lane;
+use crate::explanation::trace::{Lane, MessageKind};
 use crate::explanation::words::{and, counted};
 use crate::internal::Counter;
 
 pub fn stale(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let (subject, node) = (Subject::of(trail, violation)?, lane(violation.node?));
     let is_it = |it: &&Event| match violation.client {
-        Some(client) => it.lane == Lane::Client(client - 1) && it.receives("answer"),
-        None => it.lane == node && it.sends("answer") && it.field("dot").is_null(),
+        Some(client) => it.lane == Lane::Client(client - 1) && it.receives(MessageKind::Answer),
+        None => it.lane == node && it.sends(MessageKind::Answer) && it.dot().is_none(),
     };
     let answer = trail.at(violation.at_ns?).find(is_it)?;
-    let (name, key, at, by) = (&subject.name, trail.key(), answer.at(), and(answer.list("by")));
+    let (name, key, at, by) = (&subject.name, trail.key(), answer.at(), and(answer.by()));
     let earlier = match subject.acknowledgement(trail).filter(|it| it.index < answer.index) {
         Some(it) => {
-            cause.note(format!("W = {}", it.list("by").len()));
-            format!("{} had been told at {} that {} had stored it", it.lane, it.at(), and(it.list("by")))
+            cause.note(format!("W = {}", it.by().len()));
+            format!("{} had been told at {} that {} had stored it", it.lane, it.at(), and(it.by()))
         }
         None => "homes had acknowledged it before".into(),
     };
@@ -34,14 +35,55 @@ pub fn stale(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<
         answer,
         format!("{opening}{client} got {key} from {by} at {at} without {name}, although {earlier}"),
     );
+    why_missed(trail, &subject, answer, cause)
+}
+
+/// Explains a get that has returned an older value than an earlier request had seen.
+pub fn not_linearizable(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
+    let is_it = |it: &&Event| {
+        it.receives(MessageKind::Answer) && it.request.map(|request| request.0) == violation.request
+    };
+    let answer = trail.during(..=violation.at_ns.unwrap_or(u64::MAX)).rfind(is_it);
+    cause.add(answer.or_else(|| trail.nearest(violation)), &violation.sentence);
+    let Some(write) = violation.write else {
+        answer?.dots().filter(|dots| dots.len() > 1)?;
+        cause.say(
+            "The bucket keeps concurrent writes as siblings, because it does not have `last_write_wins`",
+        );
+        return Some(());
+    };
+    let subject = Subject::of_write(trail, write)?;
+    let Some(answer) = answer else { return replacements::replaced(trail, write, cause) };
+    why_missed(trail, &subject, answer, cause)?;
+    let (began, _) = requests::reads(trail, answer)?;
+    let is_partial = subject.acknowledgement(trail).is_none_or(|it| it.index > began.index);
+    if is_partial && !cause.has_step(LAST_WRITE_WINS) {
+        cause.note("unfinished put");
+        cause.tell(
+            subject.coordination,
+            format!(
+                "The put of {write} had not been acknowledged, so R + W > N does not help: a get can return a write that fewer than W \
+                 nodes have, and repairs the others only after its response"
+            ),
+        );
+    }
+    Some(())
+}
+
+fn why_missed<'a>(
+    trail: &'a Trail,
+    subject: &Subject<'a>,
+    answer: &'a Event,
+    cause: &mut Cause,
+) -> Option<()> {
     let drop = subject.write.and_then(|write| replacements::wrong_drop(trail, write));
     if drop.is_some_and(|((event, _), drop)| event.index < answer.index && answer.has_write(drop.new)) {
         return replacements::replaced(trail, subject.write?, cause);
     }
     let (began, _) = requests::reads(trail, answer)?;
     match subject.holders(trail, began)[..] {
-        [] => missing_copies::fate(trail, &subject, began, cause),
-        _ => missed(trail, &subject, answer, cause),
+        [] => missing_copies::fate(trail, subject, began, cause),
+        _ => missed(trail, subject, answer, cause),
     }
 }
 
@@ -54,9 +96,9 @@ pub fn missed<'a>(
 ) -> Option<()> {
     let sent = trail.events[..=answer.index]
         .iter()
-        .rfind(|it| it.sends("answer") && it.request == answer.request)?;
+        .rfind(|it| it.sends(MessageKind::Answer) && it.request == answer.request)?;
     let (began, reads) = requests::reads(trail, sent)?;
-    let (by, homes) = (sent.lanes("by"), began.homes());
+    let (by, homes) = (sent.by(), began.homes());
     cause.note(format!("R = {}", by.len()));
     let holders = subject.holders(trail, began);
     if by.iter().any(|node| holders.contains(node)) {
@@ -70,7 +112,7 @@ pub fn missed<'a>(
             Some(read) => obstacles::of_message(trail, read, sent)?,
             None if *node == sent.lane && homes.contains(node) => {
                 match obstacles::disk_error(trail, *node, began, sent) {
-                    Some(fault) => Obstacle { kind: Kind::Error("storage"), fault: Some(fault), ..own },
+                    Some(fault) => Obstacle { kind: Kind::DiskErrors, fault: Some(fault), ..own },
                     None => obstacles::busy(trail, began, (began, sent)),
                 }
             }
@@ -108,8 +150,8 @@ fn overlap(
     homes: &[Lane],
     cause: &mut Cause,
 ) {
-    let Some(writers) = subject.acknowledgement(trail).map(|it| it.lanes("by")) else { return };
-    let (r, w, n) = (answer.list("by").len(), writers.len(), homes.len());
+    let Some(writers) = subject.acknowledgement(trail).map(|it| it.by()) else { return };
+    let (r, w, n) = (answer.by().len(), writers.len(), homes.len());
     let of_put: Vec<&Lane> =
         writers.iter().filter(|node| !subject.coordination.homes().contains(node)).collect();
     let roles =

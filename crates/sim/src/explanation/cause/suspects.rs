@@ -81,7 +81,9 @@ impl Suspects<'_> {
         }
         let (seeds, failures) = self.ask_seeds(&[self.scenario.clone(), calm], seeds_for(2, runs))?;
         let finding = match (needs_fault, named) {
-            (true, _) if suspects.is_empty() => "No single fault was found that it needs".into(),
+            (true, _) if suspects.is_empty() => self
+                .redundant_faults(runs)
+                .unwrap_or_else(|| "No single fault was found that it needs".into()),
             (true, _) => "Other seeds do not show which fault it needs".into(),
             (false, []) => format!("It needs no fault{besides}"),
             (false, _) => format!("This seed also fails without any fault{besides}"),
@@ -142,6 +144,40 @@ impl Suspects<'_> {
             needed.take(if is_tight { 1 } else { SUSPECTS_MAX.max(named.len()) }).collect();
         needed.sort_unstable();
         Some((needed, runs.saturating_sub(order.len() as u64)))
+    }
+
+    /// Looks for two different sets of faults, each of which lets this seed fail by itself.
+    fn redundant_faults(&self, runs: u64) -> Option<String> {
+        let all = &self.scenario.fault;
+        if 3 * all.len() as u64 > runs.min(2 * SEEDS_MAX) {
+            return None;
+        }
+        let first = self.sufficient_part(all.clone())?;
+        let second = first.iter().find_map(|needed| {
+            self.sufficient_part(all.iter().filter(|fault| *fault != needed).cloned().collect())
+        })?;
+        let [first, second] = [first, second].map(|faults| and(faults.iter().map(name)));
+        Some(format!(
+            "No single fault is needed, because this seed fails with only {first}, and also with only {second}"
+        ))
+    }
+
+    /// Takes faults away as long as this seed fails. Returns `None` if it does not fail with all of `faults`.
+    fn sufficient_part(&self, mut faults: Vec<Fault>) -> Option<Vec<Fault>> {
+        let fails = |faults: &[Fault]| {
+            let variant = Scenario { fault: faults.to_vec(), ..self.scenario.clone() };
+            Some(variant.check().is_ok() && self.failures(&[variant], 0..1)? == [1])
+        };
+        if !fails(&faults)? {
+            return None;
+        }
+        for index in (0..faults.len()).rev() {
+            let fault = faults.remove(index);
+            if !fails(&faults)? {
+                faults.insert(index, fault);
+            }
+        }
+        Some(faults)
     }
 
     fn without(&self, index: usize) -> Scenario {

@@ -1,18 +1,19 @@
 //! Keeps the part of a recording that a chain can need: the events of one key, and those of whole nodes.
 
+mod event;
+
 use std::ops::RangeBounds;
 
-use cartwheel_check::{Violation, WriteId};
+use cartwheel_check::{Violation, ViolationKind, WriteId};
 use cartwheel_core::Key;
-use cartwheel_core::id::RequestId;
-use serde_json::Value;
+use cartwheel_core::ring::Partition;
 
+pub use self::event::Event;
 use crate::explanation::report::Report;
-use crate::explanation::trace::fields::Fields;
-use crate::explanation::trace::record_change::{DiskChange, Issued, RecordChange, State};
-use crate::explanation::trace::recording::{Arrival, Detail, StepKind};
-use crate::explanation::trace::{Lane, MessageOutcome, MessagePurpose, MessageTrace, Recording, Step};
-use crate::explanation::words::seconds;
+use crate::explanation::trace::fields::Field;
+use crate::explanation::trace::record_change::{DiskChange, Issued, RecordChange};
+use crate::explanation::trace::recording::StepKind;
+use crate::explanation::trace::{Lane, MessageKind, MessagePurpose, MessageTrace, Recording, Step};
 use crate::internal::Fault;
 use crate::internal::shrink::Failure;
 use crate::scenario::{ClusterSpec, SlowDisk};
@@ -35,25 +36,6 @@ pub struct Trail {
     buckets: Vec<String>,
     steps: u64,
     end_ns: u64,
-}
-
-pub struct Event {
-    /// The place of the event in the trail.
-    pub index: usize,
-    /// The `seq` in a trace. An event that is no step has that of the step before it.
-    pub seq: u64,
-    pub at_ns: u64,
-    pub lane: Lane,
-    pub what: StepKind,
-    pub text: String,
-    pub has_key: bool,
-    pub request: Option<RequestId>,
-    pub message: Option<MessageTrace>,
-    /// The sending and the arrival of a message have the same number.
-    number: Option<usize>,
-    fields: Fields,
-    detail: Option<Box<Detail>>,
-    disk_change: Option<Box<DiskChange>>,
 }
 
 pub type Store<'a> = (&'a Event, &'a RecordChange);
@@ -102,7 +84,12 @@ impl Trail {
             }
             let has_key = self.key.as_ref().is_some_and(|key| step.keys.contains(key));
             let is_of_node = match message {
-                Some(message) => message.purpose == MessagePurpose::Reap || message.kind == "gossip-state",
+                Some(message) => {
+                    message.purpose == MessagePurpose::Reap
+                        || message.kind == MessageKind::GossipState
+                        || (message.kind == MessageKind::List
+                            && self.violation.kind == ViolationKind::WrongListing)
+                }
                 None => step.keys.is_empty() && !step.what.is_noise(),
             };
             if has_key || is_of_node {
@@ -117,8 +104,11 @@ impl Trail {
 
     /// A violation without a key is about that of its write.
     fn is_named(&self, key: &Key, message: Option<&MessageTrace>) -> bool {
-        let has_write =
-            |write: WriteId| message.is_some_and(|it| it.fields.contains(&("write", write.0.into())));
+        let has_write = |write: WriteId| {
+            message.is_some_and(|it| {
+                it.fields.iter().any(|field| matches!(field, Field::Write(own) if *own == write))
+            })
+        };
         match &self.violation.key {
             Some(name) => key.to_string() == *name,
             None => self.violation.write.is_some_and(has_write),
@@ -148,6 +138,22 @@ impl Trail {
             detail: step.detail.clone(),
             disk_change: None,
         })
+    }
+
+    /// Returns what `tell` makes of the trail without one fault. If that is something, the trail stays so.
+    pub fn without_fault<T>(&mut self, fault: &Fault, tell: impl FnOnce(&Self) -> Option<T>) -> Option<T> {
+        let is_it = |event: &Event| event.at_ns == fault.at().ns() && event.fault() == Some(fault);
+        let index = self.events.iter().position(is_it)?;
+        let fields = std::mem::take(&mut self.events[index].fields);
+        let told = tell(self);
+        if told.is_none() {
+            self.events[index].fields = fields;
+        }
+        told
+    }
+
+    pub fn partition(&self) -> Option<Partition> {
+        Some(self.key.as_ref()?.token().partition(self.partitions))
     }
 
     pub fn key_name(&self) -> Option<String> {
@@ -248,15 +254,15 @@ impl Trail {
 
     /// Returns the event in which a client first sent `write`.
     pub fn put(&self, write: WriteId) -> Option<&Event> {
-        self.events.iter().find(|it| it.sends("put") && it.field("write") == write.0)
+        self.events.iter().find(|it| it.sends(MessageKind::Put) && it.write() == Some(write))
     }
 
     /// Returns the arrival of the message whose state an update has merged.
     pub fn source(&self, (event, change): Store<'_>) -> Option<(&Event, &MessageTrace)> {
-        let dots = Value::from(change.incoming.dots());
-        let has_state = |it: &&Event| it.receives("write") || it.receives("read-reply");
+        let dots = change.incoming.dots();
+        let has_state = |it: &&Event| it.receives(MessageKind::Write) || it.receives(MessageKind::ReadReply);
         let mut arrivals = self.before(event).filter(|it| it.lane == event.lane).filter(has_state);
-        let arrival = arrivals.find(|it| *it.field("dots") == dots)?;
+        let arrival = arrivals.find(|it| it.dots() == Some(&dots))?;
         Some((arrival, arrival.message.as_ref()?))
     }
 
@@ -274,100 +280,13 @@ impl Trail {
     /// Returns the fault that has changed a disk in `event`, if one has.
     pub fn fault_behind(&self, event: &Event) -> Option<&Event> {
         event.disk_change().filter(|it| it.is_in_fault)?;
-        self.before(event).find(|it| it.fault().is_some())
+        self.before(event).find(|it| it.what == StepKind::Fault).filter(|it| it.fault().is_some())
     }
 
     /// Returns the event in which `node` went down, if it is still down at `event`.
     pub fn down_at(&self, event: &Event, node: Lane) -> Option<&Event> {
         let is_change = |it: &&Event| it.lane == node && matches!(it.what, StepKind::Up | StepKind::Down);
         self.before(event).find(is_change).filter(|it| it.what == StepKind::Down)
-    }
-}
-
-impl Event {
-    pub fn store(&self) -> Option<Store<'_>> {
-        if let Detail::Record(change) = self.detail.as_deref()? { Some((self, change)) } else { None }
-    }
-
-    pub fn fault(&self) -> Option<&Fault> {
-        if let Detail::Fault(fault) = self.detail.as_deref()? { Some(fault) } else { None }
-    }
-
-    pub fn arrival(&self) -> Option<&Arrival> {
-        if let Detail::Arrival(arrival) = self.detail.as_deref()? { Some(arrival) } else { None }
-    }
-
-    pub fn is_refusal(&self) -> bool {
-        matches!(self.detail.as_deref(), Some(Detail::Refusal))
-    }
-
-    pub fn disk_change(&self) -> Option<&DiskChange> {
-        self.disk_change.as_deref()
-    }
-
-    /// Returns the copy that an update or a change of the disk has left.
-    pub fn state(&self) -> Option<&State> {
-        self.store().map(|(_, it)| &it.after).or_else(|| Some(&self.disk_change()?.after))
-    }
-
-    /// Only updates and the arrivals of requests have homes.
-    pub fn homes(&self) -> Vec<Lane> {
-        let homes = self.store().map(|(_, it)| &it.homes).or_else(|| Some(&self.arrival()?.homes));
-        homes.into_iter().flatten().map(|home| Lane::of(*home)).collect()
-    }
-
-    /// Returns the end of a fault.
-    pub fn ends_ns(&self) -> u64 {
-        self.at_ns.saturating_add(self.field("lasts_ns").as_u64().unwrap_or(0))
-    }
-
-    pub fn lasts_at(&self, at_ns: u64) -> bool {
-        (self.at_ns..self.ends_ns()).contains(&at_ns)
-    }
-
-    pub fn sends(&self, kind: &str) -> bool {
-        self.what == StepKind::Send && self.message.as_ref().is_some_and(|it| it.kind == kind)
-    }
-
-    pub fn receives(&self, kind: &str) -> bool {
-        self.what == StepKind::Receive && self.message.as_ref().is_some_and(|it| it.kind == kind)
-    }
-
-    /// Returns the other end of its message.
-    pub fn peer(&self) -> Option<Lane> {
-        self.message.as_ref().map(|it| if it.from == self.lane { it.to } else { it.from })
-    }
-
-    pub fn is_lost(&self) -> bool {
-        self.message.as_ref().is_some_and(|it| it.outcome == MessageOutcome::Lost)
-    }
-
-    /// The names are those of a trace. A missing field is null.
-    pub fn field(&self, name: &str) -> &Value {
-        let mut fields = self.fields.iter().chain(self.message.iter().flat_map(|it| &it.fields));
-        fields.find(|(of, _)| *of == name).map_or(&Value::Null, |(_, value)| value)
-    }
-
-    /// Returns a field that lists texts.
-    pub fn list(&self, name: &str) -> Vec<&str> {
-        self.field(name).as_array().into_iter().flatten().filter_map(Value::as_str).collect()
-    }
-
-    /// Returns whether the state in its message has a version of `write`.
-    pub fn has_write(&self, write: WriteId) -> bool {
-        self.field("writes").as_array().is_some_and(|all| all.contains(&write.0.into()))
-    }
-
-    /// Returns a field that lists nodes.
-    pub fn lanes(&self, name: &str) -> Vec<Lane> {
-        self.list(name)
-            .into_iter()
-            .filter_map(|node| Some(lane(node.strip_prefix('n')?.parse().ok()?)))
-            .collect()
-    }
-
-    pub fn at(&self) -> String {
-        seconds(self.at_ns)
     }
 }
 

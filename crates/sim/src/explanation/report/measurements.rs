@@ -36,6 +36,8 @@ pub struct Measurements {
     pub detect_first_us: Option<u64>,
     /// The mean time from the stop of a node until all running members suspect it.
     pub detect_all_us: Option<u64>,
+    /// The times that a node began to suspect one which was neither down, paused nor cut off from it. This is `None` with a leader.
+    pub false_suspicions: Option<u64>,
     /// The mean time from a change of properties until all running members know the same state of the cluster.
     pub spread_us: Option<u64>,
     /// The mean number of entries in the vector clocks that successful gets returned.
@@ -56,12 +58,17 @@ pub struct Measurements {
     /// Only campaigns report these.
     #[serde(skip)]
     pub pairs: super::FeaturePairs,
-    #[doc(hidden)]
     #[serde(skip)]
-    pub states: super::states::ReachedStates,
+    pub(crate) states: super::states::ReachedStates,
 }
 
 impl Measurements {
+    /// Returns the states of the protocol that the run has reached.
+    #[doc(hidden)]
+    pub fn states(&self) -> &super::states::ReachedStates {
+        &self.states
+    }
+
     /// Sets the load of the nodes, and the figures that follow from it.
     pub(crate) fn with_nodes(self, nodes: Vec<NodeLoad>) -> Self {
         let loads: Vec<f64> =

@@ -4,7 +4,7 @@ use strum::{IntoStaticStr, VariantArray};
 
 /// Something that a node does or finds.
 ///
-/// The states are ordered by how often they occur in the swarm, which decides their [rarity](Self::rarity).
+/// The states are ordered by how often they occur in the swarm, which decides their rarity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, IntoStaticStr, VariantArray)]
 #[strum(serialize_all = "snake_case")]
 pub enum State {

@@ -109,9 +109,9 @@ fn slices(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
 fn title(recording: &Recording, step: &Step) -> String {
     match step.message.map(|index| &recording.messages[index]) {
         Some(message) if step.what == StepKind::Receive => {
-            format!("{} from {}", message.kind, recording.lane_name(message.from))
+            format!("{} from {}", message.kind.name(), recording.lane_name(message.from))
         }
-        Some(message) => format!("{} to {}", message.kind, recording.lane_name(message.to)),
+        Some(message) => format!("{} to {}", message.kind.name(), recording.lane_name(message.to)),
         None => step.what.name().to_owned(),
     }
 }
@@ -135,7 +135,7 @@ fn arrows(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
             (2 * recording.message_number(index) + usize::from(message.copy_of.is_some()), step.at_ns);
         let end = |ph: &str, lane: Lane, at_ns: u64| {
             json!({
-                "ph": ph, "bp": "e", "id": id, "cat": message.purpose.name(), "name": message.kind,
+                "ph": ph, "bp": "e", "id": id, "cat": message.purpose.name(), "name": message.kind.name(),
                 "pid": pid(lane), "tid": tid(lane), "ts": us(at_ns),
             })
         };

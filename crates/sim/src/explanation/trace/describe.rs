@@ -13,8 +13,8 @@ use cartwheel_core::version::{Digest, Siblings, Value, Version};
 use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Key};
 use serde_json::Value as Json;
 
-use super::fields::Fields;
-use super::recording::{Lane, MessageOutcome, MessagePurpose, MessageTrace, StepKind};
+use super::fields::{Field, Fields};
+use super::recording::{Lane, MessageKind, MessageOutcome, MessagePurpose, MessageTrace, StepKind};
 use super::{datatype, fields};
 use crate::explanation::words::join;
 use crate::internal::Fault;
@@ -24,7 +24,7 @@ use crate::simulator::workload::Truth;
 const DEBUG_CHARS_MAX: usize = 240;
 
 /// The kind of a message, the keys that it contains, and a description of its other contents.
-type Summary = (&'static str, Vec<Key>, String);
+type Summary = (MessageKind, Vec<Key>, String);
 
 /// The keys of the operations of each node. Replies do not contain the key.
 #[derive(Debug, Default)]
@@ -121,17 +121,19 @@ pub fn text_of(bytes: &[u8]) -> Option<String> {
 }
 
 /// Describes a client's request: its kind, and its contents without the key.
-pub(crate) fn request(request: &ClientRequest, truth: &Truth) -> (&'static str, String, Fields) {
+pub(crate) fn request(request: &ClientRequest, truth: &Truth) -> (MessageKind, String, Fields) {
     let (kind, text) = match &request.op {
-        ClientOp::Get(_) => ("get", String::new()),
-        ClientOp::Merge { siblings, .. } => ("import", join(siblings.context().0.entries(), " ")),
+        ClientOp::Get(_) => (MessageKind::Get, String::new()),
+        ClientOp::Merge { siblings, .. } => (MessageKind::Import, join(siblings.context().0.entries(), " ")),
         ClientOp::Put { value: written, context, .. } => {
             let write =
                 truth.of_request(request.request).map(|write| format!("{write} ")).unwrap_or_default();
             let (written, seen) = (value(written, truth), join(context.0.entries(), " "));
-            ("put", format!("{write}{written}, having seen {{{seen}}}"))
+            (MessageKind::Put, format!("{write}{written}, having seen {{{seen}}}"))
         }
-        ClientOp::Update { op, context, .. } => ("update", datatype::operation(op, context.as_ref())),
+        ClientOp::Update { op, context, .. } => {
+            (MessageKind::Update, datatype::operation(op, context.as_ref()))
+        }
     };
     let is_sloppy = match &request.op {
         ClientOp::Get(options) => options.sloppy,
@@ -139,21 +141,18 @@ pub(crate) fn request(request: &ClientRequest, truth: &Truth) -> (&'static str, 
         ClientOp::Merge { .. } => true,
     };
     let mut fields = fields::request(request, truth);
-    fields.extend((!is_sloppy).then(|| ("strict", true.into())));
+    fields.extend((!is_sloppy).then_some(Field::Strict));
     (kind, text, fields)
 }
 
-pub(crate) fn response(
-    result: &Result<Answer, ClientError>,
-    truth: &Truth,
-) -> (&'static str, String, Fields) {
+pub(crate) fn response(result: &Result<Answer, ClientError>, truth: &Truth) -> (MessageKind, String, Fields) {
     let (kind, text) = match result {
         Ok(answer) => {
             let (shown, by) = (siblings(&answer.siblings, truth), join(&answer.by, "+"));
             let dot = answer.dot.map(|dot| format!(", written as {dot}")).unwrap_or_default();
-            ("answer", format!("{shown} by {by}{dot}"))
+            (MessageKind::Answer, format!("{shown} by {by}{dot}"))
         }
-        Err(error) => ("refusal", error.to_string()),
+        Err(error) => (MessageKind::Refusal, error.to_string()),
     };
     (kind, text, fields::response(result, truth))
 }
@@ -296,25 +295,30 @@ fn summary(message: &Message, truth: &Truth) -> (MessagePurpose, Summary) {
         ) => (MessagePurpose::Trees, anti_entropy(message)),
         Message::AntiEntropy(message) => (MessagePurpose::AntiEntropy, anti_entropy(message)),
         Message::Reap(message) => (MessagePurpose::Reap, reap(message)),
-        Message::Link(_) => membership("link-report", "I am slow, not dead".into()),
-        Message::Lease(LeaseMessage::Ask { .. }) => membership("lease-ask", "have I missed a write?".into()),
-        Message::Lease(LeaseMessage::Grant { .. }) => {
-            membership("lease-grant", "you have missed none".into())
+        Message::Link(_) => membership(MessageKind::LinkReport, "I am slow, not dead".into()),
+        Message::Lease(LeaseMessage::Ask { .. }) => {
+            membership(MessageKind::LeaseAsk, "have I missed a write?".into())
         }
-        Message::Liveness(LivenessMessage::Ping) => membership("ping", String::new()),
-        Message::Liveness(LivenessMessage::Pong) => membership("pong", String::new()),
+        Message::Lease(LeaseMessage::Grant { .. }) => {
+            membership(MessageKind::LeaseGrant, "you have missed none".into())
+        }
+        Message::Liveness(LivenessMessage::Ping) => membership(MessageKind::Ping, String::new()),
+        Message::Liveness(LivenessMessage::Pong) => membership(MessageKind::Pong, String::new()),
         Message::Membership(
             MembershipMessage::Digest { digest, ready } | MembershipMessage::Greeting { digest, ready, .. },
-        ) => membership("gossip-digest", format!("{:08x}{}", digest.0 >> 96, readiness(*ready))),
+        ) => membership(MessageKind::GossipDigest, format!("{:08x}{}", digest.0 >> 96, readiness(*ready))),
         Message::Membership(MembershipMessage::Occupied(_)) => {
-            membership("occupied", "peers accept another process of this node".into())
+            membership(MessageKind::Occupied, "peers accept another process of this node".into())
         }
         Message::Membership(MembershipMessage::State { cluster, ready }) => {
             let ring = cluster.ring.version();
             let members = cluster.members.len();
-            membership("gossip-state", format!("{members} members, ring {ring}{}", readiness(*ready)))
+            membership(
+                MessageKind::GossipState,
+                format!("{members} members, ring {ring}{}", readiness(*ready)),
+            )
         }
-        Message::Swim(bytes) => membership("swim", format!("{} bytes", bytes.len())),
+        Message::Swim(bytes) => membership(MessageKind::Swim, format!("{} bytes", bytes.len())),
         Message::Coverage(message) => (MessagePurpose::Replica, listing_message(message)),
     }
 }
@@ -348,13 +352,15 @@ fn listing_response(reply: &ListingReply) -> String {
 
 fn listing_message(message: &ListingMessage) -> Summary {
     match message {
-        ListingMessage::Ask { scan, .. } => {
-            ("list", Vec::new(), format!("{} in {} partitions", query(&scan.query), scan.partitions.len()))
-        }
+        ListingMessage::Ask { scan, .. } => (
+            MessageKind::List,
+            Vec::new(),
+            format!("{} in {} partitions", query(&scan.query), scan.partitions.len()),
+        ),
         ListingMessage::Answer { result: Ok(found), .. } => {
-            ("listed", Vec::new(), format!("{} entries", found.entries.len()))
+            (MessageKind::Listed, Vec::new(), format!("{} entries", found.entries.len()))
         }
-        ListingMessage::Answer { result: Err(error), .. } => ("listed", Vec::new(), debug(error)),
+        ListingMessage::Answer { result: Err(error), .. } => (MessageKind::Listed, Vec::new(), debug(error)),
     }
 }
 
@@ -365,26 +371,34 @@ fn readiness(ready: bool) -> &'static str {
 fn replica(message: &ReplicaMessage, truth: &Truth) -> Summary {
     match message {
         ReplicaMessage::Read { key, .. } | ReplicaMessage::ReadDigest { key, .. } => {
-            ("read", vec![key.clone()], String::new())
+            (MessageKind::Read, vec![key.clone()], String::new())
         }
         ReplicaMessage::ReadReply { result: Ok(held), .. } => {
-            ("read-reply", Vec::new(), siblings(held, truth))
+            (MessageKind::ReadReply, Vec::new(), siblings(held, truth))
         }
-        ReplicaMessage::ReadReply { result: Err(error), .. } => ("read-reply", Vec::new(), debug(error)),
+        ReplicaMessage::ReadReply { result: Err(error), .. } => {
+            (MessageKind::ReadReply, Vec::new(), debug(error))
+        }
         ReplicaMessage::DigestReply { digest, .. } => {
-            ("read-reply", Vec::new(), format!("the digest {:08x}", digest.0 >> 96))
+            (MessageKind::ReadReply, Vec::new(), format!("the digest {:08x}", digest.0 >> 96))
         }
         ReplicaMessage::Write { key, siblings: state, owed, fence, .. } => {
             let hint = owed.map(|home| format!(", with a hint for {home}")).unwrap_or_default();
-            ("write", vec![key.clone()], format!("{}{hint}, behind fence {fence}", siblings(state, truth)))
+            (
+                MessageKind::Write,
+                vec![key.clone()],
+                format!("{}{hint}, behind fence {fence}", siblings(state, truth)),
+            )
         }
         ReplicaMessage::Confirm { key, digest, .. } => {
-            ("confirm", vec![key.clone()], format!("is it {:08x}?", digest.0 >> 96))
+            (MessageKind::Confirm, vec![key.clone()], format!("is it {:08x}?", digest.0 >> 96))
         }
         ReplicaMessage::WriteReply { result: Ok(()), .. } | ReplicaMessage::Held { .. } => {
-            ("write-reply", Vec::new(), "held durably".into())
+            (MessageKind::WriteReply, Vec::new(), "held durably".into())
         }
-        ReplicaMessage::WriteReply { result: Err(error), .. } => ("write-reply", Vec::new(), debug(error)),
+        ReplicaMessage::WriteReply { result: Err(error), .. } => {
+            (MessageKind::WriteReply, Vec::new(), debug(error))
+        }
     }
 }
 
@@ -399,41 +413,49 @@ fn forward(message: &ForwardMessage, truth: &Truth) -> Summary {
                     datatype::operation(&mutation.op, mutation.context.as_ref())
                 }
             };
-            ("forward", vec![key.clone()], format!("{write}{written}"))
+            (MessageKind::Forward, vec![key.clone()], format!("{write}{written}"))
         }
-        ForwardMessage::Ready { .. } => ("forward-ready", Vec::new(), String::new()),
-        ForwardMessage::Declined { error, .. } => ("forward-declined", Vec::new(), error.to_string()),
-        ForwardMessage::Proceed { key, .. } => ("forward-proceed", vec![key.clone()], String::new()),
-        ForwardMessage::Withdraw { .. } => ("forward-withdraw", Vec::new(), String::new()),
-        ForwardMessage::Ended { .. } => ("forward-ended", Vec::new(), String::new()),
-        ForwardMessage::Accepted { .. } => ("forward-accepted", Vec::new(), String::new()),
-        ForwardMessage::Reply { result, .. } => ("forward-reply", Vec::new(), response(result, truth).1),
+        ForwardMessage::Ready { .. } => (MessageKind::ForwardReady, Vec::new(), String::new()),
+        ForwardMessage::Declined { error, .. } => {
+            (MessageKind::ForwardDeclined, Vec::new(), error.to_string())
+        }
+        ForwardMessage::Proceed { key, .. } => {
+            (MessageKind::ForwardProceed, vec![key.clone()], String::new())
+        }
+        ForwardMessage::Withdraw { .. } => (MessageKind::ForwardWithdraw, Vec::new(), String::new()),
+        ForwardMessage::Ended { .. } => (MessageKind::ForwardEnded, Vec::new(), String::new()),
+        ForwardMessage::Accepted { .. } => (MessageKind::ForwardAccepted, Vec::new(), String::new()),
+        ForwardMessage::Reply { result, .. } => {
+            (MessageKind::ForwardReply, Vec::new(), response(result, truth).1)
+        }
     }
 }
 
 fn anti_entropy(message: &AntiEntropyMessage) -> Summary {
     match message {
         AntiEntropyMessage::Compare { partition, nodes, .. } => {
-            ("compare", Vec::new(), format!("{} hashes of partition {}", nodes.len(), partition.0))
+            (MessageKind::Compare, Vec::new(), format!("{} hashes of partition {}", nodes.len(), partition.0))
         }
         AntiEntropyMessage::Differ { nodes, .. } => {
-            ("differ", Vec::new(), format!("{} of them", nodes.len()))
+            (MessageKind::Differ, Vec::new(), format!("{} of them", nodes.len()))
         }
         AntiEntropyMessage::Keys { partition, keys, leaves, .. } => {
             let text = format!("{} leaves of partition {}", leaves.len(), partition.0);
-            ("keys", keys.iter().map(|(key, _)| key.clone()).collect(), text)
+            (MessageKind::Keys, keys.iter().map(|(key, _)| key.clone()).collect(), text)
         }
-        AntiEntropyMessage::KeysDiffer { keys, .. } => ("keys-differ", keys.clone(), String::new()),
+        AntiEntropyMessage::KeysDiffer { keys, .. } => (MessageKind::KeysDiffer, keys.clone(), String::new()),
     }
 }
 
 fn reap(message: &ReapMessage) -> Summary {
     let names = |keys: &[(Key, Digest)]| keys.iter().map(|(key, _)| key.clone()).collect();
     match message {
-        ReapMessage::Ask { keys, fence, .. } => ("reap-ask", names(keys), format!("behind fence {fence}")),
-        ReapMessage::Agree { keys, fence, .. } => {
-            ("reap-agree", keys.clone(), format!("behind fence {fence}"))
+        ReapMessage::Ask { keys, fence, .. } => {
+            (MessageKind::ReapAsk, names(keys), format!("behind fence {fence}"))
         }
-        ReapMessage::Drop { keys } => ("reap-drop", names(keys), String::new()),
+        ReapMessage::Agree { keys, fence, .. } => {
+            (MessageKind::ReapAgree, keys.clone(), format!("behind fence {fence}"))
+        }
+        ReapMessage::Drop { keys } => (MessageKind::ReapDrop, names(keys), String::new()),
     }
 }

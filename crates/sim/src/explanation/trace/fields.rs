@@ -1,18 +1,114 @@
-//! Gives the contents of messages, updates and events as fields, for programs that read a trace.
+//! Keeps the contents of messages, updates and events as typed fields. The rules for causes read them, and a trace has them as JSON.
 
-use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::{Change, Event, Message, Output, Update};
-use cartwheel_core::message::{AntiEntropyMessage, ForwardMessage, ReplicaMessage};
+mod json;
+
+use std::fmt;
+use std::sync::Arc;
+
+use cartwheel_check::WriteId;
+use cartwheel_core::id::{NodeId, OpId};
+use cartwheel_core::internal::{Change, Event, Input, Message, Output, Update};
+use cartwheel_core::listing::ListingMessage;
+use cartwheel_core::membership::PlanError;
+use cartwheel_core::message::{AntiEntropyMessage, ForwardMessage, ReplicaError, ReplicaMessage};
 use cartwheel_core::replica::UpdateError;
-use cartwheel_core::version::Siblings;
-use cartwheel_core::{Answer, ClientError, ClientRequest};
-use serde_json::{Value, json};
+use cartwheel_core::ring::Partition;
+use cartwheel_core::version::{Dot, Siblings};
+use cartwheel_core::{AdminOp, Answer, ClientError, ClientRequest};
+use strum::IntoStaticStr;
 
+use crate::explanation::report::Traffic;
 use crate::internal::Fault;
 use crate::simulator::message_role::{Role, classify};
 use crate::simulator::workload::Truth;
 
-pub(crate) type Fields = Vec<(&'static str, Value)>;
+pub(crate) type Fields = Vec<Field>;
+
+#[derive(Clone, Debug)]
+pub(crate) enum Field {
+    /// The write that a request or an update makes.
+    Write(WriteId),
+    /// The writes of the versions in a state.
+    Writes(Vec<WriteId>),
+    /// The dots of the versions in a state.
+    Dots(Vec<Dot>),
+    /// The dot that a put has got.
+    Dot(Box<Dot>),
+    /// The nodes that have made a quorum.
+    By(Vec<NodeId>),
+    Error(Box<Error>),
+    /// A reply has the id of its request.
+    Op(OpId),
+    Purpose(Traffic),
+    Bytes(u64),
+    /// The request allows no fallbacks.
+    Strict,
+    Fence(u64),
+    /// The receiver of a write is to store a hint for this home.
+    HintFor(NodeId),
+    NewHints(Vec<NodeId>),
+    Partition(Partition),
+    Count(usize),
+    Update(UpdateKind),
+    Boot(u64),
+    Event(Box<Event>),
+    Fault(Box<Fault>),
+    /// The partitions for which a listing asks a node.
+    Listed(Arc<[Partition]>),
+    /// The request of an operator.
+    Command(Box<AdminOp>),
+    /// The reason why a node has refused the request of an operator.
+    Refusal(Box<PlanError>),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
+pub(crate) enum UpdateKind {
+    Coordinate,
+    Stamp,
+    Merge,
+    StoreHint,
+    RedirectHint,
+    Expire,
+    Confirm,
+    Drop,
+    DeleteHint,
+    Mend,
+}
+
+/// The error of a response, a reply or an update. It is displayed by its name, such as `quorum_unmet`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Error {
+    Client(ClientError),
+    Replica(ReplicaError),
+    Update(UpdateError),
+}
+
+impl Error {
+    pub fn is_overload(&self) -> bool {
+        matches!(self, Self::Client(ClientError::Overloaded { .. }) | Self::Replica(ReplicaError::Overloaded))
+    }
+
+    pub fn is_of_storage(&self) -> bool {
+        matches!(self, Self::Client(ClientError::StorageFailed) | Self::Replica(ReplicaError::Storage(_)))
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&match self {
+            Self::Client(error) => json::variant(error),
+            Self::Replica(error) => json::variant(error),
+            Self::Update(error) => json::variant(error),
+        })
+    }
+}
+
+impl From<Error> for Field {
+    fn from(error: Error) -> Self {
+        Self::Error(Box::new(error))
+    }
+}
 
 pub(crate) fn message(message: &Message, truth: &Truth) -> Fields {
     let mut fields = match message {
@@ -20,136 +116,99 @@ pub(crate) fn message(message: &Message, truth: &Truth) -> Fields {
         Message::Replica(
             ReplicaMessage::ReadReply { result: Err(error), .. }
             | ReplicaMessage::WriteReply { result: Err(error), .. },
-        ) => vec![("error", variant(error))],
+        ) => vec![Error::Replica(*error).into()],
         Message::Replica(ReplicaMessage::Write { siblings, owed, fence, .. }) => {
-            let own = [("fence", json!(fence)), ("peer", json!(owed.map(|home| home.to_string())))];
-            state(siblings, truth).into_iter().chain(own).collect()
+            let mut fields = state(siblings, truth);
+            fields.push(Field::Fence(*fence));
+            fields.extend(owed.map(Field::HintFor));
+            fields
         }
         Message::Forward(
             ForwardMessage::Request { request, value, .. } | ForwardMessage::Offer { request, value, .. },
-        ) => vec![("write", json!(truth.of_request(truth.own_request_of(*request, value))))],
-        Message::Forward(ForwardMessage::Declined { error, .. }) => vec![("error", variant(error))],
+        ) => Fields::from_iter(truth.of_request(truth.own_request_of(*request, value)).map(Field::Write)),
+        Message::Forward(ForwardMessage::Declined { error, .. }) => vec![Error::Client(error.clone()).into()],
         Message::Forward(ForwardMessage::Reply { result, .. }) => response(result, truth),
         Message::AntiEntropy(AntiEntropyMessage::Compare { partition, nodes, .. }) => {
-            vec![("partition", json!(partition.0)), ("count", json!(nodes.len()))]
+            vec![Field::Partition(*partition), Field::Count(nodes.len())]
         }
-        Message::AntiEntropy(AntiEntropyMessage::Differ { nodes, .. }) => vec![("count", json!(nodes.len()))],
+        Message::AntiEntropy(AntiEntropyMessage::Differ { nodes, .. }) => vec![Field::Count(nodes.len())],
         Message::AntiEntropy(AntiEntropyMessage::Keys { partition, leaves, .. }) => {
-            vec![("partition", json!(partition.0)), ("count", json!(leaves.len()))]
+            vec![Field::Partition(*partition), Field::Count(leaves.len())]
+        }
+        Message::Coverage(ListingMessage::Ask { scan, .. }) => {
+            vec![Field::Listed(Arc::clone(&scan.partitions))]
         }
         _ => Fields::new(),
     };
-    // As a number, it would lose digits in JavaScript.
     if let Role::Request(op, _) | Role::PartialReply(op) | Role::FinalReply(op) = classify(message).1 {
-        fields.push(("op", json!(format!("{:x}", op.0))));
+        fields.push(Field::Op(op));
     }
     fields
 }
 
 pub(crate) fn request(request: &ClientRequest, truth: &Truth) -> Fields {
-    vec![("write", json!(truth.of_request(request.request)))]
+    Fields::from_iter(truth.of_request(request.request).map(Field::Write))
 }
 
 pub(crate) fn response(result: &Result<Answer, ClientError>, truth: &Truth) -> Fields {
     match result {
         Ok(answer) => {
-            let own = [("by", names(&answer.by)), ("dot", json!(answer.dot.map(|dot| dot.to_string())))];
-            state(&answer.siblings, truth).into_iter().chain(own).collect()
+            let mut fields = state(&answer.siblings, truth);
+            fields.push(Field::By(answer.by.clone()));
+            fields.extend(answer.dot.map(|dot| Field::Dot(Box::new(dot))));
+            fields
         }
-        Err(error) => vec![("error", variant(error))],
+        Err(error) => vec![Error::Client(error.clone()).into()],
     }
 }
 
 pub(crate) fn update(update: &Update, result: &Result<Change, UpdateError>, truth: &Truth) -> Fields {
     let kind = match update {
-        Update::Coordinate { .. } | Update::CoordinateWithin { .. } | Update::KeepingNames(_) => "coordinate",
-        Update::Stamp { .. } => "stamp",
-        Update::Merge { .. } => "merge",
-        Update::Owe { .. } => "store_hint",
-        Update::Redirect { .. } => "redirect_hint",
-        Update::Expire { .. } => "expire",
-        Update::Confirm => "confirm",
-        Update::Drop { .. } => "drop",
-        Update::Settle { .. } => "delete_hint",
-        Update::Salvage { .. } => "mend",
+        Update::Coordinate { .. } | Update::CoordinateWithin { .. } | Update::KeepingNames(_) => {
+            UpdateKind::Coordinate
+        }
+        Update::Stamp { .. } => UpdateKind::Stamp,
+        Update::Merge { .. } => UpdateKind::Merge,
+        Update::Owe { .. } => UpdateKind::StoreHint,
+        Update::Redirect { .. } => UpdateKind::RedirectHint,
+        Update::Expire { .. } => UpdateKind::Expire,
+        Update::Confirm => UpdateKind::Confirm,
+        Update::Drop { .. } => UpdateKind::Drop,
+        Update::Settle { .. } => UpdateKind::DeleteHint,
+        Update::Salvage { .. } => UpdateKind::Mend,
     };
-    let write = update.write().and_then(|write| truth.of_request(write.request));
-    let mut fields = vec![("update", json!(kind)), ("write", json!(write))];
+    let mut fields = vec![Field::Update(kind)];
+    fields.extend(update.write().and_then(|write| truth.of_request(write.request)).map(Field::Write));
     match result {
         Ok(change) => {
             fields.extend(state(&change.siblings, truth));
-            fields.push(("dot", json!(change.dot.map(|dot| dot.to_string()))));
-            fields.extend((!change.newly_owed.is_empty()).then(|| ("new_hints", names(&change.newly_owed))));
+            fields.extend(change.dot.map(|dot| Field::Dot(Box::new(dot))));
+            fields
+                .extend((!change.newly_owed.is_empty()).then(|| Field::NewHints(change.newly_owed.to_vec())));
         }
-        Err(error) => fields.push(("error", variant(error))),
+        Err(error) => fields.push(Error::Update(error.clone()).into()),
     }
     fields
 }
 
-pub(crate) fn output(output: &Output) -> Fields {
-    let Output::Event(event) = output else { return Fields::new() };
-    let own = match event {
-        Event::HintStored { home: peer, .. }
-        | Event::HintRefused { home: peer, .. }
-        | Event::HintDelivered { home: peer, .. }
-        | Event::HintRedirected { home: peer, .. }
-        | Event::ReadRepair { node: peer, .. }
-        | Event::AntiEntropyRepair { peer, .. }
-        | Event::Forwarded { to: peer, .. }
-        | Event::Suspected { node: peer }
-        | Event::Alive { node: peer }
-        | Event::Foreign { node: peer } => vec![("peer", json!(peer.to_string()))],
-        Event::MemberChanged { node, status } => {
-            vec![("peer", json!(node.to_string())), ("status", variant(status))]
-        }
-        Event::OldCopy { seen, number } => vec![("seen", json!(seen)), ("number", json!(number))],
-        Event::SiblingsRead { count, .. } => vec![("count", json!(count))],
-        Event::SiblingsLarge { bytes, .. } | Event::SiblingRefused { bytes, .. } => {
-            vec![("bytes", json!(bytes))]
-        }
-        Event::PartitionReceived { partition } | Event::PartitionRecovered { partition } => {
-            vec![("partition", json!(partition.0))]
-        }
-        Event::RingChanged { version, phase } => {
-            vec![("epoch", json!(version.epoch.0)), ("status", json!(phase.as_ref().map(variant)))]
-        }
-        Event::BackgroundThrottled { rate, .. } => vec![("count", json!(rate))],
+pub(crate) fn input(input: &Input) -> Fields {
+    match input {
+        Input::Admin(request) => vec![Field::Command(Box::new(request.op.clone()))],
         _ => Fields::new(),
-    };
-    [("event", variant(event))].into_iter().chain(own).collect()
+    }
 }
 
-pub(crate) fn fault(fault: &Fault) -> Fields {
-    let nodes: Vec<NodeId> = fault.nodes().into_iter().map(|node| NodeId(node.into())).collect();
-    let lasts_ns = fault.clone().lasts_mut().map(|lasts| lasts.ns());
-    let mut settings =
-        json!(fault).as_object().and_then(|whole| whole.values().next().cloned()).unwrap_or_default();
-    settings.as_object_mut().map(|settings| settings.remove("at"));
-    vec![
-        ("fault", json!(fault.name())),
-        ("nodes", names(&nodes)),
-        ("lasts_ns", json!(lasts_ns)),
-        ("settings", settings),
-    ]
+pub(crate) fn output(output: &Output) -> Fields {
+    match output {
+        Output::Event(event) => vec![Field::Event(Box::new(event.clone()))],
+        Output::AdminReply(reply) => Fields::from_iter(
+            reply.result.as_ref().err().map(|error| Field::Refusal(Box::new(error.clone()))),
+        ),
+        _ => Fields::new(),
+    }
 }
 
 fn state(state: &Siblings, truth: &Truth) -> Fields {
-    let dots = state.versions().iter().map(|version| version.dot.to_string());
-    vec![("writes", truth.of_siblings(state).map(|write| write.0).collect()), ("dots", dots.collect())]
-}
-
-fn names(nodes: &[NodeId]) -> Value {
-    nodes.iter().map(NodeId::to_string).collect()
-}
-
-/// Returns the name of a variant in snake case, such as `hint_stored`.
-fn variant(value: &impl std::fmt::Debug) -> Value {
-    let mut name = String::new();
-    for letter in format!("{value:?}").chars().take_while(char::is_ascii_alphanumeric) {
-        if letter.is_ascii_uppercase() && !name.is_empty() {
-            name.push('_');
-        }
-        name.push(letter.to_ascii_lowercase());
-    }
-    name.into()
+    let dots = state.versions().iter().map(|version| version.dot);
+    vec![Field::Writes(truth.of_siblings(state).collect()), Field::Dots(dots.collect())]
 }

@@ -38,7 +38,7 @@ struct Line<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     hints: Option<u32>,
     #[serde(flatten)]
-    fields: BTreeMap<&'static str, &'a serde_json::Value>,
+    fields: BTreeMap<&'static str, serde_json::Value>,
 }
 
 /// `steps_before` is the number of steps in the earlier parts.
@@ -54,9 +54,12 @@ fn line<'a>(recording: &'a Recording, number: usize, step: &'a Step) -> Line<'a>
     let message = step.message.map(|index| (index, &recording.messages[index]));
     let is_lost = |outcome| step.what == StepKind::Send && outcome == MessageOutcome::Lost;
     let mut keys: Vec<String> = step.keys.iter().map(ToString::to_string).collect();
-    let fields = step.fields.iter().chain(message.iter().flat_map(|(_, message)| &message.fields));
+    let mut fields = BTreeMap::new();
+    for field in step.fields.iter().chain(message.iter().flat_map(|(_, message)| &message.fields)) {
+        field.add_to_json(&mut fields);
+    }
     Line {
-        fields: fields.filter(|(_, value)| !value.is_null()).map(|(name, value)| (*name, value)).collect(),
+        fields,
         time_ns: step.at_ns,
         seq: number + 1,
         node: recording.lane_name(step.lane),
@@ -64,7 +67,7 @@ fn line<'a>(recording: &'a Recording, number: usize, step: &'a Step) -> Line<'a>
         message: step.message.map(|index| recording.message_number(index)),
         from: message.map(|(_, message_trace)| recording.lane_name(message_trace.from)),
         to: message.map(|(_, message_trace)| recording.lane_name(message_trace.to)),
-        says: message.map(|(_, message_trace)| message_trace.kind),
+        says: message.map(|(_, message_trace)| message_trace.kind.name()),
         lost: message.and_then(|(_, message_trace)| is_lost(message_trace.outcome).then_some(true)),
         request: step.request.map(request_name),
         key: if keys.len() == 1 { keys.pop() } else { None },

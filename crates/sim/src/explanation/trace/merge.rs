@@ -671,7 +671,7 @@ mod tests {
             merger.push_input(op * SECOND + 9, N1, &received_from(N2, &reply(op)));
         }
         let recording = merger.finish().recording;
-        let kinds: Vec<_> = recording.messages.iter().map(|message| message.kind).collect();
+        let kinds: Vec<_> = recording.messages.iter().map(|message| message.kind.name()).collect();
         assert_eq!(kinds, ["read", "read-reply"]);
         assert_eq!(recording.steps(), 4);
     }

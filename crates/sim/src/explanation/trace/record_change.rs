@@ -8,6 +8,7 @@ use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Dot, Policy, Siblings, Value, Version, VersionVector};
 
 use crate::explanation::words::join;
+use crate::simulator::ledger::entries::{self, Entries};
 use crate::simulator::workload::changes::has_seen;
 use crate::simulator::workload::{Truth, WriteSet};
 
@@ -129,8 +130,13 @@ impl State {
         self.siblings.is_same_set(&other.siblings)
     }
 
-    pub fn dots(&self) -> Vec<String> {
-        self.siblings.versions().iter().map(|version| version.dot.to_string()).collect()
+    pub fn dots(&self) -> Vec<Dot> {
+        self.siblings.versions().iter().map(|version| version.dot).collect()
+    }
+
+    /// Returns the entries that a key of the ledger has.
+    pub fn entries(&self) -> Entries {
+        entries::of(&self.siblings)
     }
 
     /// Returns a text such as `w3+w7`.

@@ -10,7 +10,6 @@ use strum::{IntoStaticStr, VariantArray};
 
 use super::fields::Fields;
 use super::record_change::{DiskChange, RecordChange};
-use crate::internal::Fault;
 use crate::node_index::NodeIndex;
 use crate::scenario::{ClusterSpec, SlowDisk};
 
@@ -128,10 +127,7 @@ pub(crate) struct Step {
 #[derive(Clone, Debug)]
 pub(crate) enum Detail {
     Record(Box<RecordChange>),
-    Fault(Fault),
     Arrival(Arrival),
-    /// A node has refused the request of an operator.
-    Refusal,
 }
 
 /// A node had this knowledge when the request of a client arrived.
@@ -210,7 +206,7 @@ impl StepKind {
 pub(crate) struct MessageTrace {
     pub from: Lane,
     pub to: Lane,
-    pub kind: &'static str,
+    pub kind: MessageKind,
     pub purpose: MessagePurpose,
     pub keys: Vec<Key>,
     pub request: Option<RequestId>,
@@ -227,6 +223,55 @@ impl MessageTrace {
     pub fn step(&self, index: usize, at_ns: u64, lane: Lane, what: StepKind) -> Step {
         let (message, keys, request) = (Some(index), self.keys.clone(), self.request);
         Step { message, keys, request, ..Step::new(at_ns, lane, what) }
+    }
+}
+
+/// The first six pass between a client and a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
+pub(crate) enum MessageKind {
+    Get,
+    Import,
+    Put,
+    Update,
+    Answer,
+    Refusal,
+    LinkReport,
+    LeaseAsk,
+    LeaseGrant,
+    Ping,
+    Pong,
+    GossipDigest,
+    Occupied,
+    GossipState,
+    Swim,
+    List,
+    Listed,
+    Read,
+    ReadReply,
+    Write,
+    Confirm,
+    WriteReply,
+    Forward,
+    ForwardReady,
+    ForwardDeclined,
+    ForwardProceed,
+    ForwardWithdraw,
+    ForwardEnded,
+    ForwardAccepted,
+    ForwardReply,
+    Compare,
+    Differ,
+    Keys,
+    KeysDiffer,
+    ReapAsk,
+    ReapAgree,
+    ReapDrop,
+}
+
+impl MessageKind {
+    pub fn name(self) -> &'static str {
+        self.into()
     }
 }
 
@@ -298,7 +343,7 @@ impl RequestTrace {
         &self,
         sent_ns: u64,
         (from, to): (Lane, Lane),
-        (kind, text, fields): (&'static str, String, Fields),
+        (kind, text, fields): (MessageKind, String, Fields),
         outcome: MessageOutcome,
     ) -> MessageTrace {
         let (purpose, keys, request) = (MessagePurpose::Client, vec![self.key.clone()], Some(self.request));

@@ -71,7 +71,7 @@ fn event(recording: &Recording, step: &Step) -> String {
         } else {
             format!("from {}", host(recording, message.from))
         };
-        words.extend([message.kind.to_owned(), peer]);
+        words.extend([message.kind.name().to_owned(), peer]);
     }
     words.extend(step.keys.iter().map(ToString::to_string));
     words.push(recording.text(step).replace(['\n', '\r'], " "));

@@ -260,8 +260,14 @@ impl LedgerOracle {
             ] {
                 findings.count(promise, cases.count_ones() as usize);
                 if wrong != 0 {
-                    findings.add(promise, Violation::of(ViolationKind::Other).key(key), || {
-                        format!("at the end, entry {} of {key} {what}", wrong.trailing_zeros() / 2)
+                    let entry = (wrong.trailing_zeros() / 2) as u8;
+                    let kind = match promise {
+                        Promise::DurableAck => ViolationKind::Lost,
+                        Promise::NoResurrect => ViolationKind::Returned,
+                        _ => ViolationKind::DoneTwice,
+                    };
+                    findings.add(promise, Violation::of(kind).key(key).entry(entry).detail(what), || {
+                        format!("at the end, entry {entry} of {key} {what}")
                     });
                 }
             }

@@ -173,15 +173,16 @@ impl ListingOracle {
             running.allow_for_expiry(expiry, findings);
             running.terms(self.indexer, expiry, findings)
         });
-        let mut broken = |what: &str| {
-            let facts = found(ViolationKind::Other, node, snapshot.at_ns);
+        let mut broken = |key: Option<&Key>, what: &str| {
+            let mut facts = found(ViolationKind::WrongListing, node, snapshot.at_ns).detail(what);
+            facts.key = key.map(Key::to_string);
             findings.add(Promise::ListingTruth, facts, || {
                 let (from, to) = (seconds(running.began_ns), seconds(snapshot.at_ns));
                 format!("{node} lists from {from} to {to} ({:?}), and what it gives {what}", running.query)
             });
         };
         if !is_in_order {
-            broken("is not in order");
+            broken(None, "is not in order");
         }
         if let Some(terms) = terms {
             let has_waited = snapshot.at_ns - running.began_ns >= self.patience_ns;
@@ -305,7 +306,12 @@ impl ActiveListing {
     }
 
     /// `asks_first_homes` is true if no first home can have timed out.
-    fn check(&self, terms: &BTreeMap<Key, Terms>, asks_first_homes: bool, mut broken: impl FnMut(&str)) {
+    fn check(
+        &self,
+        terms: &BTreeMap<Key, Terms>,
+        asks_first_homes: bool,
+        mut broken: impl FnMut(Option<&Key>, &str),
+    ) {
         let returned: BTreeSet<&Entry> = self.returned.iter().collect();
         let lacks = |key: &&Key| {
             self.entries(key, terms.get(*key).map(|it| &it.of_all_states))
@@ -313,21 +319,30 @@ impl ActiveListing {
                 .any(|entry| !returned.contains(entry))
         };
         if let Some(missing) = self.required.iter().find(lacks) {
-            broken(&format!("lacks {missing}, which all its homes held all the time"));
+            broken(Some(missing), &format!("lacks {missing}, which all its homes held all the time"));
         }
         if let Some(missing) = self.required_of_first_homes.iter().find(|key| asks_first_homes && lacks(key))
         {
             let what = "which its first home held all the time, and its bucket may have got more homes";
-            broken(&format!("lacks {missing}, {what}"));
+            broken(Some(missing), &format!("lacks {missing}, {what}"));
         }
         let entries = |key| self.entries(key, terms.get(key).map(|it| &it.of_any_state));
         let permitted: BTreeSet<Entry> = self.permitted.iter().flat_map(entries).collect();
         if let Some(unexpected) = returned.iter().find(|returned| !permitted.contains(**returned)) {
-            broken(&format!(
-                "has {}, which no disk held{}",
-                unexpected.key.escape_ascii(),
-                if self.states.is_some() { ", or which had expired" } else { "" }
-            ));
+            let key = match &self.query {
+                Query::Keys { bucket, .. } | Query::Index { bucket, .. } => {
+                    Some(Key::typed(&bucket.bucket_type, &bucket.name, &unexpected.key))
+                }
+                Query::Buckets { .. } => None,
+            };
+            broken(
+                key.as_ref(),
+                &format!(
+                    "has {}, which no disk held{}",
+                    unexpected.key.escape_ascii(),
+                    if self.states.is_some() { ", or which had expired" } else { "" }
+                ),
+            );
         }
     }
 }

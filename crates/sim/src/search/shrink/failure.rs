@@ -14,12 +14,18 @@ pub enum Failure {
     StaleReads,
     /// Fewer requests succeeded than `availability_min` demands.
     LowAvailability,
+    /// The history of a key is not linearizable, although the scenario expects that.
+    NotLinearizable,
 }
 
 impl Failure {
     /// Returns the most serious failure of `report`. An event that did not happen as expected is none.
     pub fn of(report: &Report) -> Option<Self> {
-        let of_limit = || [Self::StaleReads, Self::LowAvailability].into_iter().find(|it| it.is_in(report));
+        let of_limit = || {
+            [Self::NotLinearizable, Self::StaleReads, Self::LowAvailability]
+                .into_iter()
+                .find(|it| it.is_in(report))
+        };
         Symptom::of(report).map(Self::Symptom).or_else(of_limit)
     }
 
@@ -28,6 +34,7 @@ impl Failure {
             Self::Symptom(symptom) => symptom.is_in(report),
             Self::StaleReads => report.misses(STALE_READS),
             Self::LowAvailability => report.misses(AVAILABILITY) && !report.availability.is_nan(),
+            Self::NotLinearizable => report.misses(Report::LINEARIZABLE),
         }
     }
 
@@ -39,6 +46,7 @@ impl Failure {
             }
             Self::StaleReads => STALE_READS.into(),
             Self::LowAvailability => AVAILABILITY.into(),
+            Self::NotLinearizable => Report::LINEARIZABLE.into(),
         }
     }
 
@@ -48,6 +56,12 @@ impl Failure {
             Self::Symptom(symptom) => return symptom.cause(report),
             Self::StaleReads => "More gets were stale than the scenario allows",
             Self::LowAvailability => "Fewer requests succeeded than the scenario demands",
+            Self::NotLinearizable => {
+                return self
+                    .violations(report)
+                    .next()
+                    .map_or("A history is not linearizable".into(), |it| it.sentence.clone());
+            }
         };
         self.violations(report).next().map_or(problem.into(), |it| format!("{problem}: {}", it.sentence))
     }

@@ -188,9 +188,9 @@ impl Cluster<'_, '_> {
         let round_trip_ns = distances.map(|distance| latency.sample_with(distance, &mut draws)).iter().sum();
         let process = &simulator.nodes[node];
         match process.node {
-            Some(_) => {
-                Link::Open(round_trip_ns + process.paused_until_ns.saturating_sub(simulator.agenda.now()))
-            }
+            Some(_) => Link::Open(
+                round_trip_ns + process.downtime.paused_until_ns.saturating_sub(simulator.agenda.now()),
+            ),
             None => Link::Refused(round_trip_ns),
         }
     }

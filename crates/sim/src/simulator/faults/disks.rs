@@ -4,6 +4,7 @@ use cartwheel_core::Key;
 
 use super::FaultEnd;
 use super::fault_log::{Origin, Strike};
+use super::target::FaultTarget;
 use crate::explanation::report::Feature;
 use crate::internal::{Counter, DiskDamage, Fault};
 use crate::node_index::NodeIndex;
@@ -31,10 +32,6 @@ impl Simulator<'_> {
                 self.nodes[node].disk.log.set_full(true);
                 self.meter.count(Counter::FullDisks);
                 self.agenda.schedule(lasts.ns(), Event::FaultEnd(FaultEnd::DiskFull { node }));
-            }
-            Fault::DiskStall { lasts, what, .. } => {
-                errors.stall(what, now.saturating_add(lasts.ns()).min(self.scenario.duration.ns()));
-                self.meter.count(Counter::DiskStalls);
             }
             Fault::LyingSync { lasts, .. } => {
                 self.meter.count(Counter::LyingSyncs);

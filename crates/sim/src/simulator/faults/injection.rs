@@ -5,27 +5,44 @@ use cartwheel_core::message::LivenessMessage;
 
 use super::copy_processes::{Admission, CopyEvent};
 use super::fault_log::{Origin, Strike};
-use super::{FaultEnd, NO_SUCH_NODE, NODE_IS_DOWN};
+use super::target::{Downtime, FaultTarget, Stop};
+use super::{Census, FaultEnd, Faults, NO_SUCH_NODE};
 use crate::internal::{Counter, Fault};
 use crate::node_index::NodeIndex;
-use crate::scenario::Span;
 use crate::simulator::Simulator;
 use crate::simulator::agenda::Event;
-use crate::simulator::network::LinkFault;
+use crate::simulator::network::{LinkFailure, Network};
 use crate::simulator::nodes::disk::Disk;
+use crate::simulator::nodes::disk_errors::DiskErrors;
+use crate::simulator::nodes::process::Process;
 
 impl Simulator<'_> {
     pub fn inject_random_fault(&mut self) {
-        if let Some((origin, fault)) = self.faults.draw(&mut self.agenda, &self.nodes) {
+        if !self.agenda.is_fault_phase() {
+            return;
+        }
+        let census = self.census();
+        let (pause_ns, drawn) = self.faults.draw(self.agenda.now(), &census);
+        self.agenda.schedule(pause_ns, Event::NemesisFault);
+        if let Some((origin, fault)) = drawn {
             self.inject(origin, &fault);
         }
     }
 
     pub fn inject_coinciding_fault(&mut self, node: NodeIndex, peer: Option<NodeIndex>) {
-        if let Some((origin, fault)) = self.faults.draw_coinciding(&self.agenda, &self.nodes, node, peer) {
+        let census = self.census();
+        if let Some((origin, fault)) = self.faults.draw_coinciding(&self.agenda, &census, node, peer) {
             self.meter.count(Counter::CoincidingFaults);
             self.inject(origin, &fault);
         }
+    }
+
+    /// Nodes that have left the cluster can still run. The nemesis ignores them.
+    fn census(&self) -> Census {
+        let now_ns = self.agenda.now();
+        let existing = self.nodes.indexed().filter(|(process, _)| process.exists);
+        let is_steady = |it: &Process| it.node.is_some() && it.downtime.is_steady(now_ns) && !it.is_gone();
+        self.faults.census(now_ns, existing.map(|(process, node)| (node, is_steady(process))))
     }
 
     pub fn inject(&mut self, origin: Origin, fault: &Fault) {
@@ -61,11 +78,11 @@ impl Simulator<'_> {
             | Fault::DropAcks { .. }
             | Fault::LateLink { .. }
             | Fault::SlowNode { .. }
-            | Fault::OneWay { .. } => self.inject_link_fault(fault),
+            | Fault::OneWay { .. }
+            | Fault::PowerCut { .. } => self.inject_common_fault(fault),
             Fault::CrashLoop { .. } | Fault::Flapping { .. } | Fault::RollingRestart { .. } => {
                 return self.inject_repeatedly(origin, fault);
             }
-            Fault::PowerCut { lasts, .. } => self.cut_power(*lasts),
             Fault::RestoreCluster { lasts, back, empty, .. } => self.restore_cluster(*lasts, *back, empty),
             Fault::CopyStopped { lasts, nodes, .. } => self.copy_stopped(*lasts, nodes),
             Fault::RollBack { lasts, nodes, .. } => self.roll_back(*lasts, nodes),
@@ -84,10 +101,10 @@ impl Simulator<'_> {
             return NO_SUCH_NODE;
         }
         match *fault {
-            Fault::Crash { lasts, .. } => self.crash(node, lasts),
-            Fault::Kill { lasts, .. } => self.kill(node, lasts),
-            Fault::Restart { lasts, .. } => self.check_stop(node).and_then(|()| self.restart(node, lasts)),
-            Fault::Pause { lasts, .. } => self.pause(node, lasts).map(|_| self.meter.count(Counter::Pauses)),
+            Fault::Crash { .. } | Fault::Kill { .. } | Fault::Pause { .. } | Fault::DiskStall { .. } => {
+                self.inject_common_fault(fault)
+            }
+            Fault::Restart { .. } => self.check_stop(node).and_then(|()| self.inject_common_fault(fault)),
             Fault::Suspend { lasts, .. } => self.pause(node, lasts).map(|paused_ns| {
                 self.nodes[node].clock.suspended_ns += paused_ns;
                 self.meter.count(Counter::Suspends);
@@ -111,104 +128,6 @@ impl Simulator<'_> {
             }
             _ => self.inject_disk_fault(origin, node, fault),
         }
-    }
-
-    /// Injects a fault that consists of several shorter faults. It strikes if one of them does.
-    fn inject_repeatedly(&mut self, origin: Origin, fault: &Fault) {
-        let members = self.nodes.existing();
-        match fault {
-            Fault::CrashLoop { node, .. } if !self.nodes[NodeIndex::from_number(*node)].exists => {
-                return self.faults.log.note(origin, NO_SUCH_NODE);
-            }
-            Fault::CrashLoop { lasts, node, .. } => {
-                self.meter.count(Counter::CrashLoops);
-                self.nodes[NodeIndex::from_number(*node)].crash_loop_until_ns =
-                    self.agenda.now() + lasts.ns();
-            }
-            Fault::Flapping { .. } => self.meter.count(Counter::Flappings),
-            Fault::RollingRestart { lasts, every, .. } => {
-                self.meter.count(Counter::RollingRestarts);
-                self.faults.rolling_restart_until_ns =
-                    self.agenda.now() + members.len() as u64 * every.ns() + lasts.ns();
-            }
-            _ => {}
-        }
-        for part in fault.repetitions(members.into_iter().map(NodeIndex::number)) {
-            let (after, part) = (part.at(), Box::new(part.struck_at(Span::default())));
-            self.agenda.schedule(after.ns(), Event::PartOfFault(origin, part));
-        }
-    }
-
-    fn inject_link_fault(&mut self, fault: &Fault) -> Strike {
-        match fault {
-            Fault::Partition { lasts, side, .. } => {
-                let is_cut = |from, to| side.contains(&from) != side.contains(&to);
-                self.fail_links(Counter::Partitions, LinkFault::Cut, *lasts, is_cut)
-            }
-            Fault::PartialPartition { lasts, pairs, .. } => {
-                let is_cut = |a, b| pairs.contains(&[a, b]) || pairs.contains(&[b, a]);
-                self.fail_links(Counter::PartialPartitions, LinkFault::Cut, *lasts, is_cut)
-            }
-            Fault::SlowNode { lasts, node, factor, .. } => {
-                let is_slow = |from, to| from == *node || to == *node;
-                self.fail_links(Counter::SlowNodes, LinkFault::Slow(*factor), *lasts, is_slow)
-            }
-            Fault::OneWay { lasts, from, to, .. }
-            | Fault::DropAcks { lasts, from, to, .. }
-            | Fault::LateLink { lasts, from, to, .. } => {
-                let (counter, effect) = match fault {
-                    Fault::DropAcks { .. } => (Counter::AckDrops, LinkFault::AcksDropped),
-                    Fault::LateLink { percent, by, .. } => {
-                        (Counter::LateLinks, LinkFault::Late { percent: *percent, by_ns: by.ns() })
-                    }
-                    _ => (Counter::OneWayCuts, LinkFault::Cut),
-                };
-                self.fail_links(counter, effect, *lasts, |a, b| from.contains(&a) && to.contains(&b))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// Adds `fault` to each link between different nodes for which `is_selected` returns true. `is_selected` gets node
-    /// numbers that start at 1.
-    fn fail_links(
-        &mut self,
-        counter: Counter,
-        fault: LinkFault,
-        lasts: Span,
-        is_selected: impl Fn(u32, u32) -> bool,
-    ) -> Strike {
-        let links: Vec<(NodeIndex, NodeIndex)> = self
-            .nodes
-            .indexes()
-            .flat_map(|from| self.nodes.indexes().map(move |to| (from, to)))
-            .filter(|(from, to)| from != to && is_selected(from.number(), to.number()))
-            .collect();
-        for (from, to) in &links {
-            self.network.add_fault(self.agenda.now(), *from, *to, fault);
-        }
-        let exists = |node: &NodeIndex| self.nodes[*node].exists;
-        let has_effect = links.iter().any(|(from, to)| exists(from) && exists(to));
-        self.agenda.schedule(lasts.ns(), Event::FaultEnd(FaultEnd::Links { links, fault }));
-        has_effect
-            .then(|| self.meter.count(counter))
-            .ok_or("it names no link between two nodes of the cluster")
-    }
-
-    /// Pauses a node, but not longer than until all faults end. All events for the node wait until the end of the pause.
-    /// The function returns the added time.
-    fn pause(&mut self, node: NodeIndex, lasts: Span) -> Result<u64, &'static str> {
-        let process = &mut self.nodes[node];
-        if process.node.is_none() {
-            NODE_IS_DOWN?;
-        }
-        let begin = process.paused_until_ns.max(self.agenda.now());
-        process.paused_until_ns =
-            begin.saturating_add(lasts.ns()).min(self.scenario.duration.ns()).max(begin);
-        let added_ns = process.paused_until_ns - begin;
-        self.oracle.node_outages.on_pause(self.agenda.now(), node, process.paused_until_ns);
-        self.calls.schedule_timeouts(&mut self.agenda, node);
-        Ok(added_ns)
     }
 
     pub fn on_copy(&mut self, of: NodeIndex, start: u32, event: &CopyEvent) {
@@ -253,7 +172,7 @@ impl Simulator<'_> {
         match end {
             FaultEnd::Restart { node, start } => {
                 let process = &self.nodes[node];
-                let is_due = process.starts == start && process.down_until_ns <= self.agenda.now();
+                let is_due = process.starts == start && process.downtime.down_until_ns <= self.agenda.now();
                 if process.exists && process.node.is_none() && is_due {
                     self.start(node);
                 }
@@ -294,5 +213,74 @@ impl Simulator<'_> {
             }
         }
         self.agenda.schedule_at(self.agenda.now(), Event::CheckConvergence);
+    }
+}
+
+impl FaultTarget for Simulator<'_> {
+    fn now_ns(&self) -> u64 {
+        self.agenda.now()
+    }
+
+    fn faults_end_ns(&self) -> u64 {
+        self.scenario.duration.ns()
+    }
+
+    fn node_count(&self) -> usize {
+        self.nodes.count()
+    }
+
+    fn exists(&self, node: NodeIndex) -> bool {
+        self.nodes[node].exists
+    }
+
+    fn is_running(&self, node: NodeIndex) -> bool {
+        self.nodes[node].node.is_some()
+    }
+
+    fn downtime(&mut self, node: NodeIndex) -> &mut Downtime {
+        &mut self.nodes[node].downtime
+    }
+
+    fn disk_errors(&mut self, node: NodeIndex) -> &mut DiskErrors {
+        &mut self.nodes[node].disk_errors
+    }
+
+    fn faults(&mut self) -> &mut Faults {
+        &mut self.faults
+    }
+
+    fn network(&mut self) -> &mut Network {
+        &mut self.network
+    }
+
+    fn count(&mut self, counter: Counter) {
+        self.meter.count(counter);
+    }
+
+    fn stop(&mut self, node: NodeIndex, stop: Stop) -> bool {
+        match stop {
+            Stop::PowerLoss => self.lose_power(node),
+            Stop::Kill => self.kill(node),
+            Stop::Clean => self.shut_down(node),
+        }
+    }
+
+    fn on_pause(&mut self, node: NodeIndex) {
+        self.oracle.node_outages.on_pause(self.agenda.now(), node, self.nodes[node].downtime.paused_until_ns);
+        self.calls.schedule_timeouts(&mut self.agenda, node);
+    }
+
+    fn schedule_start(&mut self, after_ns: u64, node: NodeIndex) {
+        let end = FaultEnd::Restart { node, start: self.nodes[node].starts };
+        self.agenda.schedule(after_ns, Event::FaultEnd(end));
+    }
+
+    fn schedule_reconnect(&mut self, failure: LinkFailure) {
+        let end = FaultEnd::Links { links: failure.links, fault: failure.effect };
+        self.agenda.schedule(failure.lasts_ns, Event::FaultEnd(end));
+    }
+
+    fn schedule_part(&mut self, after_ns: u64, origin: Origin, part: Fault) {
+        self.agenda.schedule(after_ns, Event::PartOfFault(origin, Box::new(part)));
     }
 }

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use super::fault_log::Strike;
-use super::{FaultEnd, NO_SUCH_NODE, NODE_IS_DOWN, Rollback};
+use super::target::{FaultTarget, Stop};
+use super::{NO_SUCH_NODE, Rollback};
 use crate::explanation::trace::record_change::Occasion;
 use crate::internal::{Counter, State};
 use crate::node_index::NodeIndex;
@@ -14,17 +15,6 @@ use crate::simulator::agenda::event_seeds::{DiskWork, Subject};
 use crate::simulator::nodes::disk::{Disk, Loss};
 
 impl Simulator<'_> {
-    pub fn cut_power(&mut self, lasts: Span) -> Strike {
-        self.crash_all(lasts)?;
-        self.meter.count(Counter::PowerCuts);
-        Ok(())
-    }
-
-    fn crash_all(&mut self, lasts: Span) -> Strike {
-        let strikes = self.nodes.existing().into_iter().map(|node| self.crash(node, lasts));
-        strikes.fold(Err("all nodes were down"), Result::or)
-    }
-
     /// Does what `cartwheel restore` does on each node. `empty` is counted from 1.
     pub fn restore_cluster(&mut self, lasts: Span, back: Span, empty: &[u32]) -> Strike {
         let (nodes, backup_ns) = (self.nodes.existing(), self.agenda.now().saturating_sub(back.ns()));
@@ -62,7 +52,7 @@ impl Simulator<'_> {
             return NO_SUCH_NODE;
         }
         for node in nodes {
-            _ = self.restart(node, lasts);
+            _ = self.take_down(node, Stop::Clean, lasts);
             let process = &mut self.nodes[node];
             process.stopped_copy = Some((self.agenda.now(), process.disk.snapshot()));
         }
@@ -78,7 +68,7 @@ impl Simulator<'_> {
         if copies.is_empty() || nodes.iter().filter(is_founder).any(|node| copy(node).is_none()) {
             return Err("no copy_stopped had copied the disk");
         }
-        nodes.iter().for_each(|node| _ = self.restart(*node, lasts));
+        nodes.iter().for_each(|node| _ = self.take_down(*node, Stop::Clean, lasts));
         if nodes == self.nodes.existing() {
             self.undo_since_copies(copies, &[]);
         } else {
@@ -112,24 +102,19 @@ impl Simulator<'_> {
         self.record(|recorder, snapshot| recorder.record_disk(snapshot, node, |_| Occasion::Destruction));
     }
 
-    pub fn crash(&mut self, node: NodeIndex, lasts: Span) -> Strike {
-        let has_stopped = self.lose_power(node);
-        self.keep_down(node, has_stopped, lasts)
-    }
-
-    /// The process has no time to sync its updates.
-    pub fn kill(&mut self, node: NodeIndex, lasts: Span) -> Strike {
+    /// Returns whether the node was running.
+    pub fn kill(&mut self, node: NodeIndex) -> bool {
         let was_running = self.nodes[node].node.take().is_some();
         if was_running {
             let loss = self.nodes[node].disk.kill();
             self.count_loss(node, &loss, Counter::Kills);
             self.finish_stop(node);
         }
-        self.keep_down(node, was_running, lasts)
+        was_running
     }
 
-    /// The stop is clean, unlike a kill or a power cut.
-    pub fn restart(&mut self, node: NodeIndex, lasts: Span) -> Strike {
+    /// Returns whether the node was running.
+    pub fn shut_down(&mut self, node: NodeIndex) -> bool {
         let was_running = self.nodes[node].node.take().is_some();
         if was_running {
             let loss = self.nodes[node].disk.stop();
@@ -137,20 +122,7 @@ impl Simulator<'_> {
             self.meter.count(Counter::Restarts);
             self.finish_stop(node);
         }
-        self.keep_down(node, was_running, lasts)
-    }
-
-    /// Schedules the start of a node that a fault has just stopped, or had stopped before. In the second case, the node
-    /// starts at the later of the two ends.
-    pub fn keep_down(&mut self, node: NodeIndex, has_stopped: bool, lasts: Span) -> Strike {
-        let process = &mut self.nodes[node];
-        let is_longer = process.down_until_ns < self.agenda.now().saturating_add(lasts.ns());
-        if has_stopped || process.down_until_ns >= self.agenda.now() {
-            process.down_until_ns = process.down_until_ns.max(self.agenda.now().saturating_add(lasts.ns()));
-            let end = FaultEnd::Restart { node, start: process.starts };
-            self.agenda.schedule(lasts.ns(), Event::FaultEnd(end));
-        }
-        if has_stopped || is_longer { Ok(()) } else { NODE_IS_DOWN }
+        was_running
     }
 
     pub fn report_loss(&mut self, node: NodeIndex, loss: &Loss) {

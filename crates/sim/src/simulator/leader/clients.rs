@@ -63,7 +63,6 @@ impl Run<'_> {
         let (ask, (key, put)) = (self.clients.ask(client), self.clients.key_and_put(client));
         let (node, group) = (NodeIndex::from_position(ask.node), self.groups.of_key(&ask.key));
         let request = Rc::new(Request { client, id: ask.request, key, group, put });
-        self.history.begin(self.now_ns, &request);
         self.calls_begun += 1;
         let call = CallId(self.calls_begun);
         let seed = self.seeds.seed(self.now_ns, EventPlace::Request { node }, Subject::key(&ask.key));
@@ -122,7 +121,6 @@ impl Run<'_> {
         let (client, now_ns) = (request.client, self.now_ns);
         let result = match response {
             Response::Done(outcome) => {
-                self.history.end(now_ns, client, &outcome);
                 self.meter.add_to_digest(&[now_ns, call.0, outcome.write().map_or(0, |write| write.0)]);
                 let answer = answer(&outcome);
                 if request.put.is_some() && !outcome.has_written {
@@ -157,7 +155,7 @@ impl Run<'_> {
 }
 
 /// Clients know only the responses of Cartwheel's core. So a record becomes a single sibling, whose dot has its version.
-fn answer(outcome: &Outcome) -> Answer {
+pub(super) fn answer(outcome: &Outcome) -> Answer {
     let actor = Actor { node: NodeIndex::FIRST.id(), store: StoreId(0), boot: 0, sequence: 0 };
     let version = |record: &Rc<Record>| Version {
         dot: Dot { actor, counter: record.version },

@@ -8,6 +8,7 @@ use cartwheel_core::ring::{Partition, Ring};
 
 use crate::internal::Scenario;
 use crate::node_index::NodeIndex;
+use crate::simulator::streams::Streams;
 
 #[derive(Debug)]
 pub struct Groups {
@@ -25,8 +26,8 @@ pub struct Group {
 
 impl Groups {
     /// The first leader of a group is the home that leads the fewest groups so far, and of those the one with the lowest number.
-    pub fn of(scenario: &Scenario) -> Self {
-        let ring = scenario.first_ring().expect("the scenario has a valid ring");
+    pub fn of(scenario: &Scenario, streams: Streams) -> Self {
+        let ring = scenario.first_ring_of_run(streams);
         let (mut groups, mut by_homes) = (Vec::new(), BTreeMap::new());
         let mut leaderships = vec![0_u32; scenario.cluster.nodes as usize];
         let group_of = |partition| {

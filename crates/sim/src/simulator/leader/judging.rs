@@ -2,37 +2,28 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_check::{Copy, DivergedKey, Verdict, WriteId};
+use cartwheel_check::{Copy, DivergedKey, Outcome, Verdict, WriteId};
 
 use super::Run;
+use super::clients::answer;
 use super::store::Store;
 use crate::explanation::report::{
-    Expectation, Guarantee, Judgement, Measurements, NO_LOST_ACK, NodeLoad, Report, Ruling, Service, Traffic,
-    Violations,
+    Guarantee, Judgement, Measurements, NO_LOST_ACK, NodeLoad, Report, Ruling, Service, Traffic, Violations,
 };
 use crate::explanation::words::and;
-use crate::internal::{Counter, Fault, Promise, Scenario};
+use crate::internal::{Counter, Promise, Transcript};
 use crate::node_index::NodeIndex;
 
 const OTHER_DESIGN: &str = "only the leaderless design has this check";
 const NO_END: &str = "some group did not converge";
 
-impl Violations {
-    pub(super) fn add(&mut self, sentence: String) {
-        self.count += 1;
-        self.examples.extend((self.examples.len() < Self::EXAMPLES_MAX).then_some(sentence));
-    }
-}
-
 impl Run<'_> {
     pub(super) fn finish(mut self, seed: u64) -> Report {
-        self.pass_scenario_on(seed);
         self.has_converged = self.open_groups().count() == 0;
         let diverged = self.read_replicas();
+        self.observers.pass_results_on(self.scenario, seed, &self.clients, &self.faults);
         let (lost, judgement) = self.judge_writes();
-        let acked_writes =
-            self.history.writes().filter(|(.., has_written)| *has_written == Some(true)).count() as u64;
-        let (stale, keys) = self.history.check(|key| self.clients.key_name(key));
+        let acked_writes = self.writes().filter(|(.., outcome)| *outcome == Outcome::Acked).count() as u64;
         let (gets, puts) = self.clients.requests();
         let counts = self.counters();
         let mut report = Report {
@@ -58,24 +49,18 @@ impl Run<'_> {
             ..Report::default()
         };
         report.set_counts(&counts);
+        report.add_linearizability(self.scenario, &self.clients);
         let verdict = Verdict { diverged, ..Verdict::default() };
         let mut report =
             Report { acked_writes, ..report.judge(verdict, self.scenario, self.clients.keys().len() as u64) };
         if !self.has_converged {
             report.oracles.insert(NO_LOST_ACK.into(), not_checked(NO_END));
         }
-        with_linearizability(report, stale.ruling(keys, "no request succeeded"))
+        report
     }
 
-    fn pass_scenario_on(&mut self, seed: u64) {
-        let Some(on_scenario) = &mut self.observers.on_explicit_scenario else { return };
-        let (visit, mut fault) =
-            (self.clients.visits(), [&self.scenario.fault[..], &self.faults.drawn].concat());
-        fault.sort_by_key(Fault::at);
-        let mut explicit =
-            Scenario { seed: Some(seed), visit, fault, nemesis: None, ..self.scenario.clone() };
-        explicit.workload.requests.listed = self.clients.unusual_visits();
-        on_scenario(explicit);
+    fn writes(&self) -> impl Iterator<Item = (usize, WriteId, Outcome)> {
+        self.clients.transcript().into_iter().flat_map(Transcript::writes)
     }
 
     fn unfinished(&self) -> Vec<String> {
@@ -98,7 +83,7 @@ impl Run<'_> {
     /// Adds the final value of each written key to its history, and returns the keys whose replicas differ.
     fn read_replicas(&mut self) -> Vec<DivergedKey> {
         let mut diverged = Vec::new();
-        for key in self.history.writes().map(|(key, ..)| key).collect::<BTreeSet<_>>() {
+        for key in self.writes().map(|(key, ..)| key).collect::<BTreeSet<_>>() {
             let group = self.groups.of_key(&self.clients.keys()[key]);
             let mut reads: Vec<_> = self.stores(group).map(|(home, store)| (home, store.read(key))).collect();
             if reads.iter().any(|(_, read)| read.write() != reads[0].1.write()) {
@@ -110,7 +95,7 @@ impl Run<'_> {
                     .push(DivergedKey { key: self.clients.key_name(key).into(), copies: copies.collect() });
             }
             if let Some((_, read)) = reads.pop().filter(|_| self.has_converged) {
-                self.history.add_final_read(self.now_ns, key, read);
+                self.clients.transcribe_final_read(key, self.now_ns, &answer(&read).siblings);
             }
         }
         diverged
@@ -133,16 +118,16 @@ impl Run<'_> {
             store.effects.iter().for_each(|write| *effects.entry(*write).or_default() += 1);
         }
         let (mut writes, mut acked) = (0, 0);
-        for (key, write, has_written) in self.history.writes() {
+        for (key, write, outcome) in self.writes() {
             let key = self.clients.key_name(key);
             writes += 1;
-            acked += u64::from(has_written == Some(true));
-            match (effects.get(&write), has_written) {
-                (None, Some(true)) => {
+            acked += u64::from(outcome == Outcome::Acked);
+            match (effects.get(&write), outcome) {
+                (None, Outcome::Acked) => {
                     lost.add(format!("{write} to {key} was acknowledged, but is not in the final log"));
                 }
-                (Some(_), Some(false)) => {
-                    surplus.add(format!("{write} to {key} met a conflict, but took effect"));
+                (Some(_), Outcome::Refused) => {
+                    surplus.add(format!("{write} to {key} was refused, but took effect"));
                 }
                 (Some(times @ 2..), _) => surplus.add(format!("{write} to {key} took effect {times} times")),
                 _ => {}
@@ -181,6 +166,9 @@ impl Run<'_> {
                 .map(|it| (*it, self.meter.bytes.get(it).copied().unwrap_or(0)))
                 .collect(),
             elections: Some(self.meter.elections),
+            converge_us: self
+                .has_converged
+                .then(|| self.now_ns.saturating_sub(self.scenario.duration.ns()) / 1_000),
             ..self.clients.measurements().with_nodes(NodeIndex::all(self.nodes.len()).map(load).collect())
         }
     }
@@ -188,17 +176,4 @@ impl Run<'_> {
 
 fn not_checked(why: &str) -> Ruling {
     Ruling::NotChecked { why: why.into() }
-}
-
-fn with_linearizability(mut report: Report, ruling: Ruling) -> Report {
-    let broken = ruling.violations();
-    if ruling.cases() > 0 {
-        let what = format!("{} broken: {broken}, at most 0", Report::LINEARIZABLE);
-        report.expectations.push(Expectation { what, holds: broken == 0 });
-    }
-    if broken > 0 {
-        (report.verdict, report.expectations_hold) = ("red".into(), false);
-    }
-    report.oracles.insert(Report::LINEARIZABLE.into(), ruling);
-    report
 }

@@ -10,6 +10,7 @@ use omnipaxos::messages::sequence_paxos::PaxosMsg;
 
 use super::Run;
 use super::nodes::NodeInput;
+use super::reads::Question;
 use super::store::{Command, Outcome, Request};
 use crate::explanation::report::Traffic;
 use crate::node_index::NodeIndex;
@@ -36,6 +37,9 @@ pub enum Message {
     },
     /// A new leader tells the routers that are no homes of its group.
     Elected(Ballot),
+    AskIfLeader(Question),
+    /// The follower has promised no higher ballot.
+    StillLeader(Question),
 }
 
 /// The network and the digest see only this part of a message.
@@ -66,6 +70,10 @@ impl Message {
                 label(2, *traffic, bytes, [call.0, outcome.version()])
             }
             Self::Elected(ballot) => label(3, Traffic::Gossip, 0, [ballot.n.into(), 0]),
+            Self::AskIfLeader(it) => Label { leg: Leg::Read, ..label(6, Traffic::Gets, 0, [it.call.0, 0]) },
+            Self::StillLeader(it) => {
+                Label { leg: Leg::Response, ..label(7, Traffic::Gets, 0, [it.call.0, 0]) }
+            }
             Self::Paxos(Paxos::BLE(heartbeat)) => match &heartbeat.msg {
                 HeartbeatMsg::Request(it) => label(4, Traffic::FailureDetection, 0, [it.round.into(), 0]),
                 HeartbeatMsg::Reply(it) => {
@@ -117,8 +125,7 @@ fn value_bytes(value: &Value) -> u64 {
 }
 
 impl Run<'_> {
-    /// `omnipaxos` bears lost messages, but neither duplicates nor another order. So a message about a log waits for the earlier ones of
-    /// its group and link, as on a TCP connection. A node's messages to itself take no time.
+    /// A node's messages to itself take no time, and the second copy of a message has no effect.
     pub(super) fn send(&mut self, (from, to): (NodeIndex, NodeIndex), group: usize, message: Message) {
         let (Label { kind, leg, traffic, bytes, .. }, now_ns) = (message.label(), self.now_ns);
         let mut delay_ns = 0;
@@ -130,11 +137,26 @@ impl Run<'_> {
             };
             delay_ns = first_ns;
         }
-        if traffic == Traffic::Log {
-            let arrival_ns = self.node(from).last_arrivals_ns.entry((group, to)).or_default();
-            *arrival_ns = now_ns.saturating_add(delay_ns).max(*arrival_ns);
-            delay_ns = *arrival_ns - now_ns;
+        if traffic != Traffic::Log {
+            self.schedule_input(delay_ns, to, NodeInput::Peer { from, group, message });
+        } else if self.node(to).is_running {
+            self.log_messages_sent += 1;
+            let number = self.log_messages_sent;
+            self.node(to).log_messages.entry((group, from)).or_default().push_back((number, message));
+            self.schedule_input(delay_ns, to, NodeInput::LogMessage { from, group, number });
         }
-        self.schedule_input(delay_ns, to, NodeInput::Peer { from, group, message });
+    }
+
+    /// `omnipaxos` needs the messages about a log in order, but the network lets them overtake each other. So each one repeats those that
+    /// are still on their way, as a Raft leader repeats the entries that a follower has not acknowledged. No message waits for another.
+    pub(super) fn on_log_message(&mut self, (from, to): (NodeIndex, NodeIndex), group: usize, number: u64) {
+        while let Some(waiting) = self.node(to).log_messages.get_mut(&(group, from))
+            && let Some((earlier, message)) = waiting.pop_front_if(|(earlier, _)| *earlier <= number)
+        {
+            if earlier < number {
+                *self.meter.bytes.entry(Traffic::Log).or_default() += message.label().bytes;
+            }
+            self.on_message((from, to), group, message);
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! Runs the nodes: their replicas, their timers and their disks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
 use cartwheel_core::id::CallId;
@@ -13,6 +13,8 @@ use super::router::Router;
 use super::store::{Outcome, Request};
 use crate::node_index::NodeIndex;
 use crate::simulator::agenda::event_seeds::{DiskWork, EventPlace, Subject};
+use crate::simulator::faults::target::Downtime;
+use crate::simulator::nodes::disk_errors::DiskErrors;
 use crate::simulator::streams::Component;
 
 /// The maps have an entry for each group of which the node is a home.
@@ -28,13 +30,12 @@ pub struct Node {
     is_syncing: bool,
     /// The disk has applied all writes at this time.
     written_ns: u64,
-    /// The arrival of the latest message about each group's log at each peer.
-    pub last_arrivals_ns: BTreeMap<(usize, NodeIndex), u64>,
+    /// The numbered messages about each group's log that are on their way from each peer, in order.
+    pub log_messages: BTreeMap<(usize, NodeIndex), VecDeque<(u64, Message)>>,
     /// A paused node collects its inputs here.
     pub deferred: Option<Vec<NodeInput>>,
-    pub paused_until_ns: u64,
-    pub down_until_ns: u64,
-    pub crash_loop_until_ns: u64,
+    pub downtime: Downtime,
+    pub disk_errors: DiskErrors,
     pub client_requests: u64,
     pub disk_requests: u64,
 }
@@ -50,6 +51,12 @@ pub enum NodeInput {
         from: NodeIndex,
         group: usize,
         message: Message,
+    },
+    /// The message with this number in [`Node::log_messages`] has arrived.
+    LogMessage {
+        from: NodeIndex,
+        group: usize,
+        number: u64,
     },
     /// The answer to a get has waited for a read of the disk.
     Answer(Waiter, Outcome),
@@ -100,7 +107,8 @@ impl Run<'_> {
         process.replicas = process.logs.iter().map(start).collect();
         process.starts += 1;
         (process.is_running, process.is_syncing) = (true, false);
-        (process.written_ns, process.down_until_ns) = (0, 0);
+        process.written_ns = 0;
+        process.downtime.on_start();
         self.step_all(node, |_| {});
         self.schedule_input(self.round_ns(), node, NodeInput::Tick);
     }
@@ -113,10 +121,21 @@ impl Run<'_> {
         if let Some(deferred) = &mut process.deferred {
             return deferred.push(input);
         }
+        let stalled_until_ns = match &input {
+            NodeInput::Synced => process.disk_errors.stalled_until(None),
+            NodeInput::Answer(waiter, _) if waiter.request.put.is_none() => {
+                process.disk_errors.reads_stalled_until()
+            }
+            _ => 0,
+        };
+        if stalled_until_ns > self.now_ns {
+            return self.schedule_input(stalled_until_ns - self.now_ns, node, input);
+        }
         self.meter.add_to_digest(&[self.now_ns, node.index().into()]);
         match input {
             NodeInput::Client { call, request, timeout_ns } => self.route(node, call, request, timeout_ns),
             NodeInput::Peer { from, group, message } => self.on_message((from, node), group, message),
+            NodeInput::LogMessage { from, group, number } => self.on_log_message((from, node), group, number),
             NodeInput::Answer(Waiter { router, call, request }, outcome) => {
                 let (ballot, traffic) =
                     (self.node(node).replicas[&request.group].ballot(), request.traffic());
@@ -135,7 +154,12 @@ impl Run<'_> {
         }
     }
 
-    fn on_message(&mut self, (from, node): (NodeIndex, NodeIndex), group: usize, message: Message) {
+    pub(super) fn on_message(
+        &mut self,
+        (from, node): (NodeIndex, NodeIndex),
+        group: usize,
+        message: Message,
+    ) {
         let label = message.label();
         self.meter.add_to_digest(&[from.index().into(), group as u64, label.kind.into(), label.bytes]);
         self.meter.add_to_digest(&label.numbers);
@@ -152,6 +176,12 @@ impl Run<'_> {
                 self.on_answer(node, call, outcome);
                 self.learn_leader(node, group, ballot);
             }
+            Message::AskIfLeader(question) => {
+                if self.node(node).replicas[&group].ballot() <= question.ballot {
+                    self.send((node, from), group, Message::StillLeader(question));
+                }
+            }
+            Message::StillLeader(question) => self.step(node, group, |it| it.on_confirmation(from, question)),
             Message::Elected(ballot) => self.learn_leader(node, group, ballot),
         }
     }
@@ -168,6 +198,7 @@ impl Run<'_> {
         let (was_leader, old_ballot, old_writes) = (replica.is_leader(), replica.ballot(), log.writes());
         act(replica);
         let (messages, answers, ballot) = (replica.take_messages(), replica.take_answers(), replica.ballot());
+        let questions = replica.take_questions();
         if replica.is_leader() && !was_leader {
             self.meter.elections += 1;
             for router in NodeIndex::all(self.nodes.len()) {
@@ -179,6 +210,11 @@ impl Run<'_> {
         for message in messages {
             let to = self.groups[group].home(message.get_receiver());
             self.send((node, to), group, Message::Paxos(message));
+        }
+        for question in questions {
+            for home in self.groups[group].homes.clone().into_iter().filter(|home| *home != node) {
+                self.send((node, home), group, Message::AskIfLeader(question));
+            }
         }
         for (waiter, outcome) in answers {
             let is_read = waiter.request.put.is_none();

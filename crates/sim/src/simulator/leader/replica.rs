@@ -18,6 +18,7 @@ use omnipaxos::{ClusterConfig, OmniPaxos, ServerConfig};
 use super::groups::Group;
 use super::log::Log;
 use super::messages::Paxos;
+use super::reads::{PendingReads, Question};
 use super::store::{Command, Outcome, Request, Store};
 use crate::node_index::NodeIndex;
 use crate::scenario::LeaderReads;
@@ -30,6 +31,10 @@ pub struct Replica {
     /// Each client has at most one.
     waiters: BTreeMap<usize, Waiter>,
     answers: Vec<(Waiter, Outcome)>,
+    homes: usize,
+    reads: PendingReads,
+    /// The length of the log when this replica began to lead with this ballot. An earlier leader may have decided all these entries.
+    inherited: (Ballot, usize),
     /// Each message waits until this many writes are synced.
     held: Vec<(u64, Paxos)>,
     early_acks: Vec<Paxos>,
@@ -66,6 +71,9 @@ impl Replica {
             applied: 0,
             waiters: BTreeMap::new(),
             answers: Vec::new(),
+            homes: group.homes.len(),
+            reads: PendingReads::default(),
+            inherited: (Ballot::default(), 0),
             held: Vec::new(),
             early_acks: Vec::new(),
             has_just_promised: false,
@@ -131,15 +139,32 @@ impl Replica {
 
     pub fn on_request(&mut self, waiter: Waiter, reads: LeaderReads) {
         let request = Rc::clone(&waiter.request);
-        let is_local = reads == LeaderReads::Local && request.put.is_none() && self.is_leader();
-        let known =
-            if is_local { Some(self.store.read(request.key)) } else { self.store.outcome_of(&request) };
-        if let Some(outcome) = known {
+        let reads = if request.put.is_none() && self.is_leader() { reads } else { LeaderReads::Log };
+        if reads == LeaderReads::Local {
+            self.answers.push((waiter, self.store.read(request.key)));
+        } else if let Some(outcome) = self.store.outcome_of(&request) {
             self.answers.push((waiter, outcome));
+        } else if reads == LeaderReads::Confirmed {
+            self.note_leadership();
+            self.reads.begin(waiter, self.ballot(), self.paxos.get_decided_idx().max(self.inherited.1));
         } else if self.waiters.get(&request.client).is_none_or(|other| other.call <= waiter.call) {
             self.waiters.insert(request.client, waiter);
             // The request may be in the log already. A further entry shows the followers whether they have missed one.
             self.propose(Command::Request(request));
+        }
+    }
+
+    pub fn on_confirmation(&mut self, follower: NodeIndex, question: Question) {
+        self.reads.confirm(follower, question);
+    }
+
+    pub fn take_questions(&mut self) -> Vec<Question> {
+        std::mem::take(&mut self.reads.unsent)
+    }
+
+    fn note_leadership(&mut self) {
+        if self.is_leader() && self.inherited.0 != self.ballot() {
+            self.inherited = (self.ballot(), self.log.get_log_len().expect("a simulated log has no errors"));
         }
     }
 
@@ -155,6 +180,11 @@ impl Replica {
             {
                 self.answers.extend(self.waiters.remove(&request.client).map(|waiter| (waiter, outcome)));
             }
+        }
+        self.note_leadership();
+        for waiter in self.reads.take_ready(self.homes, self.applied) {
+            let outcome = self.store.read(waiter.request.key);
+            self.answers.push((waiter, outcome));
         }
         std::mem::take(&mut self.answers)
     }

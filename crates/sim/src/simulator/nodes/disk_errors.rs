@@ -48,6 +48,10 @@ impl DiskErrors {
         }
     }
 
+    pub fn reads_stalled_until(&self) -> u64 {
+        self.reads_stall_until_ns
+    }
+
     /// Returns the end of the last stall of `op`. `None` stands for a sync.
     pub fn stalled_until(&self, op: Option<&StorageOp>) -> u64 {
         match op {

@@ -101,6 +101,7 @@ impl Simulator<'_> {
             self.nodes[to].connections.carry(from, starts, &mut message);
         }
         self.faults.copy_processes.note_original_heard(self.agenda.now(), &self.nodes, from, to);
+        self.report_attached_load((from, to), &message);
         let bytes_before = self.meter.bytes_received();
         self.handle(to, Input::Peer { from: from.id(), message });
         self.meter.on_delivery(traffic, bytes_before);
@@ -212,6 +213,7 @@ impl Simulator<'_> {
         if let Message::Replica(ReplicaMessage::DigestReply { .. }) = message {
             self.meter.count(Counter::DigestReplies);
         }
+        self.attach_load((from, to), message);
         let traffic = self.meter.traffic_of(self.agenda.now(), &self.nodes, (from, to), message);
         if self.nodes.links.is_some() {
             return self.send_on_link(
@@ -244,6 +246,17 @@ impl Simulator<'_> {
         }
     }
 
+    /// A suspicion is false if the suspect has run, and no fault has cut its links to `node`, for the whole time of a request or a probe.
+    fn note_suspicion(&mut self, node: NodeIndex, suspect: NodeIndex) {
+        let now_ns = self.agenda.now();
+        let cluster = &self.scenario.cluster;
+        let since_ns = now_ns.saturating_sub(cluster.request_timeout.max(cluster.swim_interval).ns());
+        let has_run = self.nodes[suspect].up_since(now_ns).is_some_and(|up_ns| up_ns <= since_ns);
+        let was_cut =
+            [(node, suspect), (suspect, node)].iter().any(|link| self.network.was_cut_since(*link, since_ns));
+        self.meter.false_suspicions += u64::from(has_run && !was_cut);
+    }
+
     fn observe_membership(&mut self, node: NodeIndex, event: &CoreEvent) {
         match event {
             CoreEvent::RingChanged { .. } => {
@@ -257,6 +270,7 @@ impl Simulator<'_> {
             CoreEvent::OldCopy { .. } => self.nodes[node].disk.is_unnoticed_copy = false,
             CoreEvent::Suspected { node: suspect } => {
                 self.meter.on_suspicion(self.agenda.now(), *suspect, &self.nodes);
+                self.note_suspicion(node, NodeIndex::from_id(*suspect));
                 self.tell_link_of_suspicion((node, NodeIndex::from_id(*suspect)), true);
             }
             CoreEvent::Alive { node: peer } => {

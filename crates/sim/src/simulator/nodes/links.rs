@@ -215,10 +215,13 @@ impl Simulator<'_> {
             connection.and_then(|connection| connection.backward.next_arrival_ns()),
             connection.filter(|it| self.has_room(it) && link.sender.can_transmit()).map(|_| now_ns),
         ];
-        let of_sender =
-            sender_times.into_iter().flatten().min().map(|at| at.max(self.nodes[from].paused_until_ns));
+        let of_sender = sender_times
+            .into_iter()
+            .flatten()
+            .min()
+            .map(|at| at.max(self.nodes[from].downtime.paused_until_ns));
         let arrival = connection.and_then(|connection| connection.forward.next_arrival_ns());
-        let of_receiver = arrival.map(|at| at.max(self.nodes[to].paused_until_ns));
+        let of_receiver = arrival.map(|at| at.max(self.nodes[to].downtime.paused_until_ns));
         if let Some(at_ns) =
             [wake_ns, of_sender, of_receiver].into_iter().flatten().min().map(|at| at.max(now_ns))
             && link.wake_ns.is_none_or(|scheduled| at_ns < scheduled)
@@ -273,7 +276,8 @@ impl Simulator<'_> {
             let delays = [(from, to), (to, from)].map(|ends| self.network.inquiry_delay(now_ns, ends));
             link.attempt = Some(match delays {
                 [Some(there), Some(back)] => {
-                    let answered_ns = (now_ns + 2 * (there + back)).max(self.nodes[to].paused_until_ns);
+                    let answered_ns =
+                        (now_ns + 2 * (there + back)).max(self.nodes[to].downtime.paused_until_ns);
                     let limit_ns = (Instant(now_ns) + HANDSHAKE_TIMEOUT).0;
                     (answered_ns.min(limit_ns), answered_ns <= limit_ns)
                 }
@@ -333,8 +337,9 @@ impl Simulator<'_> {
         let now_ns = self.agenda.now();
         let Some(connection) = &mut link.connection else { return };
         let process = &self.nodes[to];
-        link.oracle.on_obstacle(process.paused_until_ns.max(self.nodes[from].paused_until_ns));
-        if process.paused_until_ns > now_ns
+        link.oracle
+            .on_obstacle(process.downtime.paused_until_ns.max(self.nodes[from].downtime.paused_until_ns));
+        if process.downtime.paused_until_ns > now_ns
             || connection.forward.next_arrival_ns().is_none_or(|at| at > now_ns)
         {
             return;

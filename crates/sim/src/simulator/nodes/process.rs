@@ -20,6 +20,7 @@ use super::disk_errors::DiskErrors;
 use crate::internal::Scenario;
 use crate::node_index::NodeIndex;
 use crate::scenario::{FurtherClusterKeys, PlantedBug, Span};
+use crate::simulator::faults::target::Downtime;
 use crate::simulator::streams::{Component, Stream, Streams};
 
 const EXPIRY_INTERVAL: std::time::Duration = std::time::Duration::from_secs(1);
@@ -39,12 +40,9 @@ pub(crate) struct Process {
     pub(super) connections: Connections,
     pub(super) store_ids: Stream,
     pub started_ns: u64,
-    pub paused_until_ns: u64,
+    pub downtime: Downtime,
     /// The time at which the updates that wait for a pause or a stall are due again.
     pub updates_resume_ns: u64,
-    /// The end of the latest crash or restart. It is 0 while the node runs.
-    pub down_until_ns: u64,
-    pub crash_loop_until_ns: u64,
     pub disk_errors: DiskErrors,
     /// Earlier copies of the disk, each with its time. Some faults replace the disk by one of them.
     pub copies: Vec<(u64, Disk)>,
@@ -55,6 +53,8 @@ pub(crate) struct Process {
     pub disk_requests: u64,
     /// The queue of the disk, if the scenario simulates it as one device.
     pub device: Device,
+    /// The time for which the disk works on its latest read of a record.
+    pub(super) read_took_ns: u64,
     /// The updates that the disk has yet to apply, in order.
     pub(super) queued_updates: VecDeque<Ticket>,
     /// The time at which the disk has applied all updates that were submitted so far.
@@ -91,16 +91,15 @@ impl Process {
             connections: Connections::default(),
             store_ids,
             started_ns: 0,
-            paused_until_ns: 0,
+            downtime: Downtime::default(),
             updates_resume_ns: 0,
-            down_until_ns: 0,
-            crash_loop_until_ns: 0,
             disk_errors: DiskErrors::default(),
             copies: Vec::new(),
             stopped_copy: None,
             client_requests: 0,
             disk_requests: 0,
             device: Device::default(),
+            read_took_ns: 0,
             queued_updates: VecDeque::new(),
             disk_free_at: 0,
             timer_at: None,
@@ -110,8 +109,8 @@ impl Process {
 
     /// Returns the time since which the process has run without a pause, or `None` if it is down or paused.
     pub fn up_since(&self, now_ns: u64) -> Option<u64> {
-        let is_up = self.node.is_some() && self.paused_until_ns <= now_ns;
-        is_up.then(|| self.started_ns.max(self.paused_until_ns))
+        let is_up = self.node.is_some() && self.downtime.paused_until_ns <= now_ns;
+        is_up.then(|| self.started_ns.max(self.downtime.paused_until_ns))
     }
 
     /// Returns `None` while the node is down.
@@ -151,8 +150,8 @@ impl Process {
         self.started_ns = now_ns;
         // A stop may have cut a suspension short, and the monotonic clock must run from now on.
         self.clock.suspended_ns = self.clock.suspended_ns.min(now_ns);
-        (self.paused_until_ns, self.updates_resume_ns) = (0, 0);
-        self.down_until_ns = 0;
+        self.updates_resume_ns = 0;
+        self.downtime.on_start();
     }
 
     pub fn wipe_disk(&mut self) {
@@ -192,6 +191,9 @@ pub(crate) fn config(scenario: &Scenario, ring: Ring) -> NodeConfig {
     config.storage_wait_max.take_if(|_| scenario.further.bug == Some(PlantedBug::OverloadFeedsItself));
     config.tombstone_retention = tombstone_retention.filter(|it| !it.is_zero()).map(Span::duration);
     config.set_reap_limits(scenario.further.cluster.reap_limits());
+    if let Some(chance) = scenario.further.cluster.read_repair_chance {
+        config.set_read_repair_chance((chance.value() * 1e6).round() as u32);
+    }
     if config.tombstone_retention.is_some() {
         config.expiry_interval = Some(EXPIRY_INTERVAL);
     }

@@ -15,6 +15,7 @@ use crate::scenario::Span;
 use crate::simulator::Simulator;
 use crate::simulator::agenda::event_seeds::{DiskWork, Subject};
 use crate::simulator::agenda::{Agenda, Event};
+use crate::simulator::faults::target::FaultTarget;
 use crate::simulator::streams::Draws;
 
 /// The time for which a node is down after its disk has failed, and accepts no more updates.
@@ -44,6 +45,9 @@ impl Simulator<'_> {
         let took = self.disk_speeds.took_ns(node.number(), begins_ns, took);
         self.oracle.facts.on_disk_work(self.agenda.now(), node, Some(&request.op), took);
         let process = &mut self.nodes[node];
+        if let StorageOp::Read { .. } = request.op {
+            process.read_took_ns = took;
+        }
         let at = begins_ns + took;
         if is_update {
             process.disk_free_at = at;
@@ -88,6 +92,7 @@ impl Simulator<'_> {
             self.oracle.facts.on_disk_fault(node, self.agenda.now(), self.agenda.now());
         }
         self.finish_job(node);
+        self.report_own_load(node);
         self.handle(node, Input::Storage(completion));
     }
 
@@ -183,8 +188,11 @@ impl Simulator<'_> {
         if process.starts != start || process.node.is_none() {
             return;
         }
-        let fails = self.fails(node, (process.disk_errors.syncs, Counter::SyncErrors), Subject::NONE);
-        let Ok(through) = self.nodes[node].disk.log.sync(fails) else {
+        let errors = (process.disk_errors.syncs, Counter::SyncErrors);
+        let fails = self.fails(node, errors, Subject::NONE);
+        // The journal then writes the batch to a new file, whose sync can fail too.
+        let fails_again = fails && self.fails(node, errors, Subject::number(1));
+        let Some(Ok(through)) = (!fails_again).then(|| self.nodes[node].disk.log.sync(fails)) else {
             _ = self.crash(node, DISK_FAILURE_DOWNTIME);
             return;
         };
@@ -240,6 +248,9 @@ impl Simulator<'_> {
             let took = self.disk_speeds.took_ns(node.number(), self.agenda.now(), took);
             let op = if let Event::Storage { request, .. } = &event { Some(&request.op) } else { None };
             self.oracle.facts.on_disk_work(self.agenda.now(), node, op, took);
+            if let Some(StorageOp::Read { .. }) = op {
+                self.nodes[node].read_took_ns = took;
+            }
             self.nodes[node].device.is_busy = true;
             self.agenda.schedule(took, event);
         }

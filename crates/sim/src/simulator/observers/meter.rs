@@ -42,6 +42,7 @@ pub(crate) struct Meter {
     spreading_since_ns: Option<u64>,
     spread_ns: Mean,
     pub converged_ns: Option<u64>,
+    pub false_suspicions: u64,
     clock_entries: Mean,
     clock_entries_max: u64,
 }
@@ -243,6 +244,7 @@ impl Meter {
             detect_first_us: self.detect_first_ns.us(),
             detect_all_us: self.detect_all_ns.us(),
             spread_us: self.spread_ns.us(),
+            false_suspicions: Some(self.false_suspicions),
             clock_entries_mean: (entries.count > 0).then(|| entries.sum as f64 / entries.count as f64),
             clock_entries_max: self.clock_entries_max,
             ..clients.measurements()

@@ -15,12 +15,12 @@ use cartwheel_core::{Answer, ClientError, ClientRequest, Key};
 use self::disks::KnownCopies;
 use crate::explanation::report::Traffic;
 use crate::explanation::trace::describe::Operations;
-use crate::explanation::trace::fields::Fields;
+use crate::explanation::trace::fields::{Field, Fields};
 use crate::explanation::trace::message_size;
 use crate::explanation::trace::record_change::{Occasion, RecordChange};
 use crate::explanation::trace::recording::{
-    Arrival, Detail, Downtime, FaultTrace, Lane, MessageOutcome, MessageTrace, Recording, RequestTrace,
-    Sample, Settings, Step, StepKind, StoredCounts,
+    Arrival, Detail, Downtime, FaultTrace, Lane, MessageKind, MessageOutcome, MessageTrace, Recording,
+    RequestTrace, Sample, Settings, Step, StepKind, StoredCounts,
 };
 use crate::explanation::trace::{describe, fields};
 use crate::internal::{Fault, Scenario, fault_name};
@@ -182,7 +182,7 @@ impl Recorder {
         (traffic, message): (Traffic, &Message),
     ) -> MessageTrace {
         let mut trace = self.ops.trace(message, snapshot.truth, from.index(), to.index(), snapshot.at_ns);
-        trace.fields.extend([("purpose", traffic.name().into()), ("bytes", message_size(message).into())]);
+        trace.fields.extend([Field::Purpose(traffic), Field::Bytes(message_size(message))]);
         trace
     }
 
@@ -213,7 +213,9 @@ impl Recorder {
             }
             _ if is_up => {
                 let (what, text) = describe::input(input);
-                self.step(at, lane, what).text = text;
+                let step = self.step(at, lane, what);
+                step.text = text;
+                step.fields = fields::input(input);
             }
             _ => {}
         }
@@ -265,8 +267,6 @@ impl Recorder {
                 let Some((what, keys, text)) = describe::output(output) else { return };
                 let step = self.step(at, lane, what);
                 (step.keys, step.text, step.fields) = (keys, text, fields::output(output));
-                let is_refusal = matches!(output, Output::AdminReply(reply) if reply.result.is_err());
-                step.detail = is_refusal.then(|| Box::new(Detail::Refusal));
             }
         }
     }
@@ -276,7 +276,7 @@ impl Recorder {
         &mut self,
         at: u64,
         lanes: (Lane, Lane),
-        text: (&'static str, String, Fields),
+        text: (MessageKind, String, Fields),
         request: usize,
     ) -> usize {
         let message = self.recording.messages.len();
@@ -449,8 +449,7 @@ impl Recorder {
             nodes,
         });
         let step = self.step(snapshot.at_ns, Lane::World, StepKind::Fault);
-        (step.text, step.fields) = (text, fields::fault(fault));
-        step.detail = Some(Box::new(Detail::Fault(fault.clone())));
+        (step.text, step.fields) = (text, vec![Field::Fault(Box::new(fault.clone()))]);
         self.is_in_fault = true;
     }
 
@@ -467,7 +466,7 @@ impl Recorder {
             down.until_ns = Some(at);
         }
         let step = self.step(at, Lane::Node(node.index()), StepKind::Up);
-        (step.text, step.fields) = (format!("starts, boot {boot} of its disk"), vec![("boot", boot.into())]);
+        (step.text, step.fields) = (format!("starts, boot {boot} of its disk"), vec![Field::Boot(boot)]);
     }
 
     pub fn record_stop(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {

@@ -244,7 +244,7 @@ fn messages_under_way(
         Some(PendingMessage {
             from: message.from.to_string(),
             to: message.to.to_string(),
-            kind: message.kind.to_owned(),
+            kind: message.kind.name().to_owned(),
             text: message.text.clone(),
             keys: message.keys.iter().map(Key::to_string).collect(),
             sent_ns: message.sent_ns,

@@ -373,8 +373,10 @@ impl Clients {
             (now_ns, answer.by.iter().map(ToString::to_string).collect());
         let began_ns = self.log.histories[write.key].writes[write.entries.start].began_ns();
         self.truth.set_times(operation.id, began_ns, Some(now_ns));
-        self.truth.mark_acknowledged(operation.id);
-        Some(operation.id)
+        let id = operation.id;
+        self.truth.mark_acknowledged(id);
+        self.acknowledge_overwrite(id);
+        Some(id)
     }
 
     /// Call this at the end of the run, because an application can repeat a write at any time. `destroyed` are the changes whose last

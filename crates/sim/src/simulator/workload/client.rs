@@ -211,5 +211,17 @@ pub struct PendingWrite {
     pub id: WriteId,
     pub value: Value,
     pub seen: KeyView,
+    pub edit: Edit,
     pub what: String,
+}
+
+/// What a write does to the items that its client has read. The item of a write is its own number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Edit {
+    Add,
+    Remove(u64),
+    Clear,
+    /// The item replaces all others.
+    Assign,
+    Delete,
 }

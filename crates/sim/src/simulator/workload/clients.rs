@@ -20,6 +20,7 @@ use super::log::RequestLog;
 use super::playback::Playback;
 use super::removals::Removals;
 use super::staleness::Sessions;
+use super::transcript::Transcript;
 use super::value::Items;
 use super::{AttemptFailure, Tally, Truth};
 use crate::explanation::report::{Measurements, Requests};
@@ -51,6 +52,8 @@ pub struct Clients {
     pub(super) nodes: usize,
     pub(super) n: u8,
     pub(super) keeps_one_value: bool,
+    pub(super) has_compare_and_set: bool,
+    pub(super) transcript: Option<Box<Transcript>>,
     pub(super) ring: Option<Ring>,
     pub(super) ring_due_ns: u64,
     pub(super) sites: Sites,
@@ -67,6 +70,8 @@ pub struct Clients {
     pub(super) truth: Truth,
     /// The puts that clients made without reading the key in the same visit, each with the time at which it began.
     pub(super) overwrites: BTreeMap<WriteId, u64>,
+    /// For each key, the latest time at which one of those puts began that was acknowledged.
+    pub(super) last_overwrite_ns: BTreeMap<usize, u64>,
     pub(super) history: History,
     pub(super) removals: Removals,
     pub(crate) finished: Option<FinishedRequest>,
@@ -158,6 +163,8 @@ impl Clients {
             nodes,
             n: 1,
             keeps_one_value: false,
+            has_compare_and_set: false,
+            transcript: None,
             ring: None,
             ring_due_ns: 0,
             sessions: Sessions::default(),
@@ -175,6 +182,7 @@ impl Clients {
             gaps: Gaps::default(),
             truth: Truth::default(),
             overwrites: BTreeMap::new(),
+            last_overwrite_ns: BTreeMap::new(),
             history: History::default(),
             last_write_id: None,
             app: AppWrites::default(),
@@ -232,6 +240,7 @@ impl Clients {
     pub fn add_final_read(&mut self, key: usize, node: usize, now_ns: u64, answer: &Answer) {
         self.log.add_final_read(&self.truth, key, node, now_ns, &answer.siblings);
         self.app.add_final_read(key, &answer.siblings);
+        self.transcribe_final_read(key, now_ns, &answer.siblings);
         self.note_undone_removals(answer);
     }
 
@@ -417,6 +426,7 @@ impl Clients {
             let running = self.clients.iter_mut().filter_map(|other| other.pending.as_mut());
             running.filter(|other| other.sent_id == sent_id).for_each(|other| other.attempt_number = None);
         }
+        self.transcribe_request(client, sent_ns);
         let crash_after = crash.map(|crash| crash.after);
         OutgoingRequest { crash_after, ..self.ask(client) }
     }
@@ -504,6 +514,13 @@ impl Clients {
             self.finished = Some(self.tally(client, now_ns, &pending, result));
         }
         let PendingRequest { key, request, action, .. } = pending;
+        let outcome = match result {
+            Ok(_) => Outcome::Acked,
+            Err(_) if pending.maybe_done => Outcome::Unknown,
+            Err(_) => Outcome::Refused,
+        };
+        let read = result.ok().filter(|_| matches!(action, Action::Reading { .. }));
+        self.transcribe_response(client, now_ns, outcome, read.map(|answer| &answer.siblings));
         if let Ok(answer) = result {
             self.remember(client, key, answer);
             self.clients[client].last_node = Some(pending.node);
@@ -519,16 +536,14 @@ impl Clients {
             (Action::Reading { .. }, Err(_)) => {}
             (Action::Writing(write), _) => {
                 self.truth.set_times(write.id, pending.first_sent_ns, result.is_ok().then_some(now_ns));
-                let (outcome, acked_by) = match result {
-                    Ok(answer) => {
-                        self.truth.mark_acknowledged(write.id);
-                        self.removals.on_acknowledged(write.id);
-                        self.count_removals();
-                        (Outcome::Acked, answer.by.iter().map(ToString::to_string).collect())
-                    }
-                    Err(_) if pending.maybe_done => (Outcome::Unknown, Vec::new()),
-                    Err(_) => (Outcome::Refused, Vec::new()),
-                };
+                let mut acked_by = Vec::new();
+                if let Ok(answer) = result {
+                    self.truth.mark_acknowledged(write.id);
+                    self.acknowledge_overwrite(write.id);
+                    self.removals.on_acknowledged(write.id);
+                    self.count_removals();
+                    acked_by.extend(answer.by.iter().map(ToString::to_string));
+                }
                 self.history
                     .record(Operation { acked_by, ..self.operation(client, key, write, (outcome, now_ns)) });
             }

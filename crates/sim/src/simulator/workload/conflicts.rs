@@ -4,7 +4,7 @@ use cartwheel_check::{Outcome, WriteId};
 use cartwheel_core::Answer;
 use cartwheel_core::version::Value;
 
-use super::client::Action;
+use super::client::{Action, PendingWrite};
 use super::clients::Clients;
 use crate::node_index::NodeIndex;
 use crate::scenario::{KindSpec, RequestSpec};
@@ -39,26 +39,32 @@ impl Clients {
     /// A put without a read then overwrites the value, except that of a cart or a counter, which would lose its items.
     pub(crate) fn expect_no_siblings(&mut self) {
         self.keeps_one_value = !matches!(self.spec.kind, KindSpec::Cart { .. } | KindSpec::Counters { .. });
+        self.has_compare_and_set = true;
         self.truth.horizon = Some(KNOWN_WRITES_MAX);
     }
 
     /// Describes the pending request of `client`. A get has no put.
     pub(crate) fn key_and_put(&self, client: usize) -> (usize, Option<Put>) {
-        let state = &self.clients[client];
-        let pending = state.pending.as_ref().expect("the client has a pending request");
+        let pending = self.clients[client].pending.as_ref().expect("the client has a pending request");
         let Action::Writing(write) = &pending.action else { return (pending.key, None) };
-        let has_read = state.plan.as_ref().is_some_and(|plan| self.reads_first(plan.does));
-        let condition = match has_read || !self.keeps_one_value {
-            true => PutCondition::Replaces(write.seen.writes.first().copied()),
-            false => PutCondition::Overwrites,
-        };
+        let condition = self.condition(client, write);
         (pending.key, Some(Put { write: write.id, value: write.value.clone(), condition }))
+    }
+
+    pub(super) fn condition(&self, client: usize, write: &PendingWrite) -> PutCondition {
+        let has_read = self.clients[client].plan.as_ref().is_some_and(|plan| self.reads_first(plan.does));
+        if self.has_compare_and_set && (has_read || !self.keeps_one_value) {
+            PutCondition::Replaces(write.seen.writes.first().copied())
+        } else {
+            PutCondition::Overwrites
+        }
     }
 
     /// Replaces the put of `client` by one that makes its change to `present`. In the figures, both are attempts of one request.
     pub(crate) fn on_conflict(&mut self, client: usize, now_ns: u64, present: &Answer) {
         let refused = self.clients[client].pending.take().expect("the client has a pending request");
         self.conflicts += 1;
+        self.transcribe_response(client, now_ns, Outcome::Refused, Some(&present.siblings));
         self.log.end_attempt(client, now_ns, Outcome::Refused);
         self.log.end_write(client);
         // The client follows its plan and uses up no random numbers, so that its later visits are those of a run without conflicts.

@@ -56,7 +56,7 @@ impl Clients {
         &self,
         client: usize,
         key: usize,
-        PendingWrite { id, value, seen, what }: PendingWrite,
+        PendingWrite { id, value, seen, what, .. }: PendingWrite,
         (outcome, ended_ns): (Outcome, u64),
     ) -> Operation {
         let (client, key) = (client as u32 + 1, self.keyspace.name(key).to_owned());

@@ -2,6 +2,7 @@
 
 use cartwheel_check::WriteId;
 
+use super::client::Edit;
 use super::value::Items;
 use crate::scenario::{KindSpec, Mix, Probability, VisitAction};
 use crate::simulator::streams::Stream;
@@ -44,19 +45,19 @@ impl KindSpec {
     }
 
     /// Applies the write `id` to the items that were read, except for carts. It returns a description for the report.
-    pub(super) fn change(&self, items: &mut Items, WriteId(number): WriteId) -> String {
-        let (replaces, what) = match self {
+    pub(super) fn change(&self, items: &mut Items, WriteId(number): WriteId) -> (Edit, String) {
+        let (edit, what) = match self {
             Self::Counters { .. } if items.len() < INCREMENTS_MAX => {
-                (false, format!("adds increment {number}"))
+                (Edit::Add, format!("adds increment {number}"))
             }
-            Self::Counters { .. } => (true, format!("adds increment {number}, and begins anew")),
-            _ => (true, format!("writes value {number}")),
+            Self::Counters { .. } => (Edit::Assign, format!("adds increment {number}, and begins anew")),
+            _ => (Edit::Assign, format!("writes value {number}")),
         };
-        if replaces {
+        if edit == Edit::Assign {
             items.clear();
         }
         items.insert(number);
-        what
+        (edit, what)
     }
 }
 

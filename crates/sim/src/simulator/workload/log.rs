@@ -129,6 +129,12 @@ impl RequestLog {
         Some(self.assignments.get(&changes::register_value(value, path)?).copied().unwrap_or(WriteId(0)))
     }
 
+    /// Returns the write that `client` waits for, after the index of its history.
+    pub fn pending_write(&self, client: usize) -> Option<(usize, &Write)> {
+        let (history, id) = *self.pending.get(&client)?;
+        Some((history, self.histories[history].writes.iter().rfind(|write| write.id == id)?))
+    }
+
     fn attempts(&mut self, client: usize) -> Option<&mut Vec<Attempt>> {
         let (history, id) = *self.pending.get(&client)?;
         Some(&mut self.histories[history].writes.iter_mut().rfind(|write| write.id == id)?.attempts)
@@ -201,7 +207,7 @@ impl RequestLog {
     }
 
     /// Returns what `state` shows for each history of its key.
-    fn readings(&self, truth: &Truth, key: usize, state: &Siblings) -> Vec<Reading> {
+    pub fn readings(&self, truth: &Truth, key: usize, state: &Siblings) -> Vec<Reading> {
         if self.is_plain(key) {
             return vec![versions(truth, state)];
         }

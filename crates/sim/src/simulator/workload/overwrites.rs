@@ -1,8 +1,8 @@
 //! Accounts for puts without a read. In buckets that keep a single value, such a put replaces all earlier values.
 //!
 //! The checker reports every write as lost that no later client had seen. In these buckets that is too strict: a write
-//! that was acknowledged before the put began is overwritten, as both clients expect. It is lost only if the put began
-//! earlier. Then both were concurrent, or a wrong clock let the older one win.
+//! that was acknowledged before such a put began is overwritten, as both clients expect, even if the nodes had already
+//! dropped it for a concurrent write.
 //!
 //! A client that reads before it writes replaces only what it has read. Its writes overwrite nothing else.
 
@@ -22,10 +22,26 @@ impl Clients {
     ) {
         lost.retain(|LostWrite { write, .. }| {
             let Some((by, dropped_ns)) = replacement(write.id) else { return true };
-            let is_replaced_later =
-                self.overwrites.get(&by).is_some_and(|began_ns| *began_ns >= write.ended_ns);
-            let since_ns = self.truth.key_of(write.id).and_then(|key| one_value_since(&self.keys()[key]));
-            !(is_replaced_later && since_ns.is_some_and(|ns| ns <= dropped_ns))
+            let Some(key) = self.truth.key_of(write.id) else { return true };
+            // A put without an acknowledgement has taken effect too if it has replaced the write.
+            let began_ns = self.overwrites.get(&by).max(self.last_overwrite_ns.get(&key));
+            let is_overwritten = began_ns.is_some_and(|began_ns| *began_ns >= write.ended_ns);
+            !(is_overwritten && one_value_since(&self.keys()[key]).is_some_and(|ns| ns <= dropped_ns))
         });
+    }
+
+    pub(super) fn acknowledge_overwrite(&mut self, write: WriteId) {
+        if let Some((key, began_ns)) = self.truth.key_of(write).zip(self.overwrites.get(&write)) {
+            let last_ns = self.last_overwrite_ns.entry(key).or_default();
+            *last_ns = (*began_ns).max(*last_ns);
+        }
+    }
+
+    /// Returns the writes that the next put without a read will overwrite, on keys that get such puts. Their fate is still open.
+    pub(crate) fn not_yet_overwritten(&self) -> impl Iterator<Item = (&Key, WriteId)> {
+        self.history.acked().filter_map(|write| {
+            let key = self.truth.key_of(write.id)?;
+            (*self.last_overwrite_ns.get(&key)? < write.ended_ns).then(|| (&self.keys()[key], write.id))
+        })
     }
 }

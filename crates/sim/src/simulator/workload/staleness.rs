@@ -47,7 +47,11 @@ impl Clients {
     ) -> Staleness {
         let FinishedRequest { client, key, sent_ns, .. } = *request;
         let mut newer_from_ns = 0;
-        for write in self.truth.of_siblings(returned).filter(|_| keeps_one_value) {
+        // A get that finds nothing stands for the tombstone that was reaped.
+        let reaped = (keeps_one_value && returned.is_empty())
+            .then(|| self.truth.latest_delete_in(key, &shown))
+            .flatten();
+        for write in self.truth.of_siblings(returned).filter(|_| keeps_one_value).chain(reaped) {
             shown.forget_before(self.truth.place(write).unwrap_or(0));
             newer_from_ns = newer_from_ns.max(self.truth.acknowledged_ns(write).unwrap_or(u64::MAX));
         }

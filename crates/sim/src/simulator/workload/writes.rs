@@ -4,7 +4,7 @@ use cartwheel_check::WriteId;
 use cartwheel_core::Answer;
 use cartwheel_core::version::Value;
 
-use super::client::{KeyView, PendingWrite};
+use super::client::{Edit, KeyView, PendingWrite};
 use super::clients::Clients;
 use super::value::{Items, encode};
 use crate::scenario::{KindSpec, Probability, VALUE_BYTES_MAX, VisitAction};
@@ -55,7 +55,7 @@ impl Clients {
         let id = self.truth.begin(key, &seen.writes, true);
         self.truth.set_client(id, client);
         let what = format!("deletes the {}", self.spec.kind.noun());
-        PendingWrite { id, value: Value::Tombstone, seen, what }
+        PendingWrite { id, value: Value::Tombstone, seen, edit: Edit::Delete, what }
     }
 
     fn choose_size(&self, client: usize) -> u32 {
@@ -76,33 +76,39 @@ impl Clients {
     ) -> PendingWrite {
         let id = self.truth.begin(key, &seen.writes, false);
         self.truth.set_client(id, client);
-        let what = match self.spec.kind {
+        let (edit, what) = match self.spec.kind {
             KindSpec::Cart { remove, .. } => self.change_cart(client, remove, &mut items, id.0),
             _ => self.spec.kind.change(&mut items, id),
         };
-        PendingWrite { id, value: encode(id, &items, self.choose_size(client)), seen, what }
+        PendingWrite { id, value: encode(id, &items, self.choose_size(client)), seen, edit, what }
     }
 
     /// Adds the item `new` to the cart, or removes an item. It returns a description for the report.
-    fn change_cart(&mut self, client: usize, remove: Probability, items: &mut Items, new: u64) -> String {
+    fn change_cart(
+        &mut self,
+        client: usize,
+        remove: Probability,
+        items: &mut Items,
+        new: u64,
+    ) -> (Edit, String) {
         let drawn = self.clients[client].stream.happens(remove.chance());
         let removes = self.choose_action(client, if drawn { VisitAction::Remove } else { VisitAction::Add })
             == VisitAction::Remove;
         if items.len() >= ITEMS_MAX {
             let count = items.len();
             items.clear();
-            return format!("checks out {count} items");
+            return (Edit::Clear, format!("checks out {count} items"));
         }
         let drawn = self.clients[client].stream.index(items.len().max(1));
         match items.nth(self.choose_item(client, drawn)) {
             Some(item) if removes => {
                 items.remove(item);
                 self.removals.begin(WriteId(new), item);
-                format!("removes item {item}")
+                (Edit::Remove(item), format!("removes item {item}"))
             }
             _ => {
                 items.insert(new);
-                format!("adds item {new}")
+                (Edit::Add, format!("adds item {new}"))
             }
         }
     }

@@ -62,3 +62,13 @@ fn a_value_is_set_at_its_path() {
     assert_eq!(nowhere, "fault[1].crash.node: there is no [1] in the scenario");
     assert!(vary("cluster.n.x=4").apply(0, &mut scenario).is_err());
 }
+
+#[test]
+fn a_name_stands_for_its_value_in_the_table() {
+    let faults = vary("fault=no fault=[], crash=[{ crash = { node = 1 } }]");
+    assert_eq!(faults.path(), "fault");
+    assert_eq!(faults.cells(), ["no fault", "crash"]);
+    assert_eq!(faults.values[0], Value::Array(Vec::new()));
+    assert_eq!(vary("hint_interval=short=1ms,2s").cells(), ["short", "2s"]);
+    assert!("r=a=1,a=2".parse::<VariedSetting>().is_err());
+}

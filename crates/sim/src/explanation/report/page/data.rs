@@ -100,7 +100,7 @@ pub fn json(recording: &Recording) -> String {
             (&it.text).into()
         };
         let request = it.request.and_then(|request| requests.get(&request)).map_or(-1, |number| *number);
-        let (kind, keys) = (kinds.number(it.kind) * 8 + it.purpose as i64, key_sets.number(&it.keys));
+        let (kind, keys) = (kinds.number(it.kind.name()) * 8 + it.purpose as i64, key_sets.number(&it.keys));
         [
             lane(it.from),
             lane(it.to),

@@ -66,7 +66,12 @@ pub(super) fn brief(report: &Report) -> Vec<String> {
         count => format!("{count} broken, "),
     };
     let counts = format!("{broken}{held} held, {unchecked} not checked; --details lists them");
-    [row("checks", counts)].into_iter().chain(exemptions(&report.judgement)).collect()
+    let mut rows = vec![row("checks", counts)];
+    // The figures of a run do not show whether its failed requests were excused.
+    let services = report.judgement.service.iter().filter(|(_, ruling)| ruling.violations() > 0);
+    rows.extend(services.map(|(service, ruling)| row(&service.to_string(), ruling)));
+    rows.extend(exemptions(&report.judgement));
+    rows
 }
 
 pub(super) fn details(report: &Report) -> Vec<String> {

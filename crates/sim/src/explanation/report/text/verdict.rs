@@ -29,11 +29,16 @@ pub fn verdict(report: &Report) -> Vec<String> {
 
 /// Returns the name of the broken check that the verdict describes.
 pub(super) fn leading_check(report: &Report) -> Option<String> {
-    cause::symptom(report).map(|symptom| Failure::Symptom(symptom).check(report))
+    let of_symptom = cause::symptom(report).map(Failure::Symptom);
+    Failure::of(report)
+        .filter(|failure| *failure == Failure::NotLinearizable)
+        .or(of_symptom)
+        .map(|it| it.check(report))
 }
 
 fn headline(report: &Report) -> String {
-    let Some(symptom) = cause::symptom(report) else { return report.summary() };
+    let symptom = cause::symptom(report).filter(|_| Failure::of(report) != Some(Failure::NotLinearizable));
+    let Some(symptom) = symptom else { return report.summary() };
     if symptom == Symptom::LostWrite {
         return report.describe_losses();
     }

@@ -70,6 +70,11 @@ impl Truth {
         shown
     }
 
+    pub(crate) fn latest_delete_in(&self, key: usize, writes: &WriteSet) -> Option<WriteId> {
+        let mut ids = self.writes_by_key.get(&key)?.ids.iter().rev().copied();
+        ids.find(|id| self.is_delete(*id) && self.is_among(*id, writes))
+    }
+
     /// Returns whether the client of one version had seen another one.
     pub(crate) fn has_false_conflict(&self, state: &Siblings) -> bool {
         if state.versions().len() < 2 {

@@ -1,0 +1,21 @@
+//! Writes the requests of a run as a Jepsen history.
+
+use std::path::Path;
+
+use cartwheel_sim::internal::Transcript;
+
+use super::record::write_file;
+use crate::common::files;
+use crate::common::output::print_progress;
+
+/// Reports a wrong path before the run.
+pub fn check(path: &Path) -> Result<(), String> {
+    files::check_output("--history", path, "edn")
+}
+
+pub fn write(path: &Path, transcript: &Transcript) -> Result<(), String> {
+    let mut lines = 0;
+    write_file(path, |out| transcript.write_jepsen(out).map(|written| lines = written))?;
+    print_progress(&format!("history       {lines} events in {}", path.display()));
+    Ok(())
+}

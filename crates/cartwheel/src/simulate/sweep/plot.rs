@@ -1,0 +1,293 @@
+//! Draws the result of a sweep: means against a setting, distributions, or the course of runs over time.
+
+use std::ops::Range;
+use std::path::PathBuf;
+
+use cartwheel_plot::{COLOURS, Figure, Panel, Point, Scale, Series, Style};
+
+use super::categories;
+use super::comparison::{Combinations, Quantity};
+use super::label::Label;
+use super::samples::{REQUEST_QUANTITIES, Samples};
+use super::statistics::Estimate;
+use crate::common::files;
+use crate::common::output::print_progress;
+use crate::simulate::data_file::frame::{Cell, Column, Frame};
+use crate::simulate::timeline;
+
+#[derive(clap::Args)]
+pub struct PlotArgs {
+    /// Draw the columns against the first varied setting into this SVG file, with a line for each combination of the other settings.
+    #[arg(long, value_name = "FILE.svg")]
+    plot: Option<PathBuf>,
+    /// Draw cumulative distributions instead, with a line for each combination. get_latency_us, put_latency_us and behind_us have a value
+    /// for each successful request of all seeds. A column has one for each run.
+    #[arg(long, value_name = "NAME", value_delimiter = ',', requires = "plot")]
+    cdf: Vec<String>,
+    /// Draw the successful requests and their latency over time instead, for the first seed of each combination.
+    #[arg(long, requires = "plot", conflicts_with_all = ["cdf", "log"])]
+    over_time: bool,
+    /// Make these axes logarithmic. For a distribution, y stretches the tail: 90 %, 99 % and 99.9 % are equally far apart.
+    #[arg(long, value_name = "AXES", value_delimiter = ',', requires = "plot")]
+    log: Vec<Axis>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum Axis {
+    X,
+    Y,
+}
+
+impl PlotArgs {
+    /// Finds mistakes before the runs. `dimensions` has the number of values of each setting.
+    pub fn check(&self, columns: &[Column], dimensions: &[usize]) -> Result<(), String> {
+        let Some(path) = &self.plot else { return Ok(()) };
+        for name in self.cdf.iter().filter(|name| !is_of_requests(name)) {
+            Quantity::find(name, columns).map_err(|why| {
+                format!(
+                    "{}; for requests: get_latency_us, put_latency_us, behind_us",
+                    why.replacen("--column", "--cdf", 1)
+                )
+            })?;
+        }
+        if self.over_time || !self.cdf.is_empty() {
+            let lines: usize = dimensions.iter().product();
+            if lines > COLOURS {
+                return Err(format!(
+                    "--plot: each of the {lines} combinations needs a line; allowed: up to {COLOURS}"
+                ));
+            }
+        } else {
+            let (_, others) = dimensions
+                .split_first()
+                .ok_or("--plot: no setting is varied, so there is nothing to draw against; add --vary")?;
+            let lines: usize = others.iter().product();
+            if lines > COLOURS {
+                return Err(format!(
+                    "--plot: the settings after the first --vary make {lines} lines; allowed: up to {COLOURS}; name the setting with the \
+                     most values first"
+                ));
+            }
+        }
+        files::check_plot(path)
+    }
+
+    /// Works like [`Self::check`] for a table that has been read from files.
+    pub fn check_for_table(&self, columns: &[Column]) -> Result<(), String> {
+        let option = self.cdf.iter().find(|name| is_of_requests(name)).map(|name| format!("--cdf {name}"));
+        match option.or_else(|| self.over_time.then(|| "--over-time".into())) {
+            Some(option) => Err(format!(
+                "{option}: a table has only a row for each run; give this option to the sweep itself"
+            )),
+            None => self.check(columns, &[1]),
+        }
+    }
+
+    pub fn samples(&self, runs_per_combination: u64) -> Samples {
+        Samples::new(&self.cdf, self.over_time, runs_per_combination)
+    }
+
+    pub fn draw(
+        &self,
+        frame: &Frame,
+        quantities: &[Quantity<'_>],
+        samples: &Samples,
+        title: &str,
+    ) -> Result<(), String> {
+        let Some(path) = &self.plot else { return Ok(()) };
+        let needs_setting = !self.over_time && self.cdf.is_empty();
+        let combinations = Combinations::of(frame).filter(|it| !needs_setting || !it.settings.is_empty());
+        let combinations = combinations.ok_or("--plot: the table has no runs with a varied setting")?;
+        let mut figure = Figure { title: title.to_owned(), panels: Vec::new() };
+        if self.over_time {
+            let courses = samples.courses();
+            let names = combinations.legend(combinations.settings.clone());
+            let runs: Vec<_> =
+                names.iter().zip(&courses).map(|(name, (_, report))| (name.as_str(), report)).collect();
+            figure = timeline::figure(
+                title,
+                courses.iter().map(|(duration, _)| *duration).max().unwrap_or_default(),
+                &runs,
+            );
+        } else if self.cdf.is_empty() {
+            for quantity in quantities {
+                figure.panels.push(self.means(&combinations, quantity)?);
+            }
+        }
+        for name in &self.cdf {
+            figure.panels.push(self.distributions(&combinations, name, samples)?);
+        }
+        figure.panels.iter_mut().for_each(drop_points_off_scale);
+        files::write_plot(path, &figure)
+    }
+
+    fn scale(&self, axis: Axis, logarithmic: Scale, otherwise: Scale) -> Scale {
+        if self.log.contains(&axis) { logarithmic } else { otherwise }
+    }
+
+    fn means(&self, combinations: &Combinations<'_>, quantity: &Quantity<'_>) -> Result<Panel, String> {
+        let (x_label, x, places) = combinations.horizontal_axis();
+        let has_names = matches!(x, Scale::Names(_));
+        if has_names && self.log.contains(&Axis::X) {
+            return Err(format!("--log x: the values of \"{x_label}\" are not all numbers; leave it out"));
+        }
+        let unknown = Estimate { mean: f64::NAN, margin: None };
+        let estimates: Vec<_> =
+            combinations.runs.iter().map(|runs| quantity.estimate(runs).unwrap_or(unknown)).collect();
+        let y_label = quantity.label(estimates.iter().map(|it| it.mean).fold(0.0, f64::max));
+        // A line would suggest that there are values between the names.
+        let style = if has_names { Style::Dots } else { Style::Line };
+        let mut names = Vec::new();
+        let mut series = Vec::new();
+        let legend = combinations.legend(combinations.settings.start + 1..combinations.settings.end);
+        for ((name, x), Estimate { mean, margin }) in legend.iter().zip(places).zip(estimates) {
+            let line = index_in(&mut names, name);
+            if line == series.len() {
+                series.push(Series::new(name, line, style, []));
+            }
+            let [y, margin] = [mean, margin.unwrap_or(0.0)].map(|value| value * y_label.factor);
+            series[line].points.push(Point { x, y, margin });
+        }
+        series.iter_mut().for_each(|line| line.points.sort_by(|one, other| one.x.total_cmp(&other.x)));
+        Ok(Panel {
+            title: y_label.to_string(),
+            x_label: x_label.to_string(),
+            x: self.scale(Axis::X, Scale::Logarithmic, x),
+            y: self.scale(Axis::Y, Scale::Logarithmic, Scale::Linear),
+            series,
+        })
+    }
+
+    fn distributions(
+        &self,
+        combinations: &Combinations<'_>,
+        name: &str,
+        samples: &Samples,
+    ) -> Result<Panel, String> {
+        let of_requests = REQUEST_QUANTITIES.iter().find(|quantity| quantity.name == name);
+        let mut distributions = Vec::new();
+        for runs in &combinations.runs {
+            distributions.push(match of_requests {
+                Some(quantity) => samples.distribution(combinations.number_of(&runs[0]), quantity.name),
+                None => distribution(&Quantity::find(name, &combinations.frame.columns)?, runs),
+            });
+        }
+        let label = Label::of_quantity(
+            name,
+            distributions.iter().flatten().map(|(value, _)| *value).fold(0.0, f64::max),
+        );
+        let y = self.scale(Axis::Y, Scale::Nines, Scale::Linear);
+        let height =
+            |share: f64| if matches!(y, Scale::Nines) { -(1.0 - share).log10() } else { 100.0 * share };
+        let mut series = Vec::new();
+        for (name, counts) in combinations.legend(combinations.settings.clone()).iter().zip(distributions) {
+            let total: u64 = counts.iter().map(|(_, count)| count).sum();
+            let mut below = 0;
+            let steps = counts.iter().flat_map(|(value, count)| {
+                below += count;
+                [below - count, below].map(|part| (value * label.factor, height(part as f64 / total as f64)))
+            });
+            series.push(Series::new(name, series.len(), Style::Line, steps));
+        }
+        let cases = if of_requests.is_some() { "successful requests" } else { "runs" };
+        let unit = if matches!(y, Scale::Nines) { "" } else { " (%)" };
+        Ok(Panel {
+            title: format!("{cases} with at most this value{unit}"),
+            x_label: label.to_string(),
+            x: self.scale(Axis::X, Scale::Logarithmic, Scale::Linear),
+            y,
+            series,
+        })
+    }
+}
+
+impl Combinations<'_> {
+    /// Returns the value of the setting in the column `at`, for each combination.
+    fn values(&self, at: usize) -> Vec<&Cell> {
+        self.runs.iter().map(|runs| &runs[0][at]).collect()
+    }
+
+    fn number_of(&self, run: &[Cell]) -> u64 {
+        run[self.settings.start - 1].as_i64().map_or(0, i64::cast_unsigned)
+    }
+
+    /// Describes the values that each combination has in these columns, such as `hint interval: 200 ms`.
+    fn legend(&self, columns: Range<usize>) -> Vec<String> {
+        let mut parts = vec![Vec::new(); self.runs.len()];
+        for at in columns {
+            let column = &self.frame.columns[at].name;
+            for (parts, name) in parts.iter_mut().zip(categories::names(column, &self.values(at))) {
+                parts.push(format!("{}: {name}", Label::without_unit(column)));
+            }
+        }
+        parts.iter().map(|parts| parts.join(", ")).collect()
+    }
+
+    /// Returns the horizontal axis, and the place on it of each combination.
+    fn horizontal_axis(&self) -> (Label, Scale, Vec<f64>) {
+        let column = &self.frame.columns[self.settings.start].name;
+        let values = self.values(self.settings.start);
+        if let Some(numbers) =
+            values.iter().map(|value| categories::number(column, value)).collect::<Option<Vec<f64>>>()
+        {
+            let label = Label::of(column, numbers.iter().copied().fold(0.0, f64::max));
+            let places: Vec<f64> = numbers.iter().map(|number| number * label.factor).collect();
+            return (label, scale_for(places.clone()), places);
+        }
+        let mut names = Vec::new();
+        let places = categories::names(column, &values)
+            .into_iter()
+            .map(|name| index_in(&mut names, name) as f64)
+            .collect();
+        (Label::without_unit(column), Scale::Names(names), places)
+    }
+}
+
+fn is_of_requests(name: &str) -> bool {
+    REQUEST_QUANTITIES.iter().any(|quantity| quantity.name == name)
+}
+
+/// Returns the values of `runs` in order, each with a count of 1.
+fn distribution(quantity: &Quantity<'_>, runs: &[Vec<Cell>]) -> Vec<(f64, u64)> {
+    let mut values: Vec<f64> = runs.iter().filter_map(|run| quantity.value(run)).collect();
+    values.sort_by(f64::total_cmp);
+    values.into_iter().map(|value| (value, 1)).collect()
+}
+
+/// A logarithmic axis has no place for 0, and a point at its edge would show a wrong value.
+fn drop_points_off_scale(panel: &mut Panel) {
+    let [is_x_log, is_y_log] = [&panel.x, &panel.y].map(|scale| matches!(scale, Scale::Logarithmic));
+    let mut has_dropped = false;
+    for point in panel.series.iter_mut().flat_map(|series| &mut series.points) {
+        if (is_x_log && point.x <= 0.0) || (is_y_log && point.y <= 0.0) {
+            *point = Point { x: f64::NAN, y: f64::NAN, margin: 0.0 };
+            has_dropped = true;
+        }
+    }
+    if has_dropped {
+        print_progress(&format!(
+            "warning: the plot of \"{}\" leaves out values of 0, which a logarithmic axis cannot show",
+            panel.title
+        ));
+    }
+}
+
+/// Appends `item` if it is new.
+fn index_in<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
+    items.iter().position(|other| *other == item).unwrap_or_else(|| {
+        items.push(item);
+        items.len() - 1
+    })
+}
+
+/// The scale is logarithmic for values such as 1, 4, 16, 64, of which most are much nearer to the lowest than to the highest.
+fn scale_for(mut values: Vec<f64>) -> Scale {
+    values.sort_by(f64::total_cmp);
+    values.dedup();
+    let [low, middle, high] = [0, (values.len() - 1) / 2, values.len() - 1].map(|at| values[at]);
+    if low > 0.0 && values.len() > 3 && middle - low < (high - low) / 4.0 {
+        Scale::Logarithmic
+    } else {
+        Scale::Linear
+    }
+}

@@ -1,0 +1,98 @@
+//! Collects what some plots need beyond the rows of a sweep: the distributions of single requests, and the course of runs.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::scenario::Span;
+use cartwheel_sim::{OperationRow, Report};
+use hdrhistogram::Histogram;
+
+/// A histogram keeps its values to within 1 %.
+const SIGNIFICANT_DIGITS: u8 = 2;
+
+/// A quantity that a successful request can have.
+#[derive(Clone, Copy)]
+pub struct RequestQuantity {
+    pub name: &'static str,
+    value: fn(&OperationRow<'_>) -> Option<u64>,
+}
+
+pub const REQUEST_QUANTITIES: [RequestQuantity; 3] = [
+    RequestQuantity { name: "get_latency_us", value: |row| (row.kind == "get").then_some(row.latency_us) },
+    RequestQuantity { name: "put_latency_us", value: |row| (row.kind != "get").then_some(row.latency_us) },
+    RequestQuantity { name: "behind_us", value: |row| Some(row.staleness?.time_us) },
+];
+
+#[derive(Default)]
+pub struct Samples {
+    quantities: Vec<RequestQuantity>,
+    keeps_courses: bool,
+    runs_per_combination: u64,
+    collected: Mutex<Collected>,
+}
+
+#[derive(Default)]
+struct Collected {
+    /// By combination and quantity.
+    histograms: BTreeMap<(u64, &'static str), Histogram<u64>>,
+    /// The first run of each combination, with its number and its `duration`.
+    courses: BTreeMap<u64, (u64, Span, Report)>,
+}
+
+impl Samples {
+    /// Names that are no [`REQUEST_QUANTITIES`] are ignored.
+    pub fn new(names: &[String], keeps_courses: bool, runs_per_combination: u64) -> Self {
+        let quantities =
+            REQUEST_QUANTITIES.into_iter().filter(|it| names.iter().any(|name| name == it.name)).collect();
+        Self { quantities, keeps_courses, runs_per_combination, collected: Mutex::default() }
+    }
+
+    /// Calls `simulate` for the run with this number, and gives it an observer if one is needed.
+    pub fn collect(
+        &self,
+        run: u64,
+        scenario: &Scenario,
+        simulate: impl FnOnce(Option<&mut dyn FnMut(&OperationRow<'_>)>) -> Option<Report>,
+    ) -> Option<Report> {
+        let empty = || Histogram::new(SIGNIFICANT_DIGITS).expect("the precision is valid");
+        let mut histograms: Vec<Histogram<u64>> = self.quantities.iter().map(|_| empty()).collect();
+        let mut record = |row: &OperationRow<'_>| {
+            for (quantity, histogram) in self.quantities.iter().zip(&mut histograms) {
+                if let Some(value) = (quantity.value)(row).filter(|_| row.outcome == "ok") {
+                    histogram.record(value).expect("the histogram grows as needed");
+                }
+            }
+        };
+        let report = simulate((!self.quantities.is_empty()).then_some(&mut record))?;
+        let combination = run / self.runs_per_combination;
+        let mut collected = self.collected();
+        for (quantity, histogram) in self.quantities.iter().zip(histograms) {
+            *collected.histograms.entry((combination, quantity.name)).or_insert_with(empty) += histogram;
+        }
+        if self.keeps_courses && collected.courses.get(&combination).is_none_or(|(first, ..)| run < *first) {
+            // The time after its clients have stopped would look like an outage beside a longer run.
+            let mut report = report.clone();
+            report.timeline.retain(|entry| entry.from_ms * 1_000_000 < scenario.duration.ns());
+            collected.courses.insert(combination, (run, scenario.duration, report));
+        }
+        Some(report)
+    }
+
+    /// Returns each value of a quantity with its count, in order, for the combination of the run with this number.
+    pub fn distribution(&self, run: u64, name: &'static str) -> Vec<(f64, u64)> {
+        let collected = self.collected();
+        let histogram = collected.histograms.get(&(run / self.runs_per_combination, name));
+        let values = histogram.into_iter().flat_map(Histogram::iter_recorded);
+        values.map(|it| (it.value_iterated_to() as f64, it.count_at_value())).collect()
+    }
+
+    /// Returns the first run of each combination, after its `duration`.
+    pub fn courses(&self) -> Vec<(Span, Report)> {
+        self.collected().courses.values().map(|(_, duration, report)| (*duration, report.clone())).collect()
+    }
+
+    fn collected(&self) -> MutexGuard<'_, Collected> {
+        self.collected.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,73 @@
+//! Names the read policies of scenarios: the built-in ones, and those that a program has registered.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use cartwheel_core::read_policy::{NamedPolicy, StatefulReadPolicy};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+
+static REGISTERED: Mutex<Vec<NamedPolicy>> = Mutex::new(Vec::new());
+
+/// Scenario files write this as `cluster.read_policy`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ReadPolicySpec {
+    /// A get asks all homes.
+    #[default]
+    AllAtOnce,
+    /// A get asks the R fastest homes, and the others only if these are late or fail.
+    Hedged,
+    /// A policy of your own. A file can name it once it is [registered](register_read_policy).
+    Own(NamedPolicy),
+}
+
+/// Lets all scenarios that this process reads from now on select `P` with `read_policy = "NAME"`.
+///
+/// # Panics
+///
+/// If another policy has this name.
+pub fn register_read_policy<P: StatefulReadPolicy + Default + 'static>(name: &'static str) {
+    let is_taken = ReadPolicySpec::all().iter().any(|policy| policy.name() == name);
+    assert!(!is_taken, "there is already a read policy named `{name}`");
+    registered().push(NamedPolicy { name, new: || Box::new(P::default()) });
+}
+
+fn registered() -> MutexGuard<'static, Vec<NamedPolicy>> {
+    REGISTERED.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl ReadPolicySpec {
+    fn all() -> Vec<Self> {
+        let mut all = vec![Self::AllAtOnce, Self::Hedged];
+        all.extend(registered().iter().copied().map(Self::Own));
+        all
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::AllAtOnce => "all_at_once",
+            Self::Hedged => "hedged",
+            Self::Own(policy) => policy.name,
+        }
+    }
+}
+
+impl Serialize for ReadPolicySpec {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name())
+    }
+}
+
+impl<'de> Deserialize<'de> for ReadPolicySpec {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let name = String::deserialize(deserializer)?;
+        let all = Self::all();
+        all.iter().copied().find(|policy| policy.name() == name).ok_or_else(|| {
+            let names: Vec<String> = all.iter().map(|policy| format!("`{}`", policy.name())).collect();
+            de::Error::custom(format!(
+                "unknown variant `{}`, expected one of {}; only the program that defines a policy of its own can run it",
+                name.escape_debug(),
+                names.join(", ")
+            ))
+        })
+    }
+}

@@ -1,0 +1,67 @@
+//! Contains the ways in which the library `parquet` fails on damaged files: it panics, and recurses as deep as a schema is nested.
+
+use std::cell::Cell;
+use std::fs::File;
+use std::io::{Read, Seek, SeekFrom};
+use std::panic::{self, AssertUnwindSafe};
+use std::sync::Once;
+
+use parquet::errors::ParquetError;
+use parquet::file::reader::SerializedFileReader;
+
+/// Tables have a few hundred columns, and no schema has more levels than elements.
+const SCHEMA_ELEMENTS_MAX: u64 = 2_000;
+/// This is enough for so many levels, also without optimization.
+const STACK_BYTES: usize = 64 << 20;
+
+thread_local! {
+    static IS_QUIET: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Runs `read`, and turns its panic into an error without printing it.
+pub fn catch<T>(read: impl FnOnce() -> Result<T, ParquetError>) -> Result<T, ParquetError> {
+    static HOOK: Once = Once::new();
+    HOOK.call_once(|| {
+        let earlier = panic::take_hook();
+        panic::set_hook(Box::new(move |panic| {
+            if !IS_QUIET.get() {
+                earlier(panic);
+            }
+        }));
+    });
+    IS_QUIET.set(true);
+    let result = panic::catch_unwind(AssertUnwindSafe(read));
+    IS_QUIET.set(false);
+    result.unwrap_or_else(|_| Err(ParquetError::General("the file is damaged".into())))
+}
+
+pub fn open(mut file: File) -> Result<SerializedFileReader<File>, ParquetError> {
+    if let Some(count) = schema_elements(&mut file).filter(|count| *count > SCHEMA_ELEMENTS_MAX) {
+        let message = format!("its schema has {count} columns and groups; allowed: {SCHEMA_ELEMENTS_MAX}");
+        return Err(ParquetError::General(message));
+    }
+    let thread = std::thread::Builder::new()
+        .stack_size(STACK_BYTES)
+        .spawn(|| catch(|| SerializedFileReader::new(file)))?;
+    thread.join().expect("the thread catches its panics")
+}
+
+/// Returns the length of the list that follows the version in the footer. The library reports any other damage of the footer.
+fn schema_elements(file: &mut File) -> Option<u64> {
+    let mut length = [0; 4];
+    file.seek(SeekFrom::End(-8)).and_then(|_| file.read_exact(&mut length)).ok()?;
+    let mut footer = Vec::new();
+    file.seek(SeekFrom::End(-8 - i64::from(u32::from_le_bytes(length)))).ok()?;
+    file.take(32).read_to_end(&mut footer).ok()?;
+    // In Thrift's compact protocol, 0x15 begins the integer in field 1, and 0x19 the list in field 2.
+    let (_, rest) = varint(footer.strip_prefix(&[0x15])?)?;
+    match rest {
+        [0x19, 0xf0..=0xff, rest @ ..] => Some(varint(rest)?.0),
+        _ => None,
+    }
+}
+
+fn varint(bytes: &[u8]) -> Option<(u64, &[u8])> {
+    let (digits, rest) = bytes.split_at(bytes.iter().take(9).position(|byte| *byte < 0x80)? + 1);
+    Some((digits.iter().rev().fold(0, |number, byte| number << 7 | u64::from(byte & 0x7f)), rest))
+}
