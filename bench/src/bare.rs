@@ -31,7 +31,8 @@ impl Network {
     fn send(&mut self, from: usize, to: usize, message: Message) {
         let latency_ns = 1_000_000 + ((u128::from(self.random.next_u64()) * 9_000_000) >> 64) as u64;
         self.seq += 1;
-        let (from, to) = (from as u32, to as u32);
+        let from = from as u32;
+        let to = to as u32;
         self.heap.push(Reverse(Arrival {
             at_ns: self.now_ns + latency_ns,
             seq: self.seq,

@@ -34,7 +34,8 @@ impl World {
     /// Creates a world with exactly this many requests: half are gets, and half are puts. Each client visits a cart
     /// every 50 ms.
     pub fn of_requests(size: ClusterSize, requests: u64, seed: u64) -> Self {
-        let (nodes, clients) = (size.nodes as u64, size.clients as u64);
+        let nodes = size.nodes as u64;
+        let clients = size.clients as u64;
         let visits = requests / 2;
         let gap_ns = 50_000_000 / clients;
         let mut scenario = scenario(size, Span::from_ns(gap_ns * visits + LATE_NS));

@@ -107,7 +107,9 @@ fn long_runs(share: f64) -> Vec<Benchmark> {
     let part = |of: u64| ((of as f64 * share) as u64).max(1);
     let mut benchmarks = Vec::new();
     for LongRun { size, madsim, turmoil, cartwheel_seconds } in LONG_RUNS {
-        let (bare, madsim, turmoil) = (part(BARE_OPERATIONS), part(madsim), part(turmoil));
+        let bare = part(BARE_OPERATIONS);
+        let madsim = part(madsim);
+        let turmoil = part(turmoil);
         let world = cartwheel::World::steady(size, part(cartwheel_seconds), 1);
         benchmarks.push(Benchmark::new("bare loop", size, 1, move |seed| bare::run(size, bare, seed)));
         benchmarks.push(Benchmark::new("cartwheel", size, 1, move |_| world.run()));
@@ -135,7 +137,8 @@ fn speeds(benchmarks: &[Benchmark]) -> Vec<Speed> {
         let size = benchmark.size;
         let is_bare = |other: &&Benchmark| other.world == "bare loop" && other.size == size;
         let bare = benchmarks.iter().find(is_bare).expect("the bare loop runs with each size");
-        let (messages, events) = (benchmark.messages_rate(), benchmark.events_rate());
+        let messages = benchmark.messages_rate();
+        let events = benchmark.events_rate();
         Speed {
             world: benchmark.world,
             nodes: size.nodes,

@@ -22,7 +22,8 @@ pub struct ElapsedTime {
 /// Runs `work` on a thread of its own, and measures it. madsim needs this, because it can run only one simulation
 /// on a thread. The other simulators run in the same way, so that the comparison is fair.
 pub fn measure<T: Send>(work: impl FnOnce() -> T + Send) -> (T, ElapsedTime) {
-    let (cpu, wall) = (now(ClockId::ProcessCPUTime), now(ClockId::Monotonic));
+    let cpu = now(ClockId::ProcessCPUTime);
+    let wall = now(ClockId::Monotonic);
     let done = std::thread::scope(|scope| scope.spawn(work).join().expect("worlds do not panic"));
     let took = ElapsedTime { cpu: now(ClockId::ProcessCPUTime) - cpu, wall: now(ClockId::Monotonic) - wall };
     (done, took)

@@ -20,13 +20,11 @@ async fn main() -> Result<(), Error> {
     // Each device has its own client, which connects to its own node.
     let phone = Client::connect([nodes[0].clone()]).await?;
     let laptop = Client::connect([nodes[nodes.len() - 1].clone()]).await?;
-    match options.iter().any(|option| option == "--set") {
-        false => with_siblings(&phone.bucket("carts"), &laptop.bucket("carts")).await,
-        true => {
-            let sets =
-                [phone.bucket_type("sets").bucket("carts"), laptop.bucket_type("sets").bucket("carts")];
-            with_a_set(&sets[0], &sets[1]).await
-        }
+    if options.iter().any(|option| option == "--set") {
+        let sets = [phone.bucket_type("sets").bucket("carts"), laptop.bucket_type("sets").bucket("carts")];
+        with_a_set(&sets[0], &sets[1]).await
+    } else {
+        with_siblings(&phone.bucket("carts"), &laptop.bucket("carts")).await
     }
 }
 
@@ -35,7 +33,8 @@ async fn with_siblings(phone: &Bucket, laptop: &Bucket) -> Result<(), Error> {
     phone.delete("alice").await?;
     // Milk and bread are in the cart, and both devices see them.
     write(phone, &Cart::from(["milk".to_owned(), "bread".to_owned()]), None).await?;
-    let (on_phone, on_laptop) = (phone.get("alice").await?, laptop.get("alice").await?);
+    let on_phone = phone.get("alice").await?;
+    let on_laptop = laptop.get("alice").await?;
     show("both devices see", &on_phone)?;
 
     // At the same time, the phone adds eggs, and the laptop removes the milk and adds tea. Each write replaces what its device has
@@ -79,7 +78,8 @@ fn show(what: &str, object: &Object) -> Result<(), Error> {
 /// The cart is a set, which the store merges.
 async fn with_a_set(phone: &Bucket, laptop: &Bucket) -> Result<(), Error> {
     phone.delete("alice").await?;
-    let (mut on_phone, mut on_laptop) = (phone.set("alice"), laptop.set("alice"));
+    let mut on_phone = phone.set("alice");
+    let mut on_laptop = laptop.set("alice");
     on_phone.add("milk").add("bread").store().await?;
     show_set("both devices see", on_laptop.fetch().await?);
 

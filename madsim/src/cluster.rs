@@ -88,14 +88,16 @@ impl Cluster {
         let hosts = (0..plan.nodes).map(|node| {
             let machine = Handle::current().create_node().name(name(node)).ip(ip(node)).build();
             let settings = settings(node, plan.nodes, data, sabotage);
-            let (name, http) = (name(node), settings.file.http);
+            let name = name(node);
+            let http = settings.file.http;
             Host { name, http, settings, machine: machine.id(), is_up: false, stop: None }
         });
         Self { hosts: hosts.collect(), trace, latency: plan.latency.clone() }
     }
 
     pub fn start(&mut self, node: usize) {
-        let (host, trace) = (&mut self.hosts[node], self.trace.clone());
+        let host = &mut self.hosts[node];
+        let trace = self.trace.clone();
         if host.is_up {
             return;
         }
@@ -104,8 +106,10 @@ impl Cluster {
         handle.kill(host.machine);
         handle.restart(host.machine);
         let (stop, stopped) = oneshot::channel();
-        (host.is_up, host.stop) = (true, Some(stop));
-        let (settings, name) = (host.settings.clone(), host.name.clone());
+        host.is_up = true;
+        host.stop = Some(stop);
+        let settings = host.settings.clone();
+        let name = host.name.clone();
         trace.tell(format_args!("{name} starts"));
         handle.get_node(host.machine).expect("made above").spawn(async move {
             let ended = match start(settings).await {
@@ -123,7 +127,8 @@ impl Cluster {
 
     pub fn kill(&mut self, node: usize) {
         let host = &mut self.hosts[node];
-        (host.is_up, host.stop) = (false, None);
+        host.is_up = false;
+        host.stop = None;
         Handle::current().kill(host.machine);
     }
 
@@ -136,7 +141,8 @@ impl Cluster {
 
     pub fn strike(&mut self, kind: &Kind) {
         self.trace.tell(kind);
-        let (net, machine) = (NetSim::current(), |node: &usize| self.hosts[*node].machine);
+        let net = NetSim::current();
+        let machine = |node: &usize| self.hosts[*node].machine;
         match kind {
             Kind::Kill(node) => self.kill(*node),
             Kind::KillAll => (0..self.hosts.len()).for_each(|node| self.kill(node)),
@@ -155,7 +161,8 @@ impl Cluster {
 
     pub fn heal(&mut self, kind: &Kind) {
         self.trace.tell(format_args!("no more: {kind}"));
-        let (net, machine) = (NetSim::current(), |node: &usize| self.hosts[*node].machine);
+        let net = NetSim::current();
+        let machine = |node: &usize| self.hosts[*node].machine;
         match kind {
             Kind::Kill(node) | Kind::Stop(node) => self.start(*node),
             Kind::KillAll => (0..self.hosts.len()).for_each(|node| self.start(node)),

@@ -23,7 +23,8 @@ pub fn judge(plan: &Plan, shop: &Shop) -> Judgement {
     };
     observations.outages.push(Outage { part: Part::Network, period: 0..=ns(START), is_total: false });
     for fault in &plan.faults {
-        let (from, until) = (fault.at, fault.at + fault.lasts);
+        let from = fault.at;
+        let until = fault.at + fault.lasts;
         // The end of one fault also ends another one of the same node or link.
         let overlaps = |other: &&Fault| other.at <= until && from <= other.at + other.lasts;
         let is_alone = plan.faults.iter().filter(overlaps).count() == 1;

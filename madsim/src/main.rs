@@ -71,7 +71,8 @@ fn campaign(options: &Options) -> io::Result<u64> {
     let (sender, outcomes) = mpsc::channel();
     std::thread::scope(|scope| {
         for _ in 0..options.jobs {
-            let (sender, next) = (sender.clone(), &next);
+            let sender = sender.clone();
+            let next = &next;
             scope.spawn(move || {
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
@@ -104,9 +105,13 @@ fn run_and_check(seed: u64, options: &Options) -> io::Result<Outcome> {
 
 /// Prints the outcomes in the order of the seeds. Returns the number of red ones.
 fn report(options: &Options, outcomes: mpsc::Receiver<(u64, io::Result<Outcome>)>) -> io::Result<u64> {
-    let (mut waiting, mut seed) = (BTreeMap::new(), options.seeds.start);
-    let (mut red, mut acked, mut packets) = (0, 0, 0);
-    let (mut err, mut judgement) = (io::stderr(), Judgement::default());
+    let mut waiting = BTreeMap::new();
+    let mut seed = options.seeds.start;
+    let mut red = 0;
+    let mut acked = 0;
+    let mut packets = 0;
+    let mut err = io::stderr();
+    let mut judgement = Judgement::default();
     for (finished, outcome) in outcomes {
         waiting.insert(finished, outcome?);
         while let Some(outcome) = waiting.remove(&seed) {

@@ -71,7 +71,8 @@ impl Plan {
         let mut faults: Vec<Fault> = faults.collect();
         faults.sort_by_key(|fault| fault.at);
         let latency = if random.below(2) == 0 { latency(200..2_000) } else { latency(1_000..10_000) };
-        let (clients, carts) = (random.within(3..9), random.within(1..5));
+        let clients = random.within(3..9);
+        let carts = random.within(1..5);
         Self { seed, nodes, clients, carts, load, latency, faults }
     }
 }

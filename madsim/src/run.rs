@@ -72,7 +72,8 @@ async fn simulate(plan: Plan, sabotage: Option<PlantedBug>, data: &Path) -> Outc
     let street = Handle::current().create_node().name("clients").ip([10, 0, 1, 1].into()).build();
     let visits: Vec<_> = (0..plan.clients as u32)
         .map(|number| {
-            let (shop, shopper) = (Arc::clone(&shop), Shopper::new(&shop, plan.seed, number));
+            let shopper = Shopper::new(&shop, plan.seed, number);
+            let shop = Arc::clone(&shop);
             street.spawn(async move { shop.visit(shopper).await })
         })
         .collect();
@@ -100,7 +101,8 @@ async fn simulate(plan: Plan, sabotage: Option<PlantedBug>, data: &Path) -> Outc
     // order of the tasks, changes it.
     let luck: u64 = madsim::rand::thread_rng().gen_range(0..=u64::MAX);
     trace.tell(format_args!("{packets} packets; luck {luck:016x}"));
-    let (told, acked) = (trace.told().clone(), shop.history().acked().count() as u64);
+    let told = trace.told().clone();
+    let acked = shop.history().acked().count() as u64;
     Outcome { digest: told.digest(), acked, packets, judgement, told }
 }
 

@@ -137,7 +137,8 @@ impl Shop {
             body: "",
         };
         let (shown, attempts) = self.ask(shopper, node, &get, attempts).await;
-        let (shown, &Attempt { node, ended_ns, .. }) = (shown?, attempts.last()?);
+        let shown = shown?;
+        let &Attempt { node, ended_ns, .. } = attempts.last()?;
         let versions: Option<Vec<Vec<u64>>> = shown.values().iter().map(|value| items(cart, value)).collect();
         let Some(versions) = versions else {
             self.trace.add_problem(format_args!("{cart} was asked for, and {:?} was shown", shown.body()));
@@ -169,7 +170,8 @@ impl Shop {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let union: BTreeSet<u64> = versions.iter().flatten().copied().collect();
         let items: Vec<String> = union.iter().chain([&id]).map(ToString::to_string).collect();
-        let (request, body) = (format!("{id:032x}"), format!("{cart}:{}", items.join(",")));
+        let request = format!("{id:032x}");
+        let body = format!("{cart}:{}", items.join(","));
         let mut headers = vec![("content-type", "text/plain"), ("x-cartwheel-request-id", &request)];
         headers.extend(shown.header("x-riak-vclock").map(|vclock| ("x-riak-vclock", vclock)));
         let put = CartRequest { method: "PUT", cart, headers: &headers, body: &body };
@@ -226,7 +228,8 @@ impl Shop {
                     ));
                 }
             }
-            let (node, ended_ns) = (node as u32 + 1, self.trace.elapsed_ns());
+            let node = node as u32 + 1;
+            let ended_ns = self.trace.elapsed_ns();
             let reply = answered.ok();
             let failure =
                 reply.as_ref().filter(|reply| reply.status() == 503).map(|reply| self.failure(reply));
@@ -247,7 +250,8 @@ impl Shop {
     }
 
     fn failure(&self, reply: &Reply) -> Box<Failure> {
-        let (error, members) = (reply.body().trim_end().to_owned(), (1..=self.nodes.len() as u32).collect());
+        let error = reply.body().trim_end().to_owned();
+        let members = (1..=self.nodes.len() as u32).collect();
         Box::new(Failure {
             error,
             timeout_ns: ns(REQUEST_TIMEOUT),

@@ -22,7 +22,8 @@ fn a_seed_is_the_same_run_each_time_and_no_other_seed_is() {
         assert_eq!(output.status.code(), Some(0), "{}", told(&output));
         String::from_utf8(output.stdout).expect("text")
     };
-    let (once, again) = (run(), run());
+    let once = run();
+    let again = run();
     assert_eq!(once, again);
     let digests: std::collections::BTreeSet<&str> =
         once.lines().filter_map(|line| line.split_once(' ')).map(|(_, digest)| digest).collect();

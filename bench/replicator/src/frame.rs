@@ -47,7 +47,8 @@ pub fn take(incoming: &mut BytesMut) -> Option<Frame> {
         3 => Kind::Stored,
         _ => Kind::Found,
     };
-    let (id, key) = (frame.get_u64(), usize::from(frame.get_u16()));
+    let id = frame.get_u64();
+    let key = usize::from(frame.get_u16());
     let key = frame.split_to(key);
     Some(Frame { kind, id, key, value: frame })
 }
@@ -61,7 +62,8 @@ mod tests {
         let mut bytes = BytesMut::new();
         put(&mut bytes, Kind::Put, 7, b"key", b"value");
         put(&mut bytes, Kind::Stored, 8, b"", b"");
-        let (mut incoming, mut seen) = (BytesMut::new(), Vec::new());
+        let mut incoming = BytesMut::new();
+        let mut seen = Vec::new();
         for byte in bytes {
             incoming.put_u8(byte);
             seen.extend(take(&mut incoming).map(|it| (it.kind, it.id, it.key, it.value)));

@@ -155,7 +155,8 @@ fn check_visits(subject: &dyn Subject) -> Result<(), String> {
 fn check(subject: &dyn Subject, scenario: &Scenario) -> Result<Vec<(String, Props)>, String> {
     let visits = &subject.definition().visits;
     if let Some(unknown) = scenario.app_visit.iter().find(|visit| !visits.contains(&visit.name)) {
-        let (name, known) = (&unknown.name, visits.join(", "));
+        let name = &unknown.name;
+        let known = visits.join(", ");
         return Err(format!(
             "the scenario has a visit {name:?}, but this application has only {known}; run the test that wrote the file"
         ));
@@ -320,16 +321,15 @@ impl<'a> Campaign<'a> {
     }
 
     fn explain(&self, scenario: &Scenario, first: &Outcome) -> Box<Failure> {
-        let (seed, kind) = (first.report.seed, Kind::of(first));
+        let seed = first.report.seed;
+        let kind = Kind::of(first);
         self.progress.set(format!("seed {seed} fails, and is being shrunk"));
         let mut trial = |candidate: &Scenario, seed| {
             let outcome = self.run(candidate, seed, Story::default());
             (Kind::of(&outcome) == kind, outcome.report)
         };
-        let (began, budget) = (
-            Instant::now(),
-            Duration::try_from_secs_f64(self.settings.shrink_seconds).unwrap_or(Duration::MAX),
-        );
+        let began = Instant::now();
+        let budget = Duration::try_from_secs_f64(self.settings.shrink_seconds).unwrap_or(Duration::MAX);
         let may_continue = || began.elapsed() < budget;
         let (small, runs) =
             application::shrink(first.spelled_out.clone(), first.report.clone(), &mut trial, &may_continue);
@@ -431,12 +431,15 @@ impl<'a> Campaign<'a> {
             whose_fault(outcome, self.subject.definition()),
             report.trace_digest
         );
-        let (file, trace_digest) = (file.map(Path::to_owned), Some(report.trace_digest.clone()));
+        let file = file.map(Path::to_owned);
+        let trace_digest = Some(report.trace_digest.clone());
         Box::new(Failure { story, seed: Some(report.seed), visits, file, trace_digest })
     }
 
     fn why(&self, outcome: &Outcome) -> Cause {
-        let (scenario, report, kind) = (&outcome.spelled_out, &outcome.report, Kind::of(outcome));
+        let scenario = &outcome.spelled_out;
+        let report = &outcome.report;
+        let kind = Kind::of(outcome);
         let mut cause = Cause::default();
         if let Some(Kind::Store(symptom) | Kind::KnownLimit(symptom)) = kind {
             cause = Cause::of_repeated_run(report, symptom, |on_recording| {

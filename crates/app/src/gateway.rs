@@ -250,7 +250,7 @@ impl<'a> Gateway<'a> {
         let Step { request, key, op, timeout, is_get_for_write } = step;
         let served = self.requests.get_mut(&ticket)?;
         let Served { client, node, .. } = *served;
-        story.begin_execution(cluster.now_ns(), (ticket, client, node), (request, &key, &op));
+        story.begin_execution(cluster.now_ns(), (ticket, client, node), request, &key, &op);
         if let Some(why) = self.keys_of_actors.complaint(&key, &op) {
             self.first_invalid.get_or_insert(InvalidRequest { ticket, client, why });
         }
@@ -275,7 +275,8 @@ impl<'a> Gateway<'a> {
     fn advance(&mut self, cluster: &mut Cluster<'_, '_>, story: &mut Story, ticket: Ticket) -> Option<Reply> {
         loop {
             let served = self.requests.get_mut(&ticket)?;
-            let (client, node) = (served.client, served.node);
+            let client = served.client;
+            let node = served.node;
             let question = match served.steps.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
                 Poll::Ready(reply) => return self.finish(cluster, ticket, reply),
                 Poll::Pending => served.questions.take_question(),

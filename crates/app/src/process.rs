@@ -218,7 +218,8 @@ impl Program for &Process {
             Event::Reply(ticket, Reply::Http(response)) => {
                 let read = response.headers().iter().filter(|(name, _)| !UNREAD.contains(&name.as_str()));
                 let headers = read.map(|(name, value)| (name.as_str(), text(value.as_bytes()))).collect();
-                let (status, body) = (response.status().as_u16(), text(response.body()));
+                let status = response.status().as_u16();
+                let body = text(response.body());
                 return self.exchange(&Line::Response { now_ns, ticket, status, headers, body });
             }
             Event::Reply(ticket, Reply::Done) => (ticket, "done"),

@@ -145,7 +145,8 @@ pub fn run(
 
 /// A client knows the founders of its zone, or else all. Each client begins with another one.
 fn known_nodes(scenario: &Scenario) -> Vec<Vec<u32>> {
-    let (sites, founders) = (scenario.sites(), 0..scenario.cluster.nodes);
+    let sites = scenario.sites();
+    let founders = 0..scenario.cluster.nodes;
     let of_client = |client: usize| {
         let is_near = |node: &u32| sites.zone_of_node(*node as usize) == sites.zone_of_client(client);
         let has_near_nodes = founders.clone().any(|node| is_near(&node));
@@ -244,7 +245,8 @@ impl Run<'_> {
     fn next_change(&self, status: &Status<'_>) -> Option<AdminOp> {
         let (name, props) =
             self.types.iter().find(|(name, _)| !status.cluster().has_type(name.as_bytes()))?;
-        let (name, props) = (name.as_bytes().to_vec(), props.clone());
+        let name = name.as_bytes().to_vec();
+        let props = props.clone();
         let exists = status.cluster().types.contains_key(&name);
         Some(if exists { AdminOp::ActivateType { name } } else { AdminOp::CreateType { name, props } })
     }
@@ -360,8 +362,8 @@ impl Run<'_> {
         if let (Some(request), Ending::Error(_)) = (self.may_be_caught.take(), &ending) {
             self.fail_by(cluster, request);
         }
-        let (tally, is_done) =
-            (self.tallies.entry(task.name.clone()).or_default(), matches!(ending, Ending::Done));
+        let tally = self.tallies.entry(task.name.clone()).or_default();
+        let is_done = matches!(ending, Ending::Done);
         match ending {
             Ending::Done => tally.done += 1,
             Ending::Crashed => {

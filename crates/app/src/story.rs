@@ -106,7 +106,9 @@ impl Story {
         &mut self,
         at_ns: u64,
         place: (Ticket, usize, u32),
-        (id, key, op): (RequestId, &Key, &ClientOp),
+        id: RequestId,
+        key: &Key,
+        op: &ClientOp,
     ) {
         if !self.is_told {
             return;

@@ -52,7 +52,8 @@ fn the_store_is_not_blamed_for_any_kind_of_request() {
         .bucket_type("sets", &of_type("set"))
         .bucket_type("counters", &of_type("counter"))
         .visit("put", async |v, ()| {
-            let (bucket, key) = (v.client().bucket("b"), format!("k{}", v.random(3)));
+            let bucket = v.client().bucket("b");
+            let key = format!("k{}", v.random(3));
             let content = Content::text("x").with_index_int("n_int", 1);
             bucket.put(key.clone(), content).context(bucket.get(key).await?.context).await.map(drop)
         })
@@ -150,7 +151,8 @@ fn a_failure_that_needs_a_fault_keeps_it() {
 #[test]
 fn timers_and_tasks_of_tokio_run_in_simulated_time() {
     let app = App::new(Cell::<u32>::default).visit("wait", async |v, _| {
-        let (began, bucket) = (v.now(), v.client().bucket("b"));
+        let began = v.now();
+        let bucket = v.client().bucket("b");
         let task = tokio::spawn(async move {
             tokio::time::sleep(Duration::from_secs(5)).await;
             bucket.put("k", "x").await
@@ -191,7 +193,8 @@ fn a_visit_that_never_succeeds_does_not_pass() {
 fn a_filled_get_shows_its_one_home_and_no_delete_rests_on_it() {
     let app = App::new(|| Cell::new(0))
         .visit("delete", async |v, filled| {
-            let (bucket, key) = (v.client().bucket("b"), format!("k{}", v.id()));
+            let bucket = v.client().bucket("b");
+            let key = format!("k{}", v.id());
             if bucket.get(key.clone()).await?.homes == Some(1) && v.now() < Duration::from_millis(1_400) {
                 filled.update(|count| count + 1);
                 assert!(bucket.delete(key).timeout(Duration::from_millis(500)).await.is_err());

@@ -163,7 +163,8 @@ impl Ruling {
     }
 
     fn add(&mut self, other: &Self) {
-        let (cases, violations) = (self.cases() + other.cases(), self.violations() + other.violations());
+        let cases = self.cases() + other.cases();
+        let violations = self.violations() + other.violations();
         let examples = self.examples().iter().chain(other.examples());
         if violations > 0 {
             *self = Self::Broken {

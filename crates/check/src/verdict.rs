@@ -118,7 +118,8 @@ fn describe_superseded(history: &History, found: SupersededVersion, how: &str) -
 }
 
 fn describe_refused(write: &Operation) -> String {
-    let (Operation { id, client, what, key, .. }, at) = (write, seconds(write.ended_ns));
+    let Operation { id, client, what, key, .. } = write;
+    let at = seconds(write.ended_ns);
     format!("{id} of client c{client} ({what} in {key}) is there, although it was refused at {at}")
 }
 
@@ -134,7 +135,8 @@ fn explain_loss(write: &Operation, copies: &Copies, cause: &dyn Fn(WriteId) -> O
     });
     let by =
         if write.acked_by.is_empty() { String::new() } else { format!(" by {}", write.acked_by.join("+")) };
-    let (Operation { id, client, what, key, .. }, at) = (write, seconds(write.ended_ns));
+    let Operation { id, client, what, key, .. } = write;
+    let at = seconds(write.ended_ns);
     let why = format!("{id} of client c{client} ({what} in {key}), acknowledged at {at}{by}, {cause}");
     LostWrite { write: write.clone(), instead, why }
 }

@@ -120,7 +120,10 @@ impl ClientInner {
             return Err(deadline.error(Fate::NotDone));
         }
         let mut pinned_node: Option<usize> = None;
-        let (mut in_doubt, mut silences, mut attempt, mut last_node) = (0, 0, 0, None);
+        let mut in_doubt = 0;
+        let mut silences = 0;
+        let mut attempt = 0;
+        let mut last_node = None;
         loop {
             attempt += 1;
             let index = pinned_node.unwrap_or_else(|| self.choose_node(last_node));

@@ -128,13 +128,17 @@ impl Connection {
         let name = name
             .map_err(|error| ConnectError::Rejected(format!("{host:?} is not a valid host name: {error}")))?;
         let tls = TlsConnector::from(Arc::clone(&credentials.tls)).connect(name, self.take_stream()).await;
-        let tls = tls.map_err(|error| match error.get_ref().is_some_and(|it| it.is::<rustls::Error>()) {
-            true => ConnectError::Rejected(format!("TLS: {error}")),
-            false => ConnectError::Unreachable(error),
+        let tls = tls.map_err(|error| {
+            if error.get_ref().is_some_and(|it| it.is::<rustls::Error>()) {
+                ConnectError::Rejected(format!("TLS: {error}"))
+            } else {
+                ConnectError::Unreachable(error)
+            }
         })?;
         let mut encrypted = Self::new(Box::new(tls));
         let mut auth = BytesMut::new();
-        let (user, password) = (credentials.user.clone(), credentials.password.clone());
+        let user = credentials.user.clone();
+        let password = credentials.password.clone();
         frame::put_request(&mut auth, &RpbAuthReq { user: user.into(), password: password.into() });
         encrypted.expect(&auth, code::AUTH_RESP, patience).await?;
         Ok(encrypted)
@@ -217,9 +221,10 @@ impl Connection {
 /// Adds a tip if the node speaks HTTP, because users often give the HTTP port by mistake.
 fn describe_frame_error(received: &[u8], error: FrameError) -> io::Error {
     let speaks_http = "it speaks HTTP; name its port for protocol buffers, which is usually 8087";
-    match received.starts_with(b"HTTP/") {
-        true => io::Error::new(io::ErrorKind::InvalidData, speaks_http),
-        false => io::Error::new(io::ErrorKind::InvalidData, error),
+    if received.starts_with(b"HTTP/") {
+        io::Error::new(io::ErrorKind::InvalidData, speaks_http)
+    } else {
+        io::Error::new(io::ErrorKind::InvalidData, error)
     }
 }
 

@@ -168,7 +168,9 @@ impl<K: Kind> DataType<K> {
 
     /// Discards the pending operations, and any update that was sent but may not have been done.
     pub fn discard(&mut self) {
-        (self.pending, self.pending_id, self.unconfirmed) = (K::Ops::default(), None, None);
+        self.pending = K::Ops::default();
+        self.pending_id = None;
+        self.unconfirmed = None;
     }
 
     setters! {
@@ -324,7 +326,9 @@ impl<K: Kind> DataType<K> {
         self.unconfirmed = (retry != RetryPolicy::Never).then_some((repetition, retry));
         self.send(client, &message, retry).await.inspect_err(|error| {
             if error.fate() == Fate::NotDone {
-                (self.pending, self.pending_id, self.unconfirmed) = (pending, id, None);
+                self.pending = pending;
+                self.pending_id = id;
+                self.unconfirmed = None;
             }
         })
     }
@@ -350,7 +354,8 @@ impl<K: Kind> DataType<K> {
         };
         let response = client.request_with(&call, read).await;
         if matches!(response, Err(Error::CounterTooLarge(_))) {
-            (self.unconfirmed, self.last_value) = (None, None);
+            self.unconfirmed = None;
+            self.last_value = None;
         }
         let (key, response) = response?;
         self.unconfirmed = None;

@@ -177,7 +177,8 @@ impl Lease {
     pub fn release(self) {
         let Self { connection, node, .. } = self;
         let mut state = node.state();
-        (state.ping_at, state.backoff) = (None, Duration::ZERO);
+        state.ping_at = None;
+        state.backoff = Duration::ZERO;
         state.idle.push((connection, Instant::now()));
     }
 }

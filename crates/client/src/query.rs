@@ -81,7 +81,8 @@ impl Query {
 
     fn range(bucket: &Bucket, index: String, min: impl Into<Bytes>, max: impl Into<Bytes>) -> Self {
         let mut query = Self::new(bucket, index, IndexQueryType::Range);
-        (query.message.range_min, query.message.range_max) = (Some(min.into()), Some(max.into()));
+        query.message.range_min = Some(min.into());
+        query.message.range_max = Some(max.into());
         query
     }
 

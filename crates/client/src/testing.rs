@@ -109,7 +109,8 @@ impl TestClusterBuilder {
     /// Turns on authentication, with the users in the file `security` and the TLS settings in `client_tls`. The user of
     /// [`client`](Self::client) must be able to log in and needs permission to read.
     pub fn security(mut self, security: impl Into<PathBuf>, client_tls: ClientTls) -> Self {
-        (self.security, self.client_tls) = (Some(security.into()), Some(client_tls));
+        self.security = Some(security.into());
+        self.client_tls = Some(client_tls);
         self
     }
 

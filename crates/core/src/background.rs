@@ -102,7 +102,8 @@ pub struct BackgroundStatus {
 impl Background {
     pub fn new(config: &Config) -> Self {
         Self(config.background_latency_target.map(|target| {
-            let (floor, ceiling) = (config.background_rate_min, config.background_rate_max);
+            let floor = config.background_rate_min;
+            let ceiling = config.background_rate_max;
             let control = Control::new(Limits { target, floor, ceiling }, config.background_window);
             Control { pause_factor: config.background_pause_factor, ..control }
         }))
@@ -270,7 +271,8 @@ mod tests {
     fn background_work_continues_at_the_rate_of_the_floor() {
         let mut background = background();
         let end = run_foreground(&mut background, 0, 30, 200);
-        let (mut now, mut done) = (end, 0);
+        let mut now = end;
+        let mut done = 0;
         while now < end + 10_000 * MS {
             background.observe(Instant(now), Duration::from_millis(200));
             let Admission { records, at } = background.admit(Instant(now), 1, 64);
@@ -293,7 +295,8 @@ mod tests {
 
     #[test]
     fn late_decisions_have_the_same_result_as_timely_ones() {
-        let (mut late, mut timely) = (background(), background());
+        let mut late = background();
+        let mut timely = background();
         for background in [&mut late, &mut timely] {
             run_foreground(background, 0, 10, 200);
         }

@@ -97,7 +97,8 @@ impl Clocks {
 
     /// `peers` are all members but this node.
     fn time(&self, now: Now, peers: impl Iterator<Item = NodeId>) -> ClusterTime {
-        let (mut members, mut times) = (1, Vec::with_capacity(self.readings.len() + 1));
+        let mut members = 1;
+        let mut times = Vec::with_capacity(self.readings.len() + 1);
         times.push((now.wall, now.wall));
         for peer in peers {
             members += 1;

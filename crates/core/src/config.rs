@@ -230,7 +230,8 @@ impl Config {
         if let Some((name, _)) = positive.iter().find(|(_, holds)| !holds) {
             return Err(ConfigError::Zero { name });
         }
-        let (min, max) = (self.background_rate_min, self.background_rate_max);
+        let min = self.background_rate_min;
+        let max = self.background_rate_max;
         if min > max { Err(ConfigError::BackgroundRates { min, max }) } else { Ok(()) }
     }
 }

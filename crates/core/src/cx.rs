@@ -151,7 +151,9 @@ impl Env {
         let own = self.cluster.members.get(&self.config.node).cloned().unwrap_or_default();
         let mut cluster = Cluster::new_node(&self.config.ring, self.config.n);
         cluster.members.update(self.config.node, |member| {
-            (member.contact, member.boots, member.lost) = (own.contact, own.boots, own.lost);
+            member.contact = own.contact;
+            member.boots = own.boots;
+            member.lost = own.lost;
         });
         self.cluster_digest = cluster.digest();
         self.cluster = Arc::new(cluster);
@@ -192,7 +194,8 @@ impl Env {
 
     /// Returns whether a majority of the members knows of this boot.
     pub fn is_confirmed(&self) -> bool {
-        let (me, cluster) = (self.config.node, &self.cluster);
+        let me = self.config.node;
+        let cluster = &self.cluster;
         let others = cluster.members.roster().active.len() - usize::from(cluster.is_active(me));
         let is_majority = |peers: usize| 2 * (peers + 1) > others + 1;
         let active = self.confirmed_by.iter().filter(|node| **node != me && cluster.is_active(**node));
@@ -302,7 +305,8 @@ impl Cx<'_> {
     /// Adds available members to `list` if it has too few fallbacks to replace all homes. The list of the ring is limited, and
     /// contains only nodes that are a home of something.
     fn with_spare_fallbacks(&self, list: PreferenceList, key: &Key) -> PreferenceList {
-        let (members, homes) = (&self.env.cluster.members, list.homes().len());
+        let members = &self.env.cluster.members;
+        let homes = list.homes().len();
         let is_available = |node: &NodeId| !self.env.is_unavailable(*node);
         if members.len() <= list.nodes().len()
             || list.fallbacks().iter().copied().filter(is_available).nth(homes).is_some()
@@ -408,7 +412,8 @@ impl Cx<'_> {
         siblings: Siblings,
         hint_home: Option<NodeId>,
     ) {
-        let (owed, fence) = (hint_home, self.env.cluster.fence);
+        let owed = hint_home;
+        let fence = self.env.cluster.fence;
         self.send(to, Message::Replica(ReplicaMessage::Write { op, key, siblings, owed, fence }));
     }
 
@@ -469,7 +474,8 @@ impl Cx<'_> {
 
     /// Merges a state that another node has sent into the store. The record gets a hint for `hint_home`, if there is one.
     pub fn merge(&mut self, key: Key, siblings: Siblings, hint_home: Option<NodeId>, waiter: Waiter) {
-        let (siblings, policy) = (self.received(siblings), self.policy(&key));
+        let siblings = self.received(siblings);
+        let policy = self.policy(&key);
         self.apply(key, Update::Merge { siblings, owed: hint_home, policy }, waiter);
     }
 

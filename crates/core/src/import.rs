@@ -98,7 +98,7 @@ impl Target {
         (held, homes): (&Answer, Homes),
         deletes: Deletes,
     ) -> (Outcome, Option<Siblings>) {
-        let (outcome, state) = self.choose_versions(exported, (held, homes), deletes);
+        let (outcome, state) = self.choose_versions(exported, held, homes, deletes);
         // A home may not have stored the expiry of a data type yet, which would then live on beside the imported one.
         let expired = held.siblings.versions().iter().filter(|version| version.has_expired());
         let expired = Siblings::from_versions(expired.cloned().collect());
@@ -108,10 +108,12 @@ impl Target {
     fn choose_versions(
         &self,
         exported: &Siblings,
-        (held, homes): (&Answer, Homes),
+        held: &Answer,
+        homes: Homes,
         deletes: Deletes,
     ) -> (Outcome, Option<Siblings>) {
-        let (count, known) = (exported.versions().len(), held.context());
+        let count = exported.versions().len();
+        let known = held.context();
         if !exported.expired(self.now).is_found() {
             return (Outcome::Expired, None);
         }
@@ -130,26 +132,29 @@ impl Target {
         }
         let is_exported = |version: &&Version| state.versions().iter().any(|it| it.dot == version.dot);
         let survivors = || merged.versions().iter().filter(is_exported);
-        match merged.is_found() {
-            false if deletes == Deletes::Undo => (Outcome::Undeleted, Some(state.undeleted(&known))),
-            false => (Outcome::Deleted, None),
-            true if survivors().all(|it| it.value == Value::Tombstone) => {
-                (Outcome::Outdated, survivors().next().map(|_| state.clone()))
-            }
-            // An import that has failed may have left fewer than W copies.
-            true if merged.is_same_set(&held.siblings) => (Outcome::Unchanged, Some(state)),
-            // While the homes remember the history of the export, none has reaped it.
-            true if earlier.is_some()
-                || (homes == Homes::All && !self.was_reaped_lately && !self.has_written(exported))
-                || self.fence == 0 =>
-            {
-                (Outcome::Imported, Some(state))
-            }
-            true => {
-                let renamed = Renaming::unused(&state.context(), self.fence).apply(&state);
-                (Outcome::Imported, Some(self.with_times(&renamed, |it| it.written_at.max(self.now))))
-            }
+        if !merged.is_found() {
+            return if deletes == Deletes::Undo {
+                (Outcome::Undeleted, Some(state.undeleted(&known)))
+            } else {
+                (Outcome::Deleted, None)
+            };
         }
+        if survivors().all(|it| it.value == Value::Tombstone) {
+            return (Outcome::Outdated, survivors().next().map(|_| state.clone()));
+        }
+        // An import that has failed may have left fewer than W copies.
+        if merged.is_same_set(&held.siblings) {
+            return (Outcome::Unchanged, Some(state));
+        }
+        // While the homes remember the history of the export, none has reaped it.
+        if earlier.is_some()
+            || (homes == Homes::All && !self.was_reaped_lately && !self.has_written(exported))
+            || self.fence == 0
+        {
+            return (Outcome::Imported, Some(state));
+        }
+        let renamed = Renaming::unused(&state.context(), self.fence).apply(&state);
+        (Outcome::Imported, Some(self.with_times(&renamed, |it| it.written_at.max(self.now))))
     }
 
     fn has_written(&self, state: &Siblings) -> bool {
@@ -168,9 +173,12 @@ impl Target {
 
 /// An earlier import has given its own time to this version, or to one that it replaces.
 fn time_among(version: &Version, held: &Siblings) -> WallTime {
-    let times = held.versions().iter().filter_map(|it| match it.dot == version.dot {
-        true => Some(it.written_at),
-        false => version.past.contains(it.dot).then(|| WallTime(it.written_at.0.saturating_add(1))),
+    let times = held.versions().iter().filter_map(|it| {
+        if it.dot == version.dot {
+            Some(it.written_at)
+        } else {
+            version.past.contains(it.dot).then(|| WallTime(it.written_at.0.saturating_add(1)))
+        }
     });
     times.fold(version.written_at, WallTime::max)
 }

@@ -103,9 +103,8 @@ impl Ord for Key {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         // Equal keys are usually copies that share their names.
-        let compare_parts = || match Arc::ptr_eq(&self.parts, &other.parts) {
-            true => Ordering::Equal,
-            false => self.compare_names(other),
+        let compare_parts = || {
+            if Arc::ptr_eq(&self.parts, &other.parts) { Ordering::Equal } else { self.compare_names(other) }
         };
         self.token.cmp(&other.token).then_with(compare_parts)
     }

@@ -263,7 +263,8 @@ mod tests {
             let update = Update::Merge { siblings, owed: None, policy: Policy::KeepSiblings };
             pending.issue(Waiter::Ignored, Some((&Key::new(b"b", b"k"), &update)))
         };
-        let (first, second) = (issue(10), issue(5));
+        let first = issue(10);
+        let second = issue(5);
         assert_eq!(pending.value_bytes(), 15);
         pending.complete_update(first);
         pending.complete_update(first);
@@ -274,7 +275,8 @@ mod tests {
 
     #[test]
     fn an_update_is_under_way_until_it_is_durable() {
-        let (mut pending, key) = (PendingStorage::default(), Key::new(b"b", b"k"));
+        let mut pending = PendingStorage::default();
+        let key = Key::new(b"b", b"k");
         let ticket = pending.issue(Waiter::Ignored, Some((&key, &Update::Confirm)));
         assert!(pending.is_updating(&key));
         let (waiter, key) = pending.complete_update(ticket).expect("the request is pending");

@@ -69,7 +69,8 @@ impl CommonData {
         let mut trees = vec![MerkleTree::default(); PARTITIONS as usize];
         let mut leaves: HashMap<_, Vec<Key>> = HashMap::new();
         for key in (0..KEYS).map(key) {
-            let (partition, leaf) = (key.token().partition(PARTITIONS), Leaf::of(key.token(), PARTITIONS));
+            let partition = key.token().partition(PARTITIONS);
+            let leaf = Leaf::of(key.token(), PARTITIONS);
             trees[partition.0 as usize].replace(&key, &Siblings::default(), &record.siblings, PARTITIONS);
             leaves.entry((partition, leaf)).or_default().push(key);
         }
@@ -191,7 +192,8 @@ impl Pair {
     }
 
     fn handle(&mut self, at: usize, input: Input) {
-        let (now, mut outbox) = (self.clock(), Outbox::new());
+        let now = self.clock();
+        let mut outbox = Outbox::new();
         self.peers[at].node.handle(now, input, &mut outbox);
         self.carry_out(at, &mut outbox);
     }
@@ -274,7 +276,8 @@ impl Traffic {
 /// depth d. The nodes exchange each root, and b hashes for each inner tree node with a difference below it. Level i has
 /// P b^i tree nodes, and each of them has a difference with probability 1 - (1 - 1 / (P b^i))^k.
 fn expected_hashes() -> f64 {
-    let (b, p) = (16.0_f64, f64::from(PARTITIONS));
+    let b = 16.0_f64;
+    let p = f64::from(PARTITIONS);
     let level = |i: i32| {
         let nodes = p * b.powi(i);
         b * nodes * (1.0 - (1.0 - 1.0 / nodes).powi(DIFFERING as i32))
@@ -314,7 +317,8 @@ fn the_cost_of_a_hundred_differences_matches_the_theory_and_equal_trees_cost_the
             "equal trees exchange only their roots"
         );
     }
-    let (mean, expected_hashes) = (hashes as f64 / f64::from(rounds), expected_hashes());
+    let mean = hashes as f64 / f64::from(rounds);
+    let expected_hashes = expected_hashes();
     assert!(
         (mean / expected_hashes - 1.0).abs() < 0.02,
         "{mean} hashes, where theory says {expected_hashes}"

@@ -148,7 +148,8 @@ fn members_have_the_digests_of_earlier_releases() {
     }
     let with_members = cluster.digest().0;
     cluster.staged = Register { count: 4, by: NodeId(2), value: changes() };
-    (cluster.fence, cluster.ring) = (11, ring().moving_to(homes(1)));
+    cluster.fence = 11;
+    cluster.ring = ring().moving_to(homes(1));
     assert_hashes(
         [first, with_members, cluster.digest().0],
         [
@@ -183,7 +184,8 @@ fn properties_types_and_metadata_have_the_digests_of_earlier_releases() {
     let with_props = cluster.digest().0;
     let datatypes = [Datatype::Counter, Datatype::Set, Datatype::Map, Datatype::Gset, Datatype::Hll];
     for (name, datatype) in (b'a'..).zip(datatypes) {
-        let (datatype, others) = (Some(datatype), others.clone());
+        let datatype = Some(datatype);
+        let others = others.clone();
         let value =
             Props { datatype, hll_precision: Some(12), write_once: Some(false), others, ..Props::default() };
         cluster.types.entry(vec![name]).or_default().props = Register { count: 2, by: NodeId(2), value };

@@ -153,7 +153,8 @@ impl Head {
         let head = HeadSchema::decode(bytes)?;
         let since = Now { monotonic: Instant(head.monotonic_ns), wall: WallTime(head.wall_us) };
         let birth = |birth: BootStartSchema| {
-            let (config, boot) = (decode_config(birth.config)?, decode_boot(birth.boot)?);
+            let config = decode_config(birth.config)?;
+            let boot = decode_boot(birth.boot)?;
             Ok::<_, DecodeError>(BootStart { config, boot, now: since, digest: birth.digest })
         };
         let origin = Origin {
@@ -231,7 +232,8 @@ impl Entries {
         self.last_entry = self.message.reserve_length();
         let bytes = &mut self.message.bytes;
         if self.count == 0 {
-            (self.began, self.times) = (now, bytes.len());
+            self.began = now;
+            self.times = bytes.len();
             bytes.extend([0; 2 * (1 + TIME_BYTES)]);
         } else if now != self.last {
             let monotonic_ns = now.monotonic.0.wrapping_sub(self.last.monotonic.0);

@@ -44,7 +44,8 @@ impl FrameEncoder {
         if self.buffer.len() < most {
             self.buffer.resize(most, 0);
         }
-        let (block, is_large) = (&mut self.buffer[START..], plain.len() >= LARGE_FRAME_BYTES);
+        let block = &mut self.buffer[START..];
+        let is_large = plain.len() >= LARGE_FRAME_BYTES;
         let block_bytes = if is_large && self.uncompressed > 0 {
             self.uncompressed -= 1;
             write_literals(plain, block)
@@ -70,7 +71,8 @@ impl FrameEncoder {
 /// block.
 fn write_literals(plain: &[u8], block: &mut [u8]) -> usize {
     // The length is the sum of 15 in the token and of the next bytes, up to the first one below 255.
-    let (full, rest) = ((plain.len() - 15) / 255, (plain.len() - 15) % 255);
+    let full = (plain.len() - 15) / 255;
+    let rest = (plain.len() - 15) % 255;
     block[0] = 15 << 4;
     block[1..=full].fill(255);
     block[1 + full] = rest as u8;
@@ -102,7 +104,8 @@ pub fn next(bytes: &[u8]) -> FrameOutcome {
     let Some((head, rest)) = bytes.split_first_chunk::<FRAME_HEAD_BYTES>() else { return FrameOutcome::Torn };
     let [l0, l1, l2, l3, c0, c1, c2, c3] = *head;
     let len = [l0, l1, l2, l3];
-    let (size, crc) = (u32::from_le_bytes(len) as usize, u32::from_le_bytes([c0, c1, c2, c3]));
+    let size = u32::from_le_bytes(len) as usize;
+    let crc = u32::from_le_bytes([c0, c1, c2, c3]);
     let Some(payload) = rest.get(..size).filter(|_| size <= PAYLOAD_BYTES_MAX) else {
         return FrameOutcome::Torn;
     };
@@ -137,7 +140,8 @@ mod tests {
             (0..LARGE_FRAME_BYTES as u64).map(|n| xxh3_64_with_seed(&[], n) as u8).collect();
         // The lengths cover each remainder in the encoding of an LZ4 length.
         for length in LARGE_FRAME_BYTES..=LARGE_FRAME_BYTES + 255 {
-            let (mut encoder, zeros) = (FrameEncoder::default(), vec![0; length]);
+            let mut encoder = FrameEncoder::default();
+            let zeros = vec![0; length];
             frame_bytes(&mut encoder, &random);
             assert!(frame_bytes(&mut encoder, &zeros[..1_000]) < 100, "small frames are compressed");
             for _ in 0..UNCOMPRESSED_FRAMES {

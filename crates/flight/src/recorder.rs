@@ -142,7 +142,8 @@ impl Recorder {
         }
         let next = self.batch.successor(COPIED_BYTES_MAX);
         let mut batch = std::mem::replace(&mut self.batch, next);
-        let (count, bytes) = (batch.count, batch.bytes() as u64);
+        let count = batch.count;
+        let bytes = batch.bytes() as u64;
         self.dependent_bytes += if batch.needs_bases { bytes } else { 0 };
         // The bases must then be written again, so a small segment grows until that is worth it.
         let bytes_max = (2 * self.amendments.bases_bytes()).min(self.limits.bytes_max / 4);

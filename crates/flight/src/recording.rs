@@ -55,7 +55,8 @@ pub fn find(dirs: &[PathBuf]) -> Result<RecordingSet, FindError> {
     let mut files = Vec::new();
     let mut found = RecordingSet::default();
     for dir in dirs {
-        let (before, mut skipped) = (files.len(), Vec::new());
+        let before = files.len();
+        let mut skipped = Vec::new();
         search(dir, DEPTH_MAX, &mut files, &mut skipped)
             .map_err(|error| FindError::Io { path: dir.clone(), error })?;
         if files.len() == before {
@@ -80,7 +81,10 @@ pub fn find(dirs: &[PathBuf]) -> Result<RecordingSet, FindError> {
             let is_here = boot.segments.last().and_then(|before| before.parent()) == path.parent();
             boot.origin == head.origin && head.place > last_place && is_here
         };
-        let (origin, birth, since, first) = (head.origin.clone(), head.birth, head.since, head.first);
+        let origin = head.origin.clone();
+        let birth = head.birth;
+        let since = head.since;
+        let first = head.first;
         match found.boots.last_mut() {
             Some(boot) if is_same_boot(boot) => boot.segments.push(path),
             _ => found.boots.push(BootRecording { origin, birth, since, first, segments: vec![path] }),

@@ -109,7 +109,8 @@ fn redact_content(written: &mut WriteContent) {
         WriteContent::Value(value) => *value = redact_value(value),
         WriteContent::Changed(mutation) => {
             let Mutation { op, context } = &**mutation;
-            let (op, context) = (op.with_values(&redact_element), context.clone());
+            let op = op.with_values(&redact_element);
+            let context = context.clone();
             *mutation = Arc::new(Mutation { op, context });
         }
     }

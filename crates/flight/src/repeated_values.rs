@@ -110,12 +110,14 @@ impl ReadValues {
             let gap = decode_varint(&mut content)?;
             plain.extend_from_slice(&take(&mut content, gap)?);
             let length = decode_varint(&mut content)?;
-            let (length, is_known) = (length >> 1, length & 1 == 1);
+            let is_known = length & 1 == 1;
+            let length = length >> 1;
             if is_known {
                 let too_long = DecodeError::OutOfRange { field: "value", got: length };
                 let length =
                     usize::try_from(length).ok().filter(|length| plain.len() + length <= PAYLOAD_BYTES_MAX);
-                let (length, hash) = (length.ok_or(too_long)?, take(&mut content, 16)?.get_u128_le());
+                let length = length.ok_or(too_long)?;
+                let hash = take(&mut content, 16)?.get_u128_le();
                 match self.values.get(&hash) {
                     Some(value) => plain.extend_from_slice(value),
                     None => plain.extend(repeat_hash(hash, length)),

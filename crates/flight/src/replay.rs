@@ -87,7 +87,9 @@ pub fn re_execute(
     until: Option<Instant>,
     watch: &mut dyn FnMut(ReplayStep<'_>) -> ControlFlow<()>,
 ) -> (Outcome, Option<Node>) {
-    let (out, digest, outcome) = (Outbox::new(), OutputDigest::default(), Outcome::default());
+    let out = Outbox::new();
+    let digest = OutputDigest::default();
+    let outcome = Outcome::default();
     let mut replay = Replay { node: None, out, digest, until, watch, expected: boot.first, outcome };
     if replay.start(boot).is_continue() {
         _ = boot.segments.iter().try_for_each(|path| replay.execute_segment(path));
@@ -99,7 +101,8 @@ impl Replay<'_> {
     /// Creates the node, if the recording contains its start, and compares its first outputs.
     fn start(&mut self, boot: &BootRecording) -> ControlFlow<()> {
         let Some(birth) = &boot.birth else {
-            let (name, number) = (&boot.origin.name, boot.origin.boot);
+            let name = &boot.origin.name;
+            let number = boot.origin.boot;
             let line = format!("{name} boot {number}: its beginning was deleted; it can only be read");
             return self.note(line);
         };
@@ -131,7 +134,8 @@ impl Replay<'_> {
             }
             let expected = std::mem::replace(&mut self.expected, index + 1);
             if index != expected {
-                let (last, missing) = (index.saturating_sub(1), index.saturating_sub(expected));
+                let last = index.saturating_sub(1);
+                let missing = index.saturating_sub(expected);
                 self.outcome.notes.push(format!("inputs {expected} to {last}: {missing} are missing"));
                 self.node = None;
             }

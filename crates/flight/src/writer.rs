@@ -101,18 +101,20 @@ impl Writer {
         if batch.first != self.next || (!batch.needs_bases && self.written + reserved >= self.segment_bytes) {
             self.next = batch.first;
             self.file = self.ring.begin(self.segment_bytes)?;
-            let (origin, place) = (self.head.origin.clone(), self.head.place + 1);
+            let origin = self.head.origin.clone();
+            let place = self.head.place + 1;
             self.head = Head { origin, place, first: self.next, since: began, birth: None };
             self.write_head()?;
         }
-        let (mut content, mut encoder) =
-            (std::mem::take(&mut self.content), std::mem::take(&mut self.encoder));
+        let mut content = std::mem::take(&mut self.content);
+        let mut encoder = std::mem::take(&mut self.encoder);
         batch.write(self.head.since, &mut self.values, &mut content);
         self.write(encoder.frame(&content))?;
         // A single large input may have made the buffers large. Then the writer frees them.
         if content.len() <= 2 * BATCH_BYTES {
             content.clear();
-            (self.content, self.encoder) = (content, encoder);
+            self.content = content;
+            self.encoder = encoder;
         }
         self.next += batch.count;
         self.gauges.recorded.fetch_add(batch.count, Ordering::Relaxed);

@@ -13,7 +13,8 @@ pub struct Version {
 
 /// Returns the versions in a response with the status 200, 300 or 404. It fails if a multipart body is malformed.
 pub fn versions(response: &Response<Bytes>) -> Result<Vec<Version>, String> {
-    let (headers, body) = (response.headers(), response.body());
+    let headers = response.headers();
+    let body = response.body();
     match response.status().as_u16() {
         404 => Ok(Vec::new()),
         200 => Ok(vec![Version { headers: headers.clone(), value: body.clone() }]),

@@ -99,7 +99,9 @@ impl<F: Files> Journal<F> {
         }
         let last = last.filter(|_| next > checkpoint + 1);
         let mut journal = Self::new(files, next.max(checkpoint + 1), salt);
-        (journal.segment, journal.oldest, journal.earlier_bytes) = (newest, oldest.min(newest), bytes);
+        journal.segment = newest;
+        journal.oldest = oldest.min(newest);
+        journal.earlier_bytes = bytes;
         journal.state = State::Opened { rewrites_last: last.is_some() };
         if let Some(last) = last {
             journal.frame.fill(|payload| payload.extend_from_slice(&last));
@@ -287,8 +289,10 @@ impl<F: Files> Journal<F> {
         segments::publish(&mut self.files)?;
         self.earlier_bytes += self.position;
         self.position = FRAMES_BEGIN as u64 + if has_frame { self.frame.len() } else { 0 };
-        (self.segment, self.file_name) = (segment, file_name);
-        (self.header, self.state) = (header, State::Synced);
+        self.segment = segment;
+        self.file_name = file_name;
+        self.header = header;
+        self.state = State::Synced;
         Ok(())
     }
 

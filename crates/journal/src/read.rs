@@ -107,8 +107,10 @@ impl Replay {
         end: Option<u64>,
         take: &mut impl FnMut(u64, &[u8]),
     ) -> u64 {
-        (self.next, self.report.torn) = (header.first, None);
-        let (mut at, mut last) = (FRAMES_BEGIN, None);
+        self.next = header.first;
+        self.report.torn = None;
+        let mut at = FRAMES_BEGIN;
+        let mut last = None;
         for (begin, frame_header) in frame_headers(bytes, header.salt) {
             let is_void = end.is_some_and(|end| frame_header.sequence >= end);
             if is_void || begin < at || frame_header.sequence < self.next {
@@ -124,8 +126,10 @@ impl Replay {
                 continue;
             };
             take(frame_header.sequence, payload);
-            (self.next, self.report.torn) = (frame_header.sequence + 1, None);
-            (at, last) = (begin + frame_header.frame_bytes(), Some((frame_header.sequence, payload)));
+            self.next = frame_header.sequence + 1;
+            self.report.torn = None;
+            at = begin + frame_header.frame_bytes();
+            last = Some((frame_header.sequence, payload));
         }
         self.require_synced_before(end.unwrap_or(header.synced + 1));
         let is_last = |(sequence, _): &(u64, &[u8])| sequence + 1 == self.next;
@@ -137,7 +141,8 @@ impl Replay {
     fn require_synced_before(&mut self, sequence: u64) {
         if self.next < sequence {
             self.report.damaged.push((self.next, sequence - 1));
-            (self.next, self.report.torn) = (sequence, None);
+            self.next = sequence;
+            self.report.torn = None;
         }
     }
 }

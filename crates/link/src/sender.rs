@@ -254,7 +254,10 @@ impl Sender {
             let number = payload.try_get_u64().ok().filter(|_| kind == Kind::Ack);
             count = Some(number.ok_or(FrameError::Kind(kind as u8))?);
         }
-        let (Some(count), Connection::Open { stream, heard_at }) = (count, &mut self.connection) else {
+        let Some(count) = count else {
+            return Ok(());
+        };
+        let Connection::Open { stream, heard_at } = &mut self.connection else {
             return Ok(());
         };
         let window = stream.window.as_mut().ok_or(FrameError::Kind(Kind::Ack as u8))?;

@@ -141,7 +141,9 @@ impl<'a> Bench<'a> {
             // Each thread owns a sender. The channel is closed when all threads have finished.
             let (running, all_finished) = mpsc::channel::<()>();
             let start_worker = |thread: usize| {
-                let (running, context, tally) = (running.clone(), &context, Tally::new(slice, slices));
+                let running = running.clone();
+                let context = &context;
+                let tally = Tally::new(slice, slices);
                 let clients = (thread..self.plan.clients).step_by(self.plan.threads);
                 let generator = self.request_generator(work, thread);
                 scope.spawn(move || {
@@ -186,7 +188,8 @@ impl<'a> Bench<'a> {
     ) -> CpuUsage {
         let Schedule { warmup, end, operations_max, .. } = *context.schedule;
         let mut used = None;
-        let (mut reported, mut reported_count) = (Duration::ZERO, 0);
+        let mut reported = Duration::ZERO;
+        let mut reported_count = 0;
         loop {
             let now = context.began.elapsed();
             if used.is_none() && now >= warmup {
@@ -209,7 +212,8 @@ impl<'a> Bench<'a> {
             let text =
                 format!("{name}: {percent:.0} %, {count} operations, {per_second:.0}/s, {failed} failed");
             watch(Event::Progress { text, share });
-            (reported, reported_count) = (now, count);
+            reported = now;
+            reported_count = count;
         }
     }
 }

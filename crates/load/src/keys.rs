@@ -107,7 +107,8 @@ mod tests {
 
     /// Returns how often each of `count` records is chosen in 100,000 choices.
     fn count_choices(popularity: Popularity, count: u64) -> Vec<u32> {
-        let (mut chooser, mut rng) = (Chooser::new(popularity, 0, 1), SmallRng::seed_from_u64(1));
+        let mut chooser = Chooser::new(popularity, 0, 1);
+        let mut rng = SmallRng::seed_from_u64(1);
         let mut times = vec![0; count as usize];
         for _ in 0..100_000 {
             times[chooser.choose(count, &mut rng) as usize] += 1;
@@ -136,7 +137,8 @@ mod tests {
         let mut times = count_choices(Popularity::ZIPFIAN, 1_000);
         times.reverse();
         assert_eq!(count_choices(Popularity::LATEST, 1_000), times);
-        let (mut chooser, mut rng) = (Chooser::new(Popularity::LATEST, 0, 1), SmallRng::seed_from_u64(1));
+        let mut chooser = Chooser::new(Popularity::LATEST, 0, 1);
+        let mut rng = SmallRng::seed_from_u64(1);
         for count in [1, 10, 5_000] {
             let newest = (0..1_000).filter(|_| chooser.choose(count, &mut rng) == count - 1).count();
             assert!(newest > 80, "{newest} of {count}");

@@ -27,7 +27,8 @@ pub(crate) fn check_nodes(target: &Target, codec: &Codec, watch: EventHandler<'_
 fn ping(address: SocketAddr, codec: &Codec) -> Result<(), Box<dyn std::error::Error>> {
     let began = Instant::now();
     let mut stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
-    let (mut outgoing, mut incoming) = (BytesMut::new(), BytesMut::new());
+    let mut outgoing = BytesMut::new();
+    let mut incoming = BytesMut::new();
     let mut session = codec.open_session(address);
     session.send(&Request::Ping, &mut outgoing);
     let mut buffer = [0; 4_096];

@@ -98,7 +98,8 @@ impl<'a> RequestGenerator<'a> {
     }
 
     fn put(&mut self, record: u64, context: Option<bytes::Bytes>) -> Request {
-        let (key, value) = (self.records.key(record), self.values.make(&mut self.rng));
+        let key = self.records.key(record);
+        let value = self.values.make(&mut self.rng);
         Request::Put { key, value, context, wants_context: self.records.keeps_contexts() }
     }
 }

@@ -82,7 +82,8 @@ impl Report {
     pub(crate) fn new(bench: &Bench<'_>, burst: &Burst) -> Self {
         let Bench { plan, codec, .. } = bench;
         let tally = &burst.tally;
-        let (operations, loaded) = (tally.succeeded(), bench.loaded.as_ref());
+        let operations = tally.succeeded();
+        let loaded = bench.loaded.as_ref();
         let mut errors = tally.errors.clone();
         for (why, times) in loaded.iter().flat_map(|load| &load.tally.errors) {
             *errors.entry(why.clone()).or_default() += times;

@@ -98,7 +98,8 @@ mod tests {
     /// Simulates a client and a server that takes 1 ms for each request, but `pause` for one of them. It returns the
     /// start time and the latency of each request.
     fn simulate(schedule: &Schedule, client: u64, pause: Duration) -> Vec<(Duration, Duration)> {
-        let (mut now, mut served) = (Duration::ZERO, Vec::new());
+        let mut now = Duration::ZERO;
+        let mut served = Vec::new();
         while let Some(due) = schedule.due(client, served.len() as u64, now) {
             now = now.max(due);
             let Some(since) = schedule.take(due, now) else { break };

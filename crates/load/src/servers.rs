@@ -60,7 +60,8 @@ mod system {
     pub fn listening_at(addresses: &[SocketAddr]) -> Vec<i32> {
         let sockets = tcp().into_iter().chain(tcp6()).flatten().filter(|socket| {
             let matches = |address: &SocketAddr| {
-                let (wanted, own) = (address.ip().to_canonical(), socket.local_address.ip().to_canonical());
+                let wanted = address.ip().to_canonical();
+                let own = socket.local_address.ip().to_canonical();
                 address.port() == socket.local_address.port() && (wanted == own || own.is_unspecified())
             };
             socket.state == TcpState::Listen && addresses.iter().any(matches)

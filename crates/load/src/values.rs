@@ -32,7 +32,8 @@ impl FromStr for Sizes {
             )
         };
         let bytes = |part: &str| part.trim().parse().ok().filter(|it| *it <= BYTES_MAX);
-        let (mut ranges, mut weights) = (Vec::new(), Vec::new());
+        let mut ranges = Vec::new();
+        let mut weights = Vec::new();
         for part in text.split(',') {
             let (size, weight) = part.split_once(':').unwrap_or((part, "1"));
             let (from, to) = size.split_once("..=").unwrap_or((size, size));

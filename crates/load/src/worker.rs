@@ -76,7 +76,8 @@ impl<'a> Worker<'a> {
         let clients: Vec<_> = clients.map(client).collect();
         let poll = Poll::new()?;
         let alarm = Alarm::new(poll.registry(), Token(clients.len()))?;
-        let (planned, buffer) = (BinaryHeap::new(), vec![0; BUFFER_BYTES].into());
+        let planned = BinaryHeap::new();
+        let buffer = vec![0; BUFFER_BYTES].into();
         Ok(Self { context, generator, poll, alarm, nodes, clients, planned, tally, buffer })
     }
 
@@ -109,7 +110,8 @@ impl<'a> Worker<'a> {
     }
 
     fn is_done(&mut self) -> bool {
-        let (now, WorkerContext { schedule, codec, .. }) = (self.context.now(), self.context);
+        let now = self.context.now();
+        let WorkerContext { schedule, codec, .. } = self.context;
         if now >= schedule.end + codec.timeout + GRACE_PERIOD {
             (0..self.clients.len())
                 .for_each(|client| self.fail_connection(client, "no answer before the end"));

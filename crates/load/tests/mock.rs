@@ -62,7 +62,8 @@ impl Mock {
 }
 
 fn serve(mut stream: TcpStream, traffic: &Mutex<Traffic>, mode: MockMode) {
-    let (mut incoming, mut buffer) = (BytesMut::new(), [0; 4_096]);
+    let mut incoming = BytesMut::new();
+    let mut buffer = [0; 4_096];
     while let Ok(bytes @ 1..) = stream.read(&mut buffer) {
         incoming.extend_from_slice(&buffer[..bytes]);
         let mut out = BytesMut::new();

@@ -326,7 +326,8 @@ impl ConfigFile {
         let public_address = |address: SocketAddr| {
             if address.ip().is_unspecified() { peer.with_port(address.port()) } else { address.into() }
         };
-        let (http, https) = (Some(public_address(self.http)), self.https.map(public_address));
+        let http = Some(public_address(self.http));
+        let https = self.https.map(public_address);
         Ok(Addresses { peer, http, https })
     }
 
@@ -345,7 +346,9 @@ impl ConfigFile {
         core.shares =
             self.members.iter().map(|member| (member.id(), member.share())).collect::<BTreeMap<_, _>>();
         core.contact = self.addresses()?.contact(&self.node);
-        (core.n, core.r, core.w) = (self.n, self.r.0, self.w.0);
+        core.n = self.n;
+        core.r = self.r.0;
+        core.w = self.w.0;
         if self.riak_defaults {
             core.policy = Policy::OneValue;
         }
@@ -411,7 +414,8 @@ fn parse(text: &str) -> Result<ConfigFile, String> {
 /// the line.
 fn syntax_error(text: &str, line: usize, message: &str) -> String {
     let (key, value) = text.lines().nth(line - 1).unwrap_or_default().split_once('=').unwrap_or_default();
-    let (key, value) = (key.trim(), value.split('#').next().unwrap_or_default().trim());
+    let key = key.trim();
+    let value = value.split('#').next().unwrap_or_default().trim();
     let is_bare_text = !value.is_empty() && !value.contains(['"', '\'', '[', ']', '{', '}', '=']);
     let quoted = format!("{key} = {}", toml::Value::from(value));
     let hint = if is_bare_text && is_remedy(text, line, &quoted) {
@@ -552,7 +556,8 @@ mod tests {
             let core = parse(&text).and_then(Settings::new).expect("valid").core;
             (core.reap_after, core.background_latency_target)
         };
-        let (reap, target) = (Some(Duration::from_secs(10)), Some(Duration::from_millis(50)));
+        let reap = Some(Duration::from_secs(10));
+        let target = Some(Duration::from_millis(50));
         assert_eq!(with("reap_after_ms = 0"), (None, target));
         assert_eq!(with("reap_after_ms = 20000"), (Some(Duration::from_secs(20)), target));
         assert_eq!(with("request_timeout_ms = 20000"), (Some(Duration::from_secs(20)), target));

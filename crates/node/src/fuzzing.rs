@@ -165,7 +165,8 @@ pub fn pb(bytes: &[u8]) {
 
 fn request(bytes: &[u8]) -> Option<(Parts, &[u8])> {
     let end = bytes.windows(2).position(|pair| pair == b"\n\n").unwrap_or(bytes.len());
-    let (head, body) = (&bytes[..end], bytes.get(end + 2..).unwrap_or_default());
+    let head = &bytes[..end];
+    let body = bytes.get(end + 2..).unwrap_or_default();
     let mut lines = head.split(|byte| *byte == b'\n');
     let mut first = lines.next()?.splitn(2, |byte| *byte == b' ');
     let mut request = http::Request::builder().method(first.next()?).uri(first.next()?);

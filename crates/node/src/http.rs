@@ -220,7 +220,7 @@ impl ClientApi {
         let origin = &client.origin;
         web_pages::check(head, &origin.proof, &self.web_origins)?;
         if let Some(path) = head.uri.path().strip_prefix("/cartwheel/data/") {
-            return Ok(client.handle_data_request((head, path), body, principal).await?.into());
+            return Ok(client.handle_data_request(head, path, body, principal).await?.into());
         }
         if let Some(path) = head.uri.path().strip_prefix("/cartwheel/") {
             principal.authorize(&Access::to(Action::Administer))?;

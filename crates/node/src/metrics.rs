@@ -178,7 +178,8 @@ impl Metrics {
     }
 
     pub fn listing(&self) -> ListingMetrics {
-        let (requests, durations) = (self.requests.clone(), self.durations.clone());
+        let requests = self.requests.clone();
+        let durations = self.durations.clone();
         ListingMetrics { requests, durations, started_at: Instant::now() }
     }
 

@@ -168,8 +168,11 @@ impl Server {
             self.input(Input::Storage(completion));
         }
         let mut drained_by = None;
-        let (mut client_calls, mut peer_inputs, mut completions) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut alarm, mut was_busy) = (Alarm::new(self.clock), false);
+        let mut client_calls = Vec::new();
+        let mut peer_inputs = Vec::new();
+        let mut completions = Vec::new();
+        let mut alarm = Alarm::new(self.clock);
+        let mut was_busy = false;
         loop {
             self.now = self.clock.now();
             self.fire_if_due();
@@ -237,7 +240,8 @@ impl Server {
 
     fn log_when_ready(&mut self) {
         if !self.has_logged_ready && self.node.status().serves() {
-            (self.has_logged_ready, self.may_rejoin) = (true, false);
+            self.has_logged_ready = true;
+            self.may_rejoin = false;
             tracing::info!(node = self.about.node, "ready: takes client requests");
         }
     }
@@ -397,7 +401,8 @@ impl Server {
     /// Returns the preference list of `key`: its homes in order. Fallbacks replace the suspected homes.
     fn preference_list_of(&self, key: &Key) -> Vec<RpbBucketKeyPreflistItem> {
         let status = self.node.status();
-        let (ring, n) = (&status.cluster().ring, status.effective_props(&Bucket::of(key)).n);
+        let ring = &status.cluster().ring;
+        let n = status.effective_props(&Bucket::of(key)).n;
         let first = ring.partition(key.token()).index();
         let list = ring.preference_list(key.token(), n);
         let suspected = status.suspected();

@@ -64,7 +64,8 @@ pub fn compare(parameters: Parameters, lab: Lab<'_>) -> Result<Comparison, Strin
     let sizes =
         parameters.tokens.map_or_else(|| (1..=10).map(|power| 1 << power).collect(), |tokens| vec![tokens]);
     let rows = lab.in_parallel("fig8", 3 * sizes.len(), |part| {
-        let (strategy, tokens) = (part / sizes.len() + 1, sizes[part % sizes.len()]);
+        let strategy = part / sizes.len() + 1;
+        let tokens = sizes[part % sizes.len()];
         let mut draws = lab.draws(&[strategy, tokens as usize]);
         let efficiency = mean_efficiency(parameters, strategy, tokens, &mut draws);
         let fields = json!({ "strategy": strategy, "tokens": tokens, "efficiency": efficiency });
@@ -115,7 +116,8 @@ fn shares(strategy: usize, tokens: usize, partitions: u32, draws: &mut Draws) ->
     }
     // The gaps between random points on a circle are exponential numbers, divided by their sum.
     let gaps: Vec<f64> = (0..tokens).map(|_| -libm::log(draws.unit())).collect();
-    let (circle, partitions) = (gaps.iter().sum::<f64>(), f64::from(partitions));
+    let circle = gaps.iter().sum::<f64>();
+    let partitions = f64::from(partitions);
     if strategy == 1 {
         return gaps.iter().map(|gap| gap / circle).collect();
     }
@@ -131,7 +133,8 @@ fn shares(strategy: usize, tokens: usize, partitions: u32, draws: &mut Draws) ->
 
 /// Each share goes to the first `n` distinct owners from its token on.
 fn loads(owners: &[usize], shares: &[f64], nodes: usize, n: usize) -> Vec<f64> {
-    let (mut loads, mut counted_for) = (vec![0.0; nodes], vec![usize::MAX; nodes]);
+    let mut loads = vec![0.0; nodes];
+    let mut counted_for = vec![usize::MAX; nodes];
     for (token, share) in shares.iter().enumerate().filter(|(_, share)| **share > 0.0) {
         let clockwise = owners[token..].iter().chain(&owners[..token]);
         let homes = clockwise.filter(|owner| std::mem::replace(&mut counted_for[**owner], token) != token);
@@ -169,8 +172,8 @@ fn figure(parameters: Parameters, sizes: &[u32], rows: &[Row], claims: &[Row]) -
         series.push(Series::new(name, strategy, Style::Rings, published));
     }
     series.push(Series::new("Cartwheel", 3, Style::Line, ours(claims)));
-    let (title, x_label) =
-        ("efficiency: mean load of a node (% of the highest load)".into(), "tokens of all nodes".into());
+    let title = "efficiency: mean load of a node (% of the highest load)".into();
+    let x_label = "tokens of all nodes".into();
     let panels = vec![Panel { title, x_label, x: Scale::Logarithmic, series, ..Panel::default() }];
     Figure { title: format!("Dynamo, figure 8: {} nodes, N = {}", parameters.nodes, parameters.n), panels }
 }

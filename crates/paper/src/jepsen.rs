@@ -82,7 +82,8 @@ pub fn compare(clients: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String>
     let counts = lab.in_parallel("jepsen-riak", RUNS.len() * SEEDS, |part| {
         count(&RUNS[part / SEEDS].scenario(clients), lab.draws(&[part]).bits())
     });
-    let (mut losses, mut others) = (Vec::new(), Vec::new());
+    let mut losses = Vec::new();
+    let mut others = Vec::new();
     for (number, (run, counts)) in (1..).zip(RUNS.iter().zip(counts.chunks(SEEDS))) {
         let [acked, lost, found] =
             [0, 1, 2].map(|at| counts.iter().map(|it| it[at] as f64).sum::<f64>() / SEEDS as f64);
@@ -163,7 +164,8 @@ impl Run {
         scenario.visit.push(visit(2 * HEALED_MS - 1_000, 1, VisitAction::Read, last));
         if self.is_partitioned {
             let at_ms = 100 + u64::from(ADDS) * gap_ms.max(ADD_MS.div_ceil(clients.into())) / 25;
-            let (at, lasts) = (Span::from_ms(at_ms), Span::from_ms(HEALED_MS));
+            let at = Span::from_ms(at_ms);
+            let lasts = Span::from_ms(HEALED_MS);
             scenario.fault.push(Fault::Partition { at, lasts, side: vec![1, 2] });
         }
         scenario
@@ -173,8 +175,10 @@ impl Run {
 /// Returns the numbers of acknowledged adds, of the lost ones among them, and of survivors that were not acknowledged. An add survives
 /// if the last read returns it, or a write whose client had read it.
 fn count(scenario: &Scenario, seed: u64) -> [usize; 3] {
-    let (mut last_reads, mut parents, mut acked, mut last) =
-        (BTreeMap::new(), BTreeMap::new(), BTreeSet::new(), Vec::new());
+    let mut last_reads = BTreeMap::new();
+    let mut parents = BTreeMap::new();
+    let mut acked = BTreeSet::new();
+    let mut last = Vec::new();
     run(scenario, seed, |row| match row.write {
         None => {
             last.clone_from(&row.returned);
@@ -205,7 +209,8 @@ fn figure(losses: &[Row]) -> Figure {
         ),
     ];
     let x = Scale::Names(RUNS.iter().map(|run| run.name.to_owned()).collect());
-    let (title, x_label) = ("lost adds (% of acknowledged adds)".into(), "run".into());
+    let title = "lost adds (% of acknowledged adds)".into();
+    let x_label = "run".into();
     let panel = Panel { title, x_label, x, series, ..Panel::default() };
     Figure { title: "Jepsen's four runs on Riak".into(), panels: vec![panel] }
 }

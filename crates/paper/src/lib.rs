@@ -28,7 +28,8 @@ pub struct Lab<'a> {
 impl Lab<'_> {
     /// Returns the result of `work` for each number below `parts`, in order.
     fn in_parallel<T: Send>(&self, step: &str, parts: usize, work: impl Fn(usize) -> T + Sync) -> Vec<T> {
-        let (next, done) = (Mutex::new(0..parts), Mutex::new(Vec::new()));
+        let next = Mutex::new(0..parts);
+        let done = Mutex::new(Vec::new());
         let take = || next.lock().expect("no thread panics with the lock").next();
         let worker = || {
             while let Some(part) = take() {

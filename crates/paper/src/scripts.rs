@@ -16,7 +16,8 @@ pub fn request(node: u32) -> RequestSpec {
 
 /// Returns a visit of the first key.
 pub fn visit(at_ms: u64, client: u32, does: VisitAction, request: RequestSpec) -> VisitSpec {
-    let (read, write) = (Some(request), Some(request));
+    let read = Some(request);
+    let write = Some(request);
     VisitSpec { at: Span::from_ms(at_ms), client, cart: 0, does, item: 0, reads: 1, read, write }
 }
 

@@ -26,15 +26,16 @@ pub fn compare(writes: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String> 
         return Err(format!("--writes: {writes}; allowed: 1 to {WRITES_MAX}"));
     }
     let runs = lab.in_parallel("siblings", 2 * RUNS.len(), |part| {
-        let ((name, second), has_dots) = (RUNS[part / 2], part % 2 == 1);
+        let (name, second) = RUNS[part / 2];
+        let has_dots = part % 2 == 1;
         let counts = siblings_after_each_write(writes, second, has_dots, lab.seed);
-        let (clocks, published, formula) = match has_dots {
-            false => ("version vectors", PUBLISHED_WRITES, writes),
+        let (clocks, published, formula) = if !has_dots {
+            ("version vectors", PUBLISHED_WRITES, writes)
+        } else if second == VisitAction::AddBlindly && writes.is_multiple_of(2) && writes > 2 {
             // A write without a context replaces nothing, so a third sibling stays until the first client writes again.
-            true if second == VisitAction::AddBlindly && writes.is_multiple_of(2) && writes > 2 => {
-                ("dots", 2, 3)
-            }
-            true => ("dots", 2, writes.min(2)),
+            ("dots", 2, 3)
+        } else {
+            ("dots", 2, writes.min(2))
         };
         let ours = counts.last().copied().unwrap_or(0);
         let fields = json!({ "scenario": part / 2 + 1, "clocks": clocks, "siblings": ours });
@@ -47,7 +48,8 @@ pub fn compare(writes: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String> 
         (Series::new(&row.what, part, style, points), row)
     });
     let (series, rows) = runs.into_iter().unzip();
-    let (title, x_label) = ("siblings of the key".into(), "writes so far".into());
+    let title = "siblings of the key".into();
+    let x_label = "writes so far".into();
     let panel = Panel { title, x_label, series, ..Panel::default() };
     Ok(Comparison {
         name: "siblings",
@@ -67,7 +69,8 @@ fn siblings_after_each_write(writes: u32, second: VisitAction, has_dots: bool, s
     let flaw = (!has_dots).then_some(Flaw::VectorsWithoutDots);
     let mut scenario = Scenario { flaw, ..scenario("siblings", duration, tables) };
     for write in 0..writes {
-        let (at_ms, client) = (2 * STEP_MS * u64::from(write) + STEP_MS, write % 2 + 1);
+        let at_ms = 2 * STEP_MS * u64::from(write) + STEP_MS;
+        let client = write % 2 + 1;
         let does = if client == 1 { VisitAction::Update } else { second };
         scenario.visit.push(visit(at_ms, client, does, request(1)));
         // A client that writes blindly does not use what it has read.

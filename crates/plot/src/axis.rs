@@ -47,7 +47,8 @@ impl Axis {
     fn linear(values: &[f64]) -> Self {
         let (min, max) = extremes(values).filter(|(_, max)| *max > 0.0).unwrap_or((0.0, 1.0));
         let from = if min > 0.9 * max && min < max { min - (max - min) * 0.05 } else { 0.0 };
-        let (to, decade) = (max + (max - from) * 0.05, 10_f64.powf((max - from).log10().floor()));
+        let to = max + (max - from) * 0.05;
+        let decade = 10_f64.powf((max - from).log10().floor());
         let step =
             [0.2, 0.5, 1.0, 2.0].into_iter().map(|it| it * decade).find(|step| (max - from) / step <= 6.0);
         let step = step.unwrap_or(max);

@@ -65,14 +65,16 @@ impl Figure {
     /// Returns each name once, with its place.
     fn legend(&self) -> Vec<(&Series, (i32, i32))> {
         let mut entries: Vec<(&Series, (i32, i32))> = Vec::new();
-        let (mut x, mut y) = (MARGIN, MARGIN + LINE_HEIGHT + 14);
+        let mut x = MARGIN;
+        let mut y = MARGIN + LINE_HEIGHT + 14;
         for series in self.panels.iter().flat_map(|panel| &panel.series) {
             if series.name.is_empty() || entries.iter().any(|(other, _)| other.name == series.name) {
                 continue;
             }
             let width = 46 + LETTER_WIDTH * series.name.chars().count() as i32;
             if x > MARGIN && x + width > WIDTH {
-                (x, y) = (MARGIN, y + LINE_HEIGHT);
+                x = MARGIN;
+                y += LINE_HEIGHT;
             }
             entries.push((series, (x, y)));
             x += width;
@@ -88,7 +90,8 @@ impl Figure {
             fitted(&self.title, WIDTH - 2 * MARGIN, 22, FontStyle::Bold),
         ))?;
         for &(series, (x, y)) in legend {
-            let (pen, ends) = (pen(series), [(x, y), (x + 26, y)]);
+            let pen = pen(series);
+            let ends = [(x, y), (x + 26, y)];
             match series.style {
                 Style::Line => page.draw(&PathElement::new(ends, pen))?,
                 Style::Dashed => page.draw(&plotters::element::DashedPathElement::new(ends, 6, 4, pen))?,
@@ -163,7 +166,8 @@ impl Panel {
             .draw()?;
         for (index, series) in self.series.iter().enumerate() {
             let shift = self.shift(index);
-            let (pen, is_known) = (pen(series), |point: &Point| point.x.is_finite() && point.y.is_finite());
+            let pen = pen(series);
+            let is_known = |point: &Point| point.x.is_finite() && point.y.is_finite();
             for points in series.points.split(|point| !is_known(point)) {
                 let line = points.iter().map(|point| (point.x + shift, point.y));
                 let dot_size = if series.points.len() <= DOTS_MAX || points.len() == 1 { 4 } else { 0 };

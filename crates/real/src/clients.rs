@@ -163,7 +163,8 @@ impl ClientTasks {
         let error = outcome.error.clone()?;
         let resolve =
             |quorum: Quorum| quorum.resolve(Quorum::Majority, self.cluster.n).map_or(0, usize::from);
-        let (w, pw) = (resolve(self.cluster.w.0), options.pw.map_or(0, resolve));
+        let w = resolve(self.cluster.w.0);
+        let pw = options.pw.map_or(0, resolve);
         let limit = match outcome.result {
             Some(Err(ClientError::SiblingsTooLarge { .. })) => {
                 self.cluster.siblings_bytes_max.and(Some(Exemption::SizeLimit))
@@ -172,8 +173,8 @@ impl ClientTasks {
             _ => None,
         };
         let timeout_ns = ask.timeout.unwrap_or(self.cluster.request_timeout).ns();
-        let (pw, members) =
-            (if options.sloppy { pw } else { pw.max(w) }, (1..=self.nodes.len() as u32).collect());
+        let pw = if options.sloppy { pw } else { pw.max(w) };
+        let members = (1..=self.nodes.len() as u32).collect();
         Some(Failure { error, limit, timeout_ns, w, pw, members, ..Failure::default() })
     }
 

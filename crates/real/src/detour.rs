@@ -69,7 +69,8 @@ impl Detour {
     pub async fn forward_frames(mut self) -> io::Result<()> {
         let mut delayed: BTreeMap<(Instant, u64), Vec<u8>> = BTreeMap::new();
         let mut in_order: BTreeMap<Link, Instant> = BTreeMap::new();
-        let (mut frame, mut number) = ([0; FRAME_BYTES_MAX], 0);
+        let mut frame = [0; FRAME_BYTES_MAX];
+        let mut number = 0;
         loop {
             let next = delayed.first_key_value().map(|((at, _), _)| *at);
             tokio::select! {

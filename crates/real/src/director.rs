@@ -191,7 +191,8 @@ impl<'a> Director<'a> {
 
     async fn try_to_inject(&mut self, fault: &Fault) -> Result<InjectionResult, PlayError> {
         let network = &self.test_cluster.network;
-        let (can_cut, can_detour) = (network.can_cut(), network.can_detour());
+        let can_cut = network.can_cut();
+        let can_detour = network.can_detour();
         Ok(match fault {
             Fault::Crash { lasts, node, .. } | Fault::Kill { lasts, node, .. } => {
                 self.crash(*node, *lasts).await
@@ -271,7 +272,8 @@ impl<'a> Director<'a> {
             return InjectionResult::NoTarget;
         }
         node.back_at_ns = node.back_at_ns.max(self.now_ns) + lasts.ns();
-        let (end_ns, starts) = (node.back_at_ns, node.starts);
+        let end_ns = node.back_at_ns;
+        let starts = node.starts;
         self.schedule_at(end_ns, Action::Resume { node: index(number), starts });
         InjectionResult::Injected
     }
@@ -295,7 +297,8 @@ impl<'a> Director<'a> {
 
     /// A node that was down already starts at the later of the two ends, as in the simulator.
     fn schedule_start(&mut self, number: u32, lasts: Span, was_up: bool) -> InjectionResult {
-        let (is_in_use, end_ns) = (self.test_cluster.is_in_use[index(number)], self.now_ns + lasts.ns());
+        let is_in_use = self.test_cluster.is_in_use[index(number)];
+        let end_ns = self.now_ns + lasts.ns();
         let node = self.node(number);
         if !was_up && (!is_in_use || end_ns <= node.back_at_ns) {
             return InjectionResult::NoTarget;

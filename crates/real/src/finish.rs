@@ -29,7 +29,8 @@ impl Director<'_> {
         let duration = client_tasks.elapsed();
         let started_at = Instant::now();
         let timeout = scenario.settle.duration().max(SETTLE_MIN);
-        let (mut unchanged_checks, mut last_repairs) = (0, Repairs::new());
+        let mut unchanged_checks = 0;
+        let mut last_repairs = Repairs::new();
         let unsettled = loop {
             operator.run_next(test_cluster).await;
             let why = match check_settled(test_cluster, operator).await {
@@ -38,7 +39,8 @@ impl Director<'_> {
                     format!("nothing has changed in {unchanged_checks} checks")
                 }
                 Ok(repairs) => {
-                    (unchanged_checks, last_repairs) = (0, repairs);
+                    unchanged_checks = 0;
+                    last_repairs = repairs;
                     "nodes still find keys that differ".to_owned()
                 }
                 Err(why) => {

@@ -172,7 +172,8 @@ fn parse_response(ask: &OutgoingRequest, response: &Response<Bytes>) -> Outcome 
 /// Converts a response with versions. HTTP responses do not contain the dots of versions, so a value gets one that stands for
 /// its tag, and a tombstone one by its place in the response.
 fn parse_versions(response: &Response<Bytes>) -> Result<(Answer, Vec<(WriteId, String)>), String> {
-    let (mut siblings, mut tags) = (Vec::new(), Vec::new());
+    let mut siblings = Vec::new();
+    let mut tags = Vec::new();
     for (counter, version) in (1..).zip(versions(response)?) {
         let is_deleted = version.headers.get("x-riak-deleted").is_some_and(|value| value == "true");
         if !is_deleted && let Some(write) = write_id(&version.value) {

@@ -56,8 +56,10 @@ mod tests {
 
     #[test]
     fn each_fault_is_removed_separately() {
-        let (faults, links) = (LinkFaults::default(), [(0, 1), (1, 0)]);
-        let (slow, cut) = (LinkFault::Slow(Duration::from_millis(1)), LinkFault::Cut);
+        let faults = LinkFaults::default();
+        let links = [(0, 1), (1, 0)];
+        let slow = LinkFault::Slow(Duration::from_millis(1));
+        let cut = LinkFault::Cut;
         faults.add(&links, slow);
         faults.add(&links[..1], cut);
         faults.add(&links[..1], cut);

@@ -228,7 +228,8 @@ impl Node {
 
     fn set_clock(&self, ms: i64) -> io::Result<()> {
         let sign = if ms < 0 { '-' } else { '+' };
-        let (s, ms) = (ms.unsigned_abs() / 1_000, ms.unsigned_abs() % 1_000);
+        let s = ms.unsigned_abs() / 1_000;
+        let ms = ms.unsigned_abs() % 1_000;
         // Replace the file atomically, because the node reads it whenever it reads the clock.
         let new_file = self.dir.join("clock.new");
         fs::write(&new_file, format!("{sign}{s}.{ms:03}\n"))?;
@@ -273,7 +274,8 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
-        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        let from = entry.path();
+        let to = to.join(entry.file_name());
         if from.is_dir() {
             copy(&from, &to)?;
         } else {

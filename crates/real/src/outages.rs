@@ -23,7 +23,8 @@ pub struct OutageLog {
 impl OutageLog {
     /// `fault` was injected during `injection`, and ends at `end_ns`. Faults of links and repeated faults are recorded by their parts.
     pub fn on_fault(&mut self, fault: &Fault, injection: &RangeInclusive<u64>, end_ns: u64) {
-        let (began_ns, struck_ns) = (*injection.start(), *injection.end());
+        let began_ns = *injection.start();
+        let struck_ns = *injection.end();
         let mut add =
             |node, period, is_total| self.outages.push(Outage { part: Part::Node(node), period, is_total });
         match *fault {
@@ -120,7 +121,8 @@ pub fn drop_unproven_overloads(keys: &mut [KeyHistory]) {
         attempts.map(|it| (it.began_ns, it.ended_ns)).filter(|(_, ns)| *ns < u64::MAX).collect();
     for attempt in keys.iter_mut().flat_map(|key| &mut key.writes).flat_map(|write| &mut write.attempts) {
         let Some(failure) = &mut attempt.failure else { continue };
-        let (at_ns, timeout_ns) = (attempt.began_ns, failure.timeout_ns);
+        let at_ns = attempt.began_ns;
+        let timeout_ns = failure.timeout_ns;
         let proves = |&(from_ns, until_ns): &(u64, u64)| {
             until_ns >= from_ns + timeout_ns / 40
                 && at_ns.clamp(from_ns, until_ns).abs_diff(at_ns) <= timeout_ns

@@ -49,7 +49,8 @@ fn fixed(latency: Option<&Latency>) -> Duration {
 impl Places {
     /// Delays the packets between zones until all faults end.
     pub fn create(scenario: &Scenario, network: &mut Network) -> Result<Self, PlayError> {
-        let (sites, nodes) = (scenario.sites(), scenario.cluster.nodes + scenario.cluster.spares);
+        let sites = scenario.sites();
+        let nodes = scenario.cluster.nodes + scenario.cluster.spares;
         for (from, to) in (0..nodes).flat_map(|from| (0..nodes).map(move |to| (from, to))) {
             let distance = fixed(sites.between_nodes(from as usize, to as usize));
             if distance.is_zero() {
@@ -86,8 +87,8 @@ impl Places {
                 sleep(distance).await;
             }
         };
-        let ([there, back], end) =
-            (self.sites.round_trip(client, node).map(fixed), Instant::now() + patience);
+        let [there, back] = self.sites.round_trip(client, node).map(fixed);
+        let end = Instant::now() + patience;
         if !is_cut(neighbour, Some(node)) {
             travel(there).await;
             let response = exchange.await;

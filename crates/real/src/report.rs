@@ -120,9 +120,10 @@ impl Report {
         (judgement, verdict): (Judgement, Verdict),
     ) -> Self {
         let Director { scenario, fault_log, .. } = director;
-        let (odd, clients) = (clients.unexpected.clone(), &clients.clients);
-        let (mut counters, mut ignored) =
-            (director.counters.counters(), director.test_cluster.ignored.clone());
+        let odd = clients.unexpected.clone();
+        let clients = &clients.clients;
+        let mut counters = director.counters.counters();
+        let mut ignored = director.test_cluster.ignored.clone();
         let unmet = find_unmet(scenario, fault_log, &counters, &mut ignored);
         counters.extend(clients.counts().iter().map(|(counter, count)| (counter.name(), *count)));
         let missed_visits = clients.counts().get(&Counter::MissedVisits).unwrap_or(&0);
@@ -196,7 +197,8 @@ impl Report {
             writeln!(f)?;
         }
         let count = |counter: Counter| self.counters.get(&counter.name()).unwrap_or(&0);
-        let (clients, missed) = (&self.clients, count(Counter::MissedVisits));
+        let clients = &self.clients;
+        let missed = count(Counter::MissedVisits);
         let ClientFigures { visits, visits_succeeded, .. } = clients;
         writeln!(f, "visits        {visits_succeeded} of {visits} succeeded, {missed} never began")?;
         if let Some(left @ 1..) = clients.requests_after_duration {
@@ -321,7 +323,8 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "scenario      {}, seed {}, on {} real nodes", self.scenario, self.seed, self.nodes)?;
         write!(f, "{}", self.judgement)?;
-        let (duration, settle_time) = (seconds(self.lasted_ms), seconds(self.rested_ms));
+        let duration = seconds(self.lasted_ms);
+        let settle_time = seconds(self.rested_ms);
         let end = if self.unsettled.is_none() { "came to rest" } else { "did not come to rest" };
         writeln!(f, "lasted        {duration}, then {end} in {settle_time}")?;
         self.write_clients(f)?;

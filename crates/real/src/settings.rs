@@ -119,7 +119,8 @@ fn of_all_releases(scenario: &Scenario, addresses: impl Fn(u32) -> Addresses) ->
 }
 
 fn with_cluster(scenario: &Scenario, file: ConfigFile) -> ConfigFile {
-    let (cluster, further) = (&scenario.cluster, &scenario.further.cluster);
+    let cluster = &scenario.cluster;
+    let further = &scenario.further.cluster;
     let is_hedged = cluster.read_policy == ReadPolicySpec::Hedged;
     ConfigFile {
         data: Node::DATA.into(),
@@ -196,7 +197,8 @@ mod tests {
             let scenario = scenario(&format!("[cluster]\nspares = 1\n{cluster}"));
             let files = of(&scenario, any_addresses);
             let view = |ring: &Ring, ids: Vec<NodeId>| {
-                let (partitions, n) = (ring.partitions(), scenario.cluster.n);
+                let partitions = ring.partitions();
+                let n = scenario.cluster.n;
                 let list = |it| numbers(ring.partition_preference_list(Partition(it), n).nodes(), &ids);
                 let claimants = ids.iter().zip(scenario.shares()).map(|(id, share)| share.claimant(*id));
                 let joined = claim_homes(ring.homes(), &Vec::from_iter(claimants), partitions, n);

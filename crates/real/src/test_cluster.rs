@@ -39,13 +39,15 @@ impl TestCluster {
             return Err(PlayError::Machine { what: dir.display().to_string(), source });
         }
         let process_group = ProcessGroup::new().map_err(PlayError::machine("starting sh"))?;
-        let (founders, spares) = (scenario.cluster.nodes, scenario.cluster.spares);
+        let founders = scenario.cluster.nodes;
+        let spares = scenario.cluster.spares;
         let mut ignored = support::ignored_keys(scenario);
         let addresses = |number| network.addresses(number);
         let mut nodes = Vec::new();
         for (number, config) in (0..).zip(settings::for_binaries(scenario, addresses, options, &mut ignored)?)
         {
-            let (dir, machine) = (dir.join(format!("n{}", number + 1)), machine(scenario, seed, number + 1));
+            let dir = dir.join(format!("n{}", number + 1));
+            let machine = machine(scenario, seed, number + 1);
             nodes.push(Node::new(dir, &config, network.namespace(number), machine, process_group.id())?);
         }
         let is_in_use = (0..founders + spares).map(|node| node < founders).collect();

@@ -124,7 +124,10 @@ async fn read(node: &impl Node, get: Step, fill: Fill) -> Result<Reply, ClientEr
 /// do not have the key. Unless the client insists on a quorum, one copy is enough then.
 async fn read_for_delete(node: &impl Node, read: Step) -> Result<Answer, ClientError> {
     let result = read.clone().unfilled().run(node).await;
-    let (Err(ClientError::QuorumUnmet { got: 1.., .. }), ClientOp::Get(options)) = (&result, &read.op) else {
+    let Err(ClientError::QuorumUnmet { got: 1.., .. }) = &result else {
+        return result;
+    };
+    let ClientOp::Get(options) = &read.op else {
         return result;
     };
     if options.r != Quorum::Default {

@@ -18,7 +18,8 @@ use recordings::Recording;
 fn replay(recording: &Recording) {
     let exchanges = Exchange::parse_all(recording.text);
     assert!(exchanges.len() > 5, "the file was read");
-    let (mut node, mut replaced) = (InMemoryNode::default(), ReplacedValues::default());
+    let mut node = InMemoryNode::default();
+    let mut replaced = ReplacedValues::default();
     for (path, headers, body) in recording.before {
         assert_eq!(node.answer(&exchange::request("PUT", path, headers), body).status(), 204, "{path}");
     }

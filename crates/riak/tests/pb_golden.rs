@@ -147,7 +147,8 @@ const SKIPPED: [&str; 4] =
 
 #[test]
 fn object_requests_match_the_recording() {
-    let (mut replay, mut replaced) = (Replay::default(), ReplacedValues::default());
+    let mut replay = Replay::default();
+    let mut replaced = ReplacedValues::default();
     let mut compared = 0;
     for Exchange { name, request, answers } in recording() {
         let about_keys = [code::GET_REQ, code::PUT_REQ, code::DEL_REQ].contains(&request.code);

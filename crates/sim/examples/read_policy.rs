@@ -40,7 +40,8 @@ fn main() {
     println!("policy       verdict  p50 us  p99.9 us  bytes per get  stale reads");
     for (name, scenario) in [("all at once", all_at_once), ("hedged", hedged), ("one spare", own)] {
         let report = scenario.run(1);
-        let (latency, stale) = (report.gets.latency, report.count(Counter::StaleReads));
+        let latency = report.gets.latency;
+        let stale = report.count(Counter::StaleReads);
         let bytes = report.measurements.bytes[&Traffic::Gets] / report.gets.attempted;
         println!(
             "{name:12} {:8} {:6} {:9} {bytes:14} {stale:12}",

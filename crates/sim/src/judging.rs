@@ -71,7 +71,7 @@ impl Evidence<'_> {
         self.meter.set_counts(self.clients.counts().clone());
         let ring = self.nodes.latest_ring();
         let snapshot = self.nodes.snapshot(self.agenda, self.clients.truth(), self.network);
-        self.oracle.finish(&snapshot, &ring, (&history, &copies), &verdict);
+        self.oracle.finish(&snapshot, &ring, &history, &copies, &verdict);
         verdict
     }
 
@@ -125,7 +125,9 @@ impl Evidence<'_> {
 
     /// Returns the final state of each key: on each of its homes, or else merged from all of them.
     fn copies(&self, is_by_home: bool) -> Copies {
-        let (cluster, truth, ring) = (&self.scenario.cluster, self.clients.truth(), self.nodes.latest_ring());
+        let cluster = &self.scenario.cluster;
+        let truth = self.clients.truth();
+        let ring = self.nodes.latest_ring();
         let write = |version: &Version| {
             truth.of_version(version).or_else(|| self.clients.log.change_of(version.request))
         };
@@ -207,7 +209,8 @@ impl Evidence<'_> {
 
     /// Returns all versions of a key that disks hold, except those that an old copy has kept beyond the reaping of their delete.
     fn state_on_disks(&self, key: usize) -> Siblings {
-        let (key, truth) = (&self.clients.keys()[key], self.clients.truth());
+        let key = &self.clients.keys()[key];
+        let truth = self.clients.truth();
         let states = self.nodes.iter().filter(|it| it.exists).map(|it| it.disk.read(key));
         let all = states.fold(Siblings::default(), |all, state| all.merge(state, Policy::KeepSiblings));
         let is_reaped = |write| self.oracle.reaped_tombstones().is_optional(truth, key, write);

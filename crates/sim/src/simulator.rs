@@ -207,7 +207,7 @@ impl<'a> Simulator<'a> {
     fn execute(&mut self, event: Event) {
         if let Some(until) = self.nodes.paused_until(self.agenda.now(), &event) {
             if let Event::Deliver { from, to, .. } = event {
-                self.record(|recorder, snapshot| recorder.record_delay(snapshot.at_ns, (from, to), until));
+                self.record(|recorder, snapshot| recorder.record_delay(snapshot.at_ns, from, to, until));
             }
             return self.agenda.schedule_at(until, event);
         }

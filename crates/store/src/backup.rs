@@ -113,7 +113,9 @@ impl Engine {
     }
 
     fn copy_keyspaces(&self, to: &Path) -> Result<Backup, EngineError> {
-        let (snapshot, mut copied, mut bytes_since_check) = (self.db.snapshot(), Backup::default(), 0);
+        let snapshot = self.db.snapshot();
+        let mut copied = Backup::default();
+        let mut bytes_since_check = 0;
         let mut copy = Builder::new(to)?;
         for keyspace in KEYSPACES {
             self.check_can_continue(to)?;

@@ -123,8 +123,9 @@ impl Committer {
         self.pending.extend(queue.try_iter().flatten());
         let expected = self.pending.len().min(BATCH_UPDATES_MAX);
         batch.reserve(expected);
-        let (mut updates, mut applied, mut bytes) =
-            (Vec::with_capacity(expected), Vec::with_capacity(expected), 0);
+        let mut updates = Vec::with_capacity(expected);
+        let mut applied = Vec::with_capacity(expected);
+        let mut bytes = 0;
         while updates.len() < BATCH_UPDATES_MAX && bytes < BATCH_BYTES_MAX as u64 {
             if self.pending.is_empty() {
                 self.pending.extend(queue.try_iter().flatten());

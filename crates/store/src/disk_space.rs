@@ -80,7 +80,8 @@ impl DiskSpace {
     /// that it already has. If the operating system does not report the free space, all updates are allowed, and a
     /// write to a full disk fails.
     pub fn allowed_updates(&self, pending_bytes: u64) -> AllowedUpdates {
-        let (reserve, now) = (self.reserve(), Instant::now());
+        let reserve = self.reserve();
+        let now = Instant::now();
         let needed = reserve.saturating_add(pending_bytes);
         let is_ample = |(at, free)| now - at < AMPLE_SPAN && free > needed.saturating_add(AMPLE_BYTES);
         if lock(&self.last_check).is_some_and(is_ample) {

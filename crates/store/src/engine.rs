@@ -123,7 +123,8 @@ impl RecordChange {
             }
             (Some(before), Some(now)) if !now.siblings.is_found() => before.siblings.value_bytes(),
             (Some(before), Some(now)) => {
-                let (before, now) = (before.siblings.value_bytes(), now.siblings.value_bytes());
+                let before = before.siblings.value_bytes();
+                let now = now.siblings.value_bytes();
                 if now < before / 8 { before - now } else { 0 }
             }
             (None, _) => 0,
@@ -154,7 +155,8 @@ pub fn exists(dir: &Path) -> Result<bool, OpenError> {
 
 /// After a crash, the engine is either complete or missing. It has `gaps` if it takes the place of a lost one.
 pub fn create(dir: &Path, identity: &Identity, store: StoreId, gaps: Option<Gaps>) -> Result<(), OpenError> {
-    let (path, temporary) = (directory(dir), new_directory(dir));
+    let path = directory(dir);
+    let temporary = new_directory(dir);
     remove_directory(&temporary).map_err(OpenError::io("remove", &temporary))?;
     initialize(&temporary, identity, store).map_err(OpenError::engine(&temporary))?;
     gaps.map_or(Ok(()), |gaps| gaps.write(&temporary)).map_err(OpenError::engine(&temporary))?;
@@ -398,11 +400,12 @@ impl Engine {
             self.index_entries(&mut batch, change);
             update_hints(&mut batch, disk_key, change);
         }
-        match changes.values().any(|change| change.is_damaged) {
+        if changes.values().any(|change| change.is_damaged) {
             // The size of a damaged record is unknown, so the totals cannot be corrected. The next start counts the
             // hints.
-            true => batch.remove(Keyspace::Meta, HINT_TOTALS),
-            false => self.update_hint_totals(&mut batch, changes)?,
+            batch.remove(Keyspace::Meta, HINT_TOTALS)
+        } else {
+            self.update_hint_totals(&mut batch, changes)?
         }
         let commits = self.commits() + 1;
         batch.insert(Keyspace::Meta, COMMITS, commits.to_be_bytes());
@@ -491,8 +494,8 @@ fn commits_in(snapshot: &Snapshot) -> Result<u64, EngineError> {
 
 /// This node need not be a home of `partition`.
 fn partition_range(partition: Partition, partitions: u32) -> KeyRange {
-    let ((first, _), (_, last)) =
-        (Leaf(0).tokens(partition, partitions), Leaf(u16::MAX).tokens(partition, partitions));
+    let (first, _) = Leaf(0).tokens(partition, partitions);
+    let (_, last) = Leaf(u16::MAX).tokens(partition, partitions);
     token_range(first, last)
 }
 

@@ -67,12 +67,13 @@ impl OpenError {
     /// [rebuilt](crate::Store::rebuild).
     pub(crate) fn engine(path: impl Into<PathBuf>) -> impl FnOnce(EngineError) -> Self {
         let path = path.into();
-        move |source| match source.is_damage() {
-            true => {
+        move |source| {
+            if source.is_damage() {
                 tracing::error!(error = %source, "the storage engine is damaged");
                 Self::Blocks { path }
+            } else {
+                Self::Engine { path, source: Box::new(source) }
             }
-            false => Self::Engine { path, source: Box::new(source) },
         }
     }
 }

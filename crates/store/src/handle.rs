@@ -110,8 +110,9 @@ impl OpenedStore {
         completions: impl Fn(Vec<StorageCompletion>) + Send + Sync + 'static,
     ) -> io::Result<StoreHandle> {
         let (mut handle, states) = StoreHandle::create(self, partitions, Arc::new(completions));
-        let (engine, boot, completions) =
-            (Arc::clone(&handle.engine), handle.boot, Arc::clone(&handle.completions));
+        let engine = Arc::clone(&handle.engine);
+        let boot = handle.boot;
+        let completions = Arc::clone(&handle.completions);
         engine.scrub.expect_thread();
         let scrub = move || scrub::run(&engine, &boot, &completions);
         handle.threads.push(thread::Builder::new().name("store-scrub".into()).spawn(scrub)?);
@@ -146,7 +147,8 @@ impl StoreHandle {
     fn create(opened: OpenedStore, partitions: u32, completions: Completions) -> (Self, [WorkerState; 5]) {
         let OpenedStore { engine, boot, .. } = opened;
         engine.create_trees(partitions);
-        let (found, durable) = (engine.commits(), engine.durable_commits());
+        let found = engine.commits();
+        let durable = engine.durable_commits();
         let at_start = [found, durable].map(|commits| StorageCompletion::Holds { commits });
         let damage = Gaps::read(engine.path()).map(|gaps| report_gaps(&gaps, partitions));
         completions(at_start.into_iter().take(if found == durable { 1 } else { 2 }).chain(damage).collect());
@@ -165,11 +167,13 @@ impl StoreHandle {
             ("store-keep", Job::Read(to_save)),
         ]
         .map(|(name, job)| {
-            let (engine, completions) = (Arc::clone(&engine), Arc::clone(&completions));
+            let engine = Arc::clone(&engine);
+            let completions = Arc::clone(&completions);
             WorkerState { name, engine, completions, job }
         });
         let queues = Some(Queues { updates, reads, scans, listings, saves });
-        let (threads, stepped) = (Vec::new(), Vec::new());
+        let threads = Vec::new();
+        let stepped = Vec::new();
         (Self { queues, threads, stepped, wake: None, completions, cancellations, engine, boot }, states)
     }
 
@@ -189,7 +193,8 @@ impl StoreHandle {
         // The queues are closed only when the handle is gone.
         let Some(queues) = &self.queues else { return };
         let requests = requests.into_iter();
-        let (mut updates, mut failed) = (Vec::with_capacity(requests.size_hint().0), Vec::new());
+        let mut updates = Vec::with_capacity(requests.size_hint().0);
+        let mut failed = Vec::new();
         for StorageRequest { ticket, op } in requests {
             let queue = match op {
                 StorageOp::Apply { key, update } => {

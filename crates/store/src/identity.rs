@@ -53,11 +53,13 @@ impl Identity {
     pub(crate) fn check_owner(&self, found: &Self, path: &Path) -> Result<(), OpenError> {
         let path = path.to_owned();
         if found.cluster != self.cluster {
-            let (expected, found) = (self.cluster.clone(), found.cluster.clone());
+            let expected = self.cluster.clone();
+            let found = found.cluster.clone();
             return Err(OpenError::OtherCluster { path, expected, found });
         }
         if found.node != self.node {
-            let (expected, found) = (self.node.clone(), found.node.clone());
+            let expected = self.node.clone();
+            let found = found.node.clone();
             return Err(OpenError::OtherNode { path, expected, found });
         }
         Ok(())

@@ -64,7 +64,8 @@ impl DirectoryLock {
 }
 
 fn is_at(file: &File, path: &Path) -> io::Result<bool> {
-    let (opened, found) = (file.metadata()?, fs::metadata(path)?);
+    let opened = file.metadata()?;
+    let found = fs::metadata(path)?;
     Ok((opened.dev(), opened.ino()) == (found.dev(), found.ino()))
 }
 

@@ -75,7 +75,8 @@ impl Store {
         let boot = unless_damaged(BootFile::read(dir))?;
         let cluster = cluster_file::read(dir)?;
         let (engine, store) = if engine::exists(dir)? {
-            let (engine, cluster) = (Engine::open(dir, lock, indexing)?, cluster.as_ref());
+            let engine = Engine::open(dir, lock, indexing)?;
+            let cluster = cluster.as_ref();
             let store = check_and_repair(&engine, identity, &Witnesses { store: known, boot, cluster })?;
             (engine, store)
         } else {
@@ -93,9 +94,12 @@ impl Store {
         boot.write(dir)?;
         let BootFile { number, continuous_since, .. } = boot;
         tracing::info!(dir = %dir.display(), store = store.0, number, continuous_since, "opened the data directory");
-        let unreadable = |_| match engine.is_damaged() {
-            true => OpenError::Blocks { path: engine.path().to_owned() },
-            false => engine.damage_error("its hints cannot be read".into()),
+        let unreadable = |_| {
+            if engine.is_damaged() {
+                OpenError::Blocks { path: engine.path().to_owned() }
+            } else {
+                engine.damage_error("its hints cannot be read".into())
+            }
         };
         let hint_totals = engine.hint_totals().map_err(unreadable)?;
         engine.complete_tombstones();
@@ -243,7 +247,8 @@ pub fn data_files(dir: &Path) -> io::Result<Vec<OsString>> {
 fn create(dir: &Path, identity: &Identity, knows_cluster: bool) -> Result<StoreId, OpenError> {
     let store = StoreId(getrandom::u64()?);
     if knows_cluster {
-        let (dir, loss) = (dir.display(), "its engine data is gone");
+        let dir = dir.display();
+        let loss = "its engine data is gone";
         tracing::warn!(%dir, store = store.0, loss, "the data directory lost data; it goes on as a new store");
     }
     identity.write(dir, store)?;

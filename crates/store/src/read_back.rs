@@ -57,14 +57,16 @@ impl OpenedStore {
         policy: impl Fn(&Key) -> Policy,
         mut takes: impl FnMut(&Key, Novelty) -> bool,
     ) -> Result<u64, ReadBackError> {
-        let (engine, remains) =
-            (&*self.engine, Remains::open(&find_engine(old, &self.engine.identity()?.0)?)?);
+        let engine = &*self.engine;
+        let remains = Remains::open(&find_engine(old, &self.engine.identity()?.0)?)?;
         let commit = |batch: Batch| match engine.db.allowed_updates() {
             _ if !batch.has_changes() => Ok(()),
             AllowedUpdates::Everything => Ok(batch.commit().and_then(|()| engine.sync())?),
             _ => Err(ReadBackError::NoRoom),
         };
-        let (mut batch, mut updates, mut unreadable) = (Batch::new(engine), 0, 0);
+        let mut batch = Batch::new(engine);
+        let mut updates = 0;
+        let mut unreadable = 0;
         for entry in remains.records() {
             let (disk_key, _, encoded) = entry?;
             let Some((key, siblings)) = decode(&disk_key, encoded) else {

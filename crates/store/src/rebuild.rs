@@ -53,7 +53,8 @@ pub fn complete_interrupted(dir: &Path) -> Result<(), OpenError> {
 /// Copies everything that can be read from the engine in `dir`. It returns the number of records and the number of
 /// gaps.
 pub fn make_copy(dir: &Path) -> Result<(u64, u64), OpenError> {
-    let (path, fresh) = (engine::directory(dir), engine::new_directory(dir));
+    let path = engine::directory(dir);
+    let fresh = engine::new_directory(dir);
     let remains = Remains::open(&path).map_err(OpenError::engine(&path))?;
     remove_directory(&fresh).map_err(OpenError::io("remove", &fresh))?;
     let copy = || {
@@ -84,7 +85,8 @@ fn install_copy(dir: &Path) -> Result<(), OpenError> {
 /// Copies the records and the log of removals to a new engine at `to`, and returns the number of records. The repair makes
 /// everything else anew.
 fn copy(remains: &Remains, from: &Path, to: &Path) -> Result<u64, EngineError> {
-    let (mut fresh, mut copied) = (Builder::new(to)?, 0);
+    let mut fresh = Builder::new(to)?;
+    let mut copied = 0;
     fresh.add(Keyspace::Records, remains.records().inspect(|_| copied += 1))?;
     fresh.copy_removals(from);
     Gaps { tokens: vec![ALL_TOKENS], is_repaired: false, ..Gaps::read(from).unwrap_or_default() }

@@ -23,7 +23,8 @@ pub fn check_and_repair(
     identity: &Identity,
     witnesses: &Witnesses,
 ) -> Result<StoreId, OpenError> {
-    let (dir, failed) = (engine.data_directory(), || OpenError::engine(engine.path()));
+    let dir = engine.data_directory();
+    let failed = || OpenError::engine(engine.path());
     let owner = engine.identity();
     if let Ok((owner, _)) = &owner {
         identity.check_owner(owner, engine.path())?;

@@ -109,7 +109,8 @@ fn change_owner(dir: &Path, identity: &Identity) -> Result<(), OpenError> {
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
     create_private_directory(to)?;
     for name in data_files(from)? {
-        let (from, to) = (from.join(&name), to.join(&name));
+        let from = from.join(&name);
+        let to = to.join(&name);
         if from.is_dir() {
             copy(&from, &to)?;
         } else {

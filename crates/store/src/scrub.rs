@@ -126,7 +126,8 @@ impl State {
 
 /// Runs until the store is closed, or has to be opened again. `boot` is what the boot file must contain.
 pub fn run(engine: &Engine, boot: &BootFile, completions: &Completions) {
-    let (mut idle_since, mut position) = (Instant::now(), Position::read(engine.path()));
+    let mut idle_since = Instant::now();
+    let mut position = Position::read(engine.path());
     loop {
         let state = *lock(&engine.scrub.state);
         // A scrub that a restart has interrupted has had its long pause already.
@@ -147,7 +148,8 @@ pub fn run(engine: &Engine, boot: &BootFile, completions: &Completions) {
             return completions(vec![StorageCompletion::SyncFailed]);
         }
         engine.scrub.change(|State { progress, .. }| {
-            (progress.ended, progress.ended_at) = (progress.begun, Some(SystemTime::now()));
+            progress.ended = progress.begun;
+            progress.ended_at = Some(SystemTime::now());
         });
         idle_since = Instant::now();
     }
@@ -163,8 +165,9 @@ fn scrub_once(
     let scrub = &engine.scrub;
     let state = scrub.change(|state| {
         let before = *state;
-        (state.is_requested, state.progress.begun, state.progress.bytes_read) =
-            (false, state.progress.begun + 1, 0);
+        state.is_requested = false;
+        state.progress.begun += 1;
+        state.progress.bytes_read = 0;
         before
     });
     if empties_journal && let Err(error) = engine.db.empty_journal() {
@@ -175,7 +178,9 @@ fn scrub_once(
     }
     let tables = position::remaining(engine.db.tables(), from.filter(|_| !state.is_requested));
     scrub.change(|state| state.progress.bytes = tables.iter().map(|(.., bytes)| bytes).sum());
-    let (mut damaged, mut step_began, mut goes_on) = (Vec::new(), Instant::now(), true);
+    let mut damaged = Vec::new();
+    let mut step_began = Instant::now();
+    let mut goes_on = true;
     let mut saved_at = Instant::now();
     // The position stays before a damaged table, so that a scrub finds it again after a restart.
     let save = |position: Position, damaged: &[String]| {

@@ -78,7 +78,8 @@ impl Trees {
     }
 
     pub fn apply_commit<'a>(&self, commit: u64, changes: impl Iterator<Item = &'a RecordChange>) {
-        let (mut state, none) = (lock(&self.state), Siblings::default());
+        let mut state = lock(&self.state);
+        let none = Siblings::default();
         let siblings = |record: &'a Option<Record>| record.as_ref().map_or(&none, |record| &record.siblings);
         for RecordChange { key, before, now, .. } in changes {
             let tree = state.trees.get_mut(&key.token().partition(self.partitions));

@@ -70,7 +70,8 @@ impl Upgrade {
     }
 
     fn make_new_engine(&self) -> Result<(), OpenError> {
-        let (old, new) = (engine::directory(&self.dir), engine::new_directory(&self.dir));
+        let old = engine::directory(&self.dir);
+        let new = engine::new_directory(&self.dir);
         remove_directory(&new).map_err(OpenError::io("remove", &new))?;
         let failed = |source| OpenError::Engine { path: new.clone(), source: Box::new(source) };
         let is_whole = format_1::convert(&old, &new).map_err(failed)?;

@@ -36,9 +36,10 @@ impl Store {
         }
         let path = engine::directory(backup);
         let mut verified = VerifiedBackup { owner, records: None, damaged_records: 0, has_cluster_state };
-        let checked = match format_1::exists(&path) {
-            true => format_1::check(&path),
-            false => count_records(&path, &mut verified, progress),
+        let checked = if format_1::exists(&path) {
+            format_1::check(&path)
+        } else {
+            count_records(&path, &mut verified, progress)
         };
         checked.map_err(|source| OpenError::Engine { path, source: Box::new(source) })?;
         Ok(verified)

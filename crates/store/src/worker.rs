@@ -71,9 +71,10 @@ impl WorkerState {
             Job::Read(requests) => read(requests, when_idle),
             Job::Scan(builder, requests) => {
                 let step = read(requests, if builder.is_idle { when_idle } else { IdlePolicy::Return });
-                match step != Step::Ended && build_trees(builder, engine, completions) {
-                    true => Step::Done,
-                    false => step,
+                if step != Step::Ended && build_trees(builder, engine, completions) {
+                    Step::Done
+                } else {
+                    step
                 }
             }
         }

@@ -47,10 +47,13 @@ mod tests {
 
     /// Works for 100 ms in steps of 10 µs, while each offer of the core takes `wait`. It returns the number of offers.
     fn offers(wait: Duration) -> u32 {
-        let (mut turns, mut now, mut offers) = (Turns::default(), Instant::now(), 0);
+        let mut turns = Turns::default();
+        let mut now = Instant::now();
+        let mut offers = 0;
         for _ in 0..=10_000 {
             turns.step(now, || {
-                (now, offers) = (now + wait, offers + 1);
+                now += wait;
+                offers += 1;
                 now
             });
             now += Duration::from_micros(10);

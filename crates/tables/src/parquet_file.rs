@@ -57,7 +57,8 @@ impl Writer {
     }
 
     fn write_group(&mut self) -> io::Result<()> {
-        let (mut group, mut index) = (self.file.next_row_group()?, 0);
+        let mut group = self.file.next_row_group()?;
+        let mut index = 0;
         while let Some(column) = group.next_column()? {
             write_column(column, self.rows.iter().map(|row| &row[index]))?;
             index += 1;

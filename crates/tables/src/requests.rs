@@ -86,7 +86,8 @@ struct Parser {
 
 impl Requests {
     pub fn open(path: &Path) -> Result<Self, String> {
-        let (mut parser, mut first_rows) = (Parser::open(path)?, Vec::new());
+        let mut parser = Parser::open(path)?;
+        let mut first_rows = Vec::new();
         while first_rows.len() <= DISORDER_ROWS_MAX && parser.rows.advance()? {
             first_rows.push(parser.request()?);
         }
@@ -101,7 +102,8 @@ impl Requests {
     /// Returns what the user must be told about the unit of the times.
     pub fn assumption(&self) -> Option<String> {
         let Parser { rows, header, clock, .. } = &self.parser;
-        let (unit, column) = (clock.as_ref()?.assumed_unit()?, &rows.names()[header.time.column]);
+        let unit = clock.as_ref()?.assumed_unit()?;
+        let column = &rows.names()[header.time.column];
         Some(format!(
             "`{column}` is read as {unit} since 1970; if that is wrong, put the unit into the name of the column"
         ))

@@ -144,7 +144,8 @@ impl Source {
         if !std::fs::metadata(path)?.is_file() {
             return Err("it is not a regular file".into());
         }
-        let (mut file, mut start) = (File::open(path)?, Vec::new());
+        let mut file = File::open(path)?;
+        let mut start = Vec::new();
         file.by_ref().take(4).read_to_end(&mut start)?;
         file.rewind()?;
         let has_extension = |name| path.extension().is_some_and(|it| it.eq_ignore_ascii_case(name));

@@ -34,7 +34,8 @@ pub fn parse_split<A: DeserializeOwned, B: DeserializeOwned>(
     paths: &[(&str, &str)],
     defaults: &Defaults,
 ) -> Result<(A, B), Mistake> {
-    let (mut first, mut second) = (document(text)?, DeTable::new());
+    let mut first = document(text)?;
+    let mut second = DeTable::new();
     if value_at(&mut first, defaults.given).is_some()
         && let Some(DeValue::Table(table)) = value_at(&mut first, defaults.table)
     {
@@ -55,7 +56,8 @@ pub fn parse_split<A: DeserializeOwned, B: DeserializeOwned>(
         }
     }
     let first = A::deserialize(Source(&DeValue::Table(first))).map_err(|error| {
-        let (path, mut message) = (error.path(), error.message);
+        let path = error.path();
+        let mut message = error.message;
         if let Some((section, _)) = path.rsplit_once('.').filter(|_| error.is_unknown_key) {
             message.extend(keys_of(section).iter().map(|key| format!(", `{key}`")));
         }

@@ -98,7 +98,8 @@ mod tests {
                 parts
                     .map(|part| part.iter().map(|b| [0, 1, 2, 0xff][usize::from(b % 4)]).collect::<Vec<u8>>())
             };
-            let (a, b) = (few(a), few(b));
+            let a = few(a);
+            let b = few(b);
             parts(&a).cmp(&parts(&b)) == a.cmp(&b)
         }
         cartwheel_laws::checker().quickcheck(holds as fn([Vec<u8>; 3], [Vec<u8>; 3]) -> bool);

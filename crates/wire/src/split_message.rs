@@ -73,9 +73,10 @@ impl SplitMessage {
     pub(crate) fn put_value(&mut self, tag: u32, data: Bytes, stored_as: Option<Dot>) {
         encode_key(tag, WireType::LengthDelimited, &mut self.bytes);
         encode_varint(data.len() as u64, &mut self.bytes);
-        match data.len() >= VALUE_BYTES_MIN {
-            true => self.leave_out(data, stored_as),
-            false => self.bytes.extend_from_slice(&data),
+        if data.len() >= VALUE_BYTES_MIN {
+            self.leave_out(data, stored_as)
+        } else {
+            self.bytes.extend_from_slice(&data)
         }
     }
 

@@ -64,7 +64,8 @@ fn blog<L: Likes>() -> App<Tally> {
             Ok(())
         })
         .finally(async |v, tally| {
-            let (likes, expected) = (L::likes(v.client()).await?, tally.confirmed.get()..=tally.tried.get());
+            let likes = L::likes(v.client()).await?;
+            let expected = tally.confirmed.get()..=tally.tried.get();
             assert!(expected.contains(&likes), "the post has {likes} likes instead of {expected:?}");
             Ok(())
         })

@@ -34,7 +34,8 @@ async fn respond(node: &SimulatedNode, request: Bytes, out: &mut BytesMut) -> Re
     match Request::read(frame)? {
         Request::Ping => frame::put_bare(out, code::PING_RESP),
         Request::GetServerInfo => {
-            let (node, server_version) = (Some(format!("n{}", node.number).into()), Some("3.2.3".into()));
+            let node = Some(format!("n{}", node.number).into());
+            let server_version = Some("3.2.3".into());
             frame::put(out, &RpbGetServerInfoResp { node, server_version });
         }
         Request::Get(request) => frame::put(out, &pb::get(node, &request).await?),

@@ -73,8 +73,9 @@ impl<'a, S: 'static> Executor<'a, S> {
             let built = app.client.clone().build(nodes.iter().map(|node| address(client, *node)));
             built.unwrap_or_else(|error| panic!("the settings of the client are invalid: {error}"))
         };
-        let (clients, state, began) =
-            (nodes.iter().enumerate().map(client).collect(), Rc::new((app.new_state)()), Instant::now());
+        let clients = nodes.iter().enumerate().map(client).collect();
+        let state = Rc::new((app.new_state)());
+        let began = Instant::now();
         drop(entered);
         Self {
             app,
@@ -94,7 +95,8 @@ impl<'a, S: 'static> Executor<'a, S> {
     }
 
     fn begin(&mut self, Task { client, name, id, seed }: Task) {
-        let (random, outbox) = (Draws::from(u64::from(seed)).into(), self.outbox.clone());
+        let random = Draws::from(u64::from(seed)).into();
+        let outbox = self.outbox.clone();
         let is_of_test = [SETUP, CHECK].contains(&&*name);
         let instances = if is_of_test { Instances::default() } else { self.instances[client].clone() };
         let visit = Rc::new(Visit {
@@ -150,7 +152,8 @@ impl<S: 'static> Program for Executor<'_, S> {
             Event::Reply(ticket, reply) => self.outbox.reply(ticket, reply),
         }
         let passed = Duration::from_nanos(now_ns - std::mem::replace(&mut self.now_ns, now_ns));
-        let (visits, outbox) = (&mut self.visits, &self.outbox);
+        let visits = &mut self.visits;
+        let outbox = &self.outbox;
         let work = async {
             advance(passed).await;
             for _ in 0..TURNS {

@@ -74,7 +74,8 @@ impl Outbox {
     }
 
     fn send(&self, (client, node): (usize, u32), request: Request) -> Pending {
-        let (mut state, (sender, reply)) = (self.state(), oneshot::channel());
+        let mut state = self.state();
+        let (sender, reply) = oneshot::channel();
         state.last_ticket += 1;
         let ticket = state.last_ticket;
         if state.locate == Some(ticket) {

@@ -145,7 +145,8 @@ impl Client {
         path: &str,
         body: &impl Serialize,
     ) -> Result<T, String> {
-        let (client, body) = (Self { response_timeout: PAGE_TIMEOUT, ..self.clone() }, to_json(body));
+        let client = Self { response_timeout: PAGE_TIMEOUT, ..self.clone() };
+        let body = to_json(body);
         let mut response = client.send(Method::POST, path, body.clone()).await?;
         for pause in PAGE_PAUSES {
             if response.status() == 503 {

@@ -92,7 +92,8 @@ pub fn temporary_for(path: &Path, readers: Readers) -> io::Result<NamedTempFile>
 pub fn behind_links(path: &Path) -> PathBuf {
     const LINKS_MAX: usize = 40;
     let follow = |link: &PathBuf| {
-        let (target, dir) = (fs::read_link(link).ok()?, directory(link).canonicalize().ok()?);
+        let target = fs::read_link(link).ok()?;
+        let dir = directory(link).canonicalize().ok()?;
         (!dir.starts_with("/proc") && dir != Path::new("/dev")).then(|| dir.join(target))
     };
     std::iter::successors(Some(path.to_owned()), follow).take(LINKS_MAX).last().unwrap_or_default()
@@ -160,9 +161,10 @@ pub fn protect_requests(path: &Path) {
 
 pub fn check_is_no_input(output: &Path) -> io::Result<()> {
     let inputs = REQUEST_FILES.lock().unwrap_or_else(PoisonError::into_inner);
-    match identity(output).is_some_and(|output| inputs.contains(&output)) {
-        true => Err(io::Error::other("it has the requests of the scenario; name another file")),
-        false => Ok(()),
+    if identity(output).is_some_and(|output| inputs.contains(&output)) {
+        Err(io::Error::other("it has the requests of the scenario; name another file"))
+    } else {
+        Ok(())
     }
 }
 

@@ -36,9 +36,10 @@ pub fn print_line(message: &impl Display) {
 pub fn as_text(message: &impl Display) -> String {
     let mut text = String::new();
     for letter in message.to_string().replace("\r\n", "\n").chars() {
-        match letter.is_control() && !matches!(letter, '\n' | '\t') {
-            true => text += &format!("\\u{:04x}", u32::from(letter)),
-            false => text.push(letter),
+        if letter.is_control() && !matches!(letter, '\n' | '\t') {
+            text += &format!("\\u{:04x}", u32::from(letter))
+        } else {
+            text.push(letter)
         }
     }
     text

@@ -32,7 +32,8 @@ pub async fn survey(client: &Client) -> Result<Survey, String> {
     let mut requests = tokio::task::JoinSet::new();
     for (index, member) in present.enumerate() {
         let http = if client.uses_tls { member.https.clone() } else { member.http.clone() };
-        let (name, other_node) = (member.name.clone(), http.as_deref().map(|http| client.other_node(http)));
+        let name = member.name.clone();
+        let other_node = http.as_deref().map(|http| client.other_node(http));
         let own_cluster = (cluster.cluster.clone(), cluster.identity.clone());
         requests.spawn(async move {
             let report = match other_node {
@@ -43,9 +44,12 @@ pub async fn survey(client: &Client) -> Result<Survey, String> {
                 _ => Err("it has not announced a usable HTTP address".to_owned()),
             };
             // For example, 127.0.0.1 leads to another node on every machine.
-            let report = report.and_then(|report| match report.about.node == name {
-                true => Ok(report),
-                false => Err(format!("its address leads to {}", report.about.node)),
+            let report = report.and_then(|report| {
+                if report.about.node == name {
+                    Ok(report)
+                } else {
+                    Err(format!("its address leads to {}", report.about.node))
+                }
             });
             let silent = report.as_ref().err().cloned();
             (index, NodeSurvey { name, http, silent, report: report.ok() })

@@ -135,7 +135,8 @@ pub async fn run(client: &Client, Args { command }: Args, json: bool) -> Result<
             let mut size = BucketSize::default();
             add_pages(Pages::new(client, "size", target.request()), "counted", &mut size).await?;
             let BucketSize { keys, keys_with_siblings, bytes } = size;
-            let (name, keys) = (target.to_string(), counted(keys as usize, "key"));
+            let name = target.to_string();
+            let keys = counted(keys as usize, "key");
             let text = format!(
                 "{name} has {keys}, {keys_with_siblings} with siblings; the values take {}",
                 HumanBytes(bytes)
@@ -154,7 +155,8 @@ pub async fn run(client: &Client, Args { command }: Args, json: bool) -> Result<
             }
             let warnings = doubts::doubts_about_listings(client).await;
             let size = delete(client, &target).await?;
-            let (name, keys) = (target.to_string(), counted(size.keys as usize, "key"));
+            let name = target.to_string();
+            let keys = counted(size.keys as usize, "key");
             let text =
                 format!("deleted {keys} of {name} with {}, and reset its properties", HumanBytes(size.bytes));
             (target, size, Some(warnings), text)

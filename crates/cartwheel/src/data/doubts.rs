@@ -11,7 +11,8 @@ const HINT_WAIT_MAX: Duration = Duration::from_secs(20);
 
 /// Returns the reasons why a listing may miss acknowledged keys now: it asks one home of each key, and that one may be behind.
 pub async fn doubts_about_listings(client: &Client) -> Vec<String> {
-    let (began, bar) = (Instant::now(), spinner("waiting for the delivery of hints"));
+    let began = Instant::now();
+    let bar = spinner("waiting for the delivery of hints");
     loop {
         let nodes = match members(client).await {
             Ok(nodes) => nodes,

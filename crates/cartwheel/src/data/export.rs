@@ -57,7 +57,8 @@ pub async fn run(client: &Client, file: Writer, mut args: Args, json: bool) -> R
     };
     doubts::warn_of_missed_keys(&exported.warnings);
     let Exported { keys, buckets, types, bytes, .. } = exported;
-    let (keys, buckets) = (counted(keys as usize, "key"), counted(buckets, "bucket"));
+    let keys = counted(keys as usize, "key");
+    let buckets = counted(buckets, "bucket");
     let text =
         format!("exported {keys} of {buckets}, and {}: {}", counted(types, "bucket type"), HumanBytes(bytes));
     let text = if json { to_json(&exported) } else { text };
@@ -101,7 +102,8 @@ async fn export(client: &Client, args: &mut Args, mut file: Writer) -> Result<Ex
             if args.bucket.is_some() { only_bucket.take() } else { buckets.next().await? }
         {
             for bucket in names {
-                let (name, keys_before) = (bucket_name(&bucket_type, &bucket), exported.keys);
+                let name = bucket_name(&bucket_type, &bucket);
+                let keys_before = exported.keys;
                 let mut pages = Pages::new(
                     client,
                     "export",

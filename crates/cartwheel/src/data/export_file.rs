@@ -98,12 +98,13 @@ pub struct Reader {
 
 impl Reader {
     pub fn open(path: &Path) -> Result<Self, String> {
-        let (file, name) = match is_standard_stream(path) {
-            true if io::stdin().is_terminal() => {
+        let (file, name) = if is_standard_stream(path) {
+            if io::stdin().is_terminal() {
                 return Err("give the file, or pipe an export into `-`".into());
             }
-            true => (io::stdin().as_fd().try_clone_to_owned().map(File::from), "standard input".to_owned()),
-            false => (File::open(path), path.display().to_string()),
+            (io::stdin().as_fd().try_clone_to_owned().map(File::from), "standard input".to_owned())
+        } else {
+            (File::open(path), path.display().to_string())
         };
         let file = file.map_err(|error| format!("{name}: cannot read it: {error}"))?;
         let size = file.metadata().ok().filter(std::fs::Metadata::is_file).map(|found| found.len());
@@ -125,8 +126,8 @@ impl Reader {
     /// Returns `None` at the end of a complete file.
     pub fn next(&mut self) -> Result<Option<Line>, String> {
         loop {
-            let (mut bytes, max) =
-                (Vec::new(), if self.keys.is_some() { LINE_BYTES_MAX } else { HEADER_BYTES_MAX });
+            let mut bytes = Vec::new();
+            let max = if self.keys.is_some() { LINE_BYTES_MAX } else { HEADER_BYTES_MAX };
             let read = self.input.by_ref().take(max as u64).read_until(b'\n', &mut bytes);
             let length = read.map_err(|error| format!("{}: cannot read it: {error}", self.name))?;
             match (length, self.keys) {
@@ -139,7 +140,8 @@ impl Reader {
                 }
                 _ => {}
             }
-            (self.line, self.bytes_read) = (self.line + 1, self.bytes_read + length as u64);
+            self.line += 1;
+            self.bytes_read += length as u64;
             let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).trim_ascii();
             let line = if text.is_empty() { Ok(None) } else { self.parse(text) };
             if let Some(line) = line.map_err(|why| self.at(self.line, &why))? {
@@ -152,14 +154,16 @@ impl Reader {
     fn parse(&mut self, text: &[u8]) -> Result<Option<Line>, String> {
         let Some(keys) = self.keys else {
             check_header(text)?;
-            (self.keys, self.has_header) = (Some(0), true);
+            self.keys = Some(0);
+            self.has_header = true;
             return Ok(None);
         };
-        let value: Value = serde_json::from_slice(text).map_err(|error| match error.is_eof() {
-            true => {
+        let value: Value = serde_json::from_slice(text).map_err(|error| {
+            if error.is_eof() {
                 "it ends in the middle of its JSON: it was cut off, or broken into several lines".to_owned()
+            } else {
+                format!("it is not valid JSON, at column {}", error.column())
             }
-            false => format!("it is not valid JSON, at column {}", error.column()),
         })?;
         let line = if value.get("cartwheel_export").is_some() {
             return Err("another export begins here, so the one before was cut off".to_owned());

@@ -95,9 +95,10 @@ pub async fn read_data_type(
 /// Only a file or a pipe gets the exact bytes, because they could steer a terminal.
 fn print_value(value: &[u8]) -> Result<(), String> {
     let mut out = io::stdout().lock();
-    let written = match out.is_terminal() {
-        true => writeln!(out, "{:#}", UserBytes::from(value.strip_suffix(b"\n").unwrap_or(value))),
-        false => out.write_all(value),
+    let written = if out.is_terminal() {
+        writeln!(out, "{:#}", UserBytes::from(value.strip_suffix(b"\n").unwrap_or(value)))
+    } else {
+        out.write_all(value)
     };
     match written.and_then(|()| out.flush()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
@@ -109,7 +110,8 @@ fn print_value(value: &[u8]) -> Result<(), String> {
 
 fn print_sibling(version: &Version) {
     let text = |name| UserBytes::from(header(&version.headers, name).unwrap_or_default().as_bytes());
-    let (vtag, modified) = (vtag_of(version), text("last-modified"));
+    let vtag = vtag_of(version);
+    let modified = text("last-modified");
     if is_deleted(version) {
         return print_line(&format!("--- {vtag}  {modified}  deleted"));
     }

@@ -96,7 +96,8 @@ impl Import<'_> {
             Some(size) => progress_bar(Some(size), "{bar:30} {bytes} of {total_bytes}, {msg} ({eta} left)"),
             None => spinner("{bytes}, {msg}"),
         };
-        let (mut known, mut bytes) = (None, 0);
+        let mut known = None;
+        let mut bytes = 0;
         loop {
             let line = match self.file.next() {
                 Ok(Some(Line::Key(line))) => line,
@@ -181,8 +182,8 @@ impl Import<'_> {
 async fn set_props(client: &Client, line: &PropsLine) -> Result<Result<(), String>, String> {
     if let Some(bucket) = &line.bucket {
         let path = bucket_path(&line.bucket_type, bucket) + "/props";
-        let (headers, body) =
-            ([("content-type", "application/json")], json!({ "props": line.props }).to_string());
+        let headers = [("content-type", "application/json")];
+        let body = json!({ "props": line.props }).to_string();
         let response = client.send_with(Method::PUT, &path, &headers, body.into()).await?;
         return match response.status().as_u16() {
             200..300 => Ok(Ok(())),

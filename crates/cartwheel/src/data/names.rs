@@ -114,7 +114,8 @@ pub async fn find<T>(mut meanings: Vec<T>, presence: impl AsyncFn(&T) -> Result<
 
 /// `what` is `keys` or `buckets`.
 pub async fn listed(client: &Client, what: &str, request: &PageRequest) -> Result<Presence, String> {
-    let (path, body) = (format!("/cartwheel/data/{what}"), json!(request).to_string());
+    let path = format!("/cartwheel/data/{what}");
+    let body = json!(request).to_string();
     let response = client.send(Method::POST, &path, body.into()).await?;
     Ok(match response.status().as_u16() {
         403 => Presence::Hidden,

@@ -92,7 +92,8 @@ impl KeyArgs {
     pub async fn find_for_write(&self, client: &Client) -> Target {
         let found = self.find(client).await;
         if self.names.reading.is_none() && found != self.literal() {
-            let (key, bucket) = (&found.name, found.bucket.in_words());
+            let key = &found.name;
+            let bucket = found.bucket.in_words();
             warn(&format!(
                 "the names are read as printed: {key} in {bucket}; --names chooses how they are read"
             ));

@@ -95,9 +95,10 @@ impl PutArgs {
             return Ok(Bytes::copy_from_slice(self.value.as_deref().unwrap_or_default().as_bytes()));
         };
         let mut value = Vec::new();
-        let read = match path.as_os_str() == "-" {
-            true => io::stdin().take(VALUE_BYTES_MAX + 1).read_to_end(&mut value),
-            false => File::open(path).and_then(|file| file.take(VALUE_BYTES_MAX + 1).read_to_end(&mut value)),
+        let read = if path.as_os_str() == "-" {
+            io::stdin().take(VALUE_BYTES_MAX + 1).read_to_end(&mut value)
+        } else {
+            File::open(path).and_then(|file| file.take(VALUE_BYTES_MAX + 1).read_to_end(&mut value))
         };
         match read.map_err(|error| format!("{}: cannot read it: {error}", path.display()))? as u64 {
             ..=VALUE_BYTES_MAX => Ok(value.into()),
@@ -110,7 +111,8 @@ pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> R
     let PutArgs { target, options: WriteArgs { vclock, w }, .. } = args;
     let target = &target.find_for_write(client).await;
     args.target.warn_of_new_lookalike(client, target).await;
-    let (mut vclock, mut replaced) = (vclock.clone(), None);
+    let mut vclock = vclock.clone();
+    let mut replaced = None;
     let mut datatype = datatype_of_bucket(client, target).await?;
     if vclock.is_none() && !args.blind {
         let found =
@@ -120,7 +122,8 @@ pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> R
         {
             datatype = Some(kind.to_owned());
         }
-        (vclock, replaced) = (found.vclock, Some(found.versions.len()));
+        vclock = found.vclock;
+        replaced = Some(found.versions.len());
     }
     if let Some(kind) = datatype {
         let path = target.path(if target.is_typed() { "datatypes" } else { "counters" });

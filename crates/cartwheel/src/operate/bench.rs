@@ -129,7 +129,8 @@ pub fn run(args: &Args) -> CommandResult {
     if let Some(file) = &args.svg {
         crate::common::files::write(file, &figure.to_string())?;
     }
-    let (percent, allowed) = (failed_share * 100.0, args.allow_failed);
+    let percent = failed_share * 100.0;
+    let allowed = args.allow_failed;
     if percent > allowed {
         let why = format!("{percent:.3} % of the operations failed, and --allow-failed is {allowed}");
         return Ok(report_failure(&why));

@@ -53,7 +53,9 @@ fn check(path: &Path) -> Result<String, String> {
     let path = path.display();
     cartwheel_node::check_files(&settings).map_err(|error| format!("{path}: {error}"))?;
     let file = settings.file;
-    let (node, cluster, founders) = (&file.node, &file.cluster, file.members.len());
+    let node = &file.node;
+    let cluster = &file.cluster;
+    let founders = file.members.len();
     let role = if file.is_founder() { "a founder" } else { "a newcomer" };
     Ok(format!("{path}: good; node {node}, {role} of cluster {cluster}, which has {founders} founders"))
 }

@@ -115,7 +115,8 @@ async fn cluster(Args { data: Data { data }, restart, .. }: Args, nodes: &[Node]
 }
 
 fn stop() -> std::io::Result<impl Future<Output = ()>> {
-    let (signal, hangup) = (stop_signal()?, terminal_closed()?);
+    let signal = stop_signal()?;
+    let hangup = terminal_closed()?;
     Ok(async move {
         tokio::select! {
             () = signal => {}

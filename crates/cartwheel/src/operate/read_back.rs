@@ -29,7 +29,9 @@ pub fn run(Args { old, config, bucket, dry_run }: &Args) -> CommandResult {
     let settings = Settings::load_with(config, environment())?;
     let chosen = choose(bucket, &settings, old)?;
     let bar = progress_bar(None, "{spinner} {human_pos} records read ({elapsed})");
-    let (mut records, mut new_keys, mut new_versions) = (0, 0, 0);
+    let mut records = 0;
+    let mut new_keys = 0;
+    let mut new_versions = 0;
     let mut takes = |key: &Key, novelty| {
         bar.inc(1);
         records += 1;
@@ -46,9 +48,10 @@ pub fn run(Args { old, config, bucket, dry_run }: &Args) -> CommandResult {
         }
         true
     };
-    let unreadable = match dry_run {
-        true => cartwheel_node::preview_read_back(&settings, old, |key, novelty| _ = takes(key, novelty))?,
-        false => cartwheel_node::read_back(&settings, old, takes)?,
+    let unreadable = if dry_run {
+        cartwheel_node::preview_read_back(&settings, old, |key, novelty| _ = takes(key, novelty))?
+    } else {
+        cartwheel_node::read_back(&settings, old, takes)?
     };
     bar.finish_and_clear();
     let mut text = format!(
@@ -72,7 +75,8 @@ pub fn run(Args { old, config, bucket, dry_run }: &Args) -> CommandResult {
 
 /// Returns the buckets in `old` that the names mean. A name without a type stands for the buckets of all types.
 fn choose(names: &[String], settings: &Settings, old: &Path) -> Result<Vec<Bucket>, String> {
-    let (mut present, mut chosen) = (BTreeSet::new(), Vec::new());
+    let mut present = BTreeSet::new();
+    let mut chosen = Vec::new();
     if !names.is_empty() {
         let _bar = spinner("looking for the buckets");
         cartwheel_node::preview_read_back(settings, old, |key, _| {

@@ -38,7 +38,8 @@ pub fn run(Args { backup, config, as_another }: &Args) -> CommandResult {
     let settings = Settings::load_with(config, environment())?;
     let identity = as_another.as_deref().map_or(RestoreTarget::Itself, RestoreTarget::Another);
     cartwheel_node::restore(&settings, backup, identity)?;
-    let (backup, data) = (backup.display(), settings.file.data.display());
+    let backup = backup.display();
+    let data = settings.file.data.display();
     print_success(&format!(
         "{backup} was restored to {data}; start the node, or if the whole cluster is restored, first restore all others"
     ))

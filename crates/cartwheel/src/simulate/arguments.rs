@@ -54,11 +54,10 @@ pub fn flaw_option(flaw: Option<PlantedBug>) -> String {
 
 /// `what` is a command or an option that needs Cartwheel's own core.
 pub fn refuse_leader(scenario: &Scenario, what: &str) -> Result<(), String> {
-    match scenario.has_leader() {
-        true => {
-            Err(format!("{}: cluster.replication: leader; allowed with {what}: leaderless", scenario.name))
-        }
-        false => Ok(()),
+    if scenario.has_leader() {
+        Err(format!("{}: cluster.replication: leader; allowed with {what}: leaderless", scenario.name))
+    } else {
+        Ok(())
     }
 }
 
@@ -70,7 +69,8 @@ pub fn threads(requested: Option<u16>) -> usize {
 
 pub fn shard(text: &str) -> Result<Shard, String> {
     let shard = text.split_once('/').and_then(|(shard, of)| {
-        let (shard, of) = (shard.parse().ok()?, of.parse().ok()?);
+        let shard = shard.parse().ok()?;
+        let of = of.parse().ok()?;
         (1..=of).contains(&shard).then_some(Shard { shard, of })
     });
     shard.ok_or_else(|| "allowed: I/N with 1 <= I <= N, such as 3/20".into())

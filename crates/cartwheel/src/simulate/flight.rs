@@ -90,7 +90,7 @@ pub fn replay(query: &Query<'_>, trace: Option<Trace<'_>>) -> Result<ExitCode, S
         merger.add_names(&recordings.names);
         let merged = merger.finish();
         if let Some(path) = query.report {
-            let head = page::head(&recordings, &all, &merged, (since, until));
+            let head = page::head(&recordings, &all, &merged, since, until);
             write_private_file(path, |out| write_with_head(&head.title, &head, &merged.recording, out))?;
             let steps = merged.recording.steps();
             print_progress(&format!("report        {steps} events in {}", path.display()));

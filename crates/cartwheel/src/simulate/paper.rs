@@ -119,7 +119,8 @@ pub fn run(args: &Args) -> CommandResult {
         |path: &Path, name: &str| if is_all { path.join(format!("{name}.svg")) } else { path.to_owned() };
     args.plot.as_deref().map_or(Ok(()), |path| files::check_plot(&plot_file(path, "fig8")))?;
     warn_if_slow();
-    let (bar, last_line) = (progress_bar(None, "{bar:30} {msg}, {elapsed}"), Mutex::new(Instant::now()));
+    let bar = progress_bar(None, "{bar:30} {msg}, {elapsed}");
+    let last_line = Mutex::new(Instant::now());
     let progress = |step: &str, done: usize, parts: usize| {
         bar.set_length(parts as u64);
         bar.set_position(done as u64);
@@ -223,9 +224,12 @@ fn cells(row: &Row) -> Vec<String> {
     let decimals = row.decimals;
     let number =
         |number: Option<f64>| number.map(|number| format!("{number:.decimals$}")).unwrap_or_default();
-    let tolerance = |[low, high]: [f64; 2]| match -low == high {
-        true => format!("±{high:.decimals$}"),
-        false => format!("{low:+.decimals$} to {high:+.decimals$}"),
+    let tolerance = |[low, high]: [f64; 2]| {
+        if -low == high {
+            format!("±{high:.decimals$}")
+        } else {
+            format!("{low:+.decimals$} to {high:+.decimals$}")
+        }
     };
     vec![
         row.what.clone(),

@@ -70,12 +70,14 @@ impl<'a> RequestFiles<'a> {
 
 fn scan(path: &Path) -> Result<RequestFile, String> {
     files::protect_requests(path);
-    let (path, is_scanned) = (path.to_owned(), AtomicBool::new(false));
+    let path = path.to_owned();
+    let is_scanned = AtomicBool::new(false);
     RequestFile::scan(path.display().to_string(), move || {
         let requests = Requests::open(&path)?;
-        Ok(match is_scanned.swap(true, Ordering::Relaxed) {
-            true => Box::new(requests.map(|request| request.map(listed))),
-            false => Box::new(commented(&path, requests).map(|request| request.map(listed))),
+        Ok(if is_scanned.swap(true, Ordering::Relaxed) {
+            Box::new(requests.map(|request| request.map(listed)))
+        } else {
+            Box::new(commented(&path, requests).map(|request| request.map(listed)))
         })
     })
 }

@@ -57,9 +57,10 @@ pub fn run(args: &Args) -> CommandResult {
     refuse_leader(&scenario, "`cartwheel shrink`")?;
     warn_if_slow();
     let Some(shrunk) = shrink_within(&scenario, seed, args.budget) else {
-        let finding = match scenario.run(seed).expectations_hold {
-            true => "does not fail",
-            false => "only falls short of a minimum that it expects",
+        let finding = if scenario.run(seed).expectations_hold {
+            "does not fail"
+        } else {
+            "only falls short of a minimum that it expects"
         };
         print_row(
             "result",
@@ -146,7 +147,8 @@ pub fn write(seed: u64, shrunk: &Shrunk, path: &Path) -> Result<ShrunkFile, Stri
         _ => failure.check(report),
     };
     let about = format!("Shrunk from seed {seed} of {}: {symptom}.", scenario.name);
-    (scenario.name, scenario.about) = (name, about);
+    scenario.name = name;
+    scenario.about = about;
     let text = format!("{comment}\n{}", scenario.to_file());
     files::write(path, &text)?;
     let differs = rerun::check(path, &text, &scenario, report);

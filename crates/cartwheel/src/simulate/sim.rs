@@ -192,9 +192,12 @@ fn run_and_write(
     let trace = output.trace.requested()?;
     let mut table =
         output.operations.as_deref().map(|path| operations::create(path, scenario, seed)).transpose()?;
-    let (mut trace, mut last_part) = (trace.map(Trace::create).transpose()?, Recording::default());
-    let (has_table, has_trace, mut table_written, mut trace_written) =
-        (table.is_some(), trace.is_some(), Ok(()), Ok(()));
+    let mut trace = trace.map(Trace::create).transpose()?;
+    let mut last_part = Recording::default();
+    let has_table = table.is_some();
+    let has_trace = trace.is_some();
+    let mut table_written = Ok(());
+    let mut trace_written = Ok(());
     let mut on_operation = |row: &OperationRow<'_>| {
         if let (Some(table), Ok(())) = (&mut table, &table_written) {
             table_written = table.push(operations::cells(row));
@@ -254,7 +257,8 @@ mod tests {
 
     #[test]
     fn a_missing_scenario_is_bad_input() {
-        let (scenario, output) = ("no-such-file.toml".into(), OutputArgs::default());
+        let scenario = "no-such-file.toml".into();
+        let output = OutputArgs::default();
         let missing = Command::Run { scenario, seed: None, output };
         assert!(run(missing).is_err_and(|why| why.to_string().contains("cannot read it")));
     }

@@ -114,7 +114,8 @@ fn sweep(args: &SweepArgs) -> Result<(), String> {
     }
     print_summary(&frame, &args.comparison)?;
     if let Some(output) = &args.output {
-        let (rows, columns) = (frame.rows.len(), frame.columns.len());
+        let rows = frame.rows.len();
+        let columns = frame.columns.len();
         print_line(&format!("wrote         {rows} rows of {columns} columns to {}", output.display()));
     }
     args.comparison.draw(&frame, &samples, &title)
@@ -125,8 +126,10 @@ fn run_shard(args: &SweepArgs, plan: &Plan, samples: &Samples) -> Vec<Vec<Cell>>
     let runs = args.shard.unwrap_or(Shard::WHOLE).seeds(0..plan.runs);
     let template = "{bar:30} {pos}/{len} runs, {per_sec}, {eta} left";
     let planned = args.shard.unwrap_or(Shard::WHOLE).count(&(0..plan.runs));
-    let (bar, watch) = (progress_bar(Some(planned), template), Watch::default());
-    let (lines, next) = (Mutex::new(OrderedLines::new(runs.clone())), Mutex::new(runs));
+    let bar = progress_bar(Some(planned), template);
+    let watch = Watch::default();
+    let lines = Mutex::new(OrderedLines::new(runs.clone()));
+    let next = Mutex::new(runs);
     let take_run = || next.lock().expect("no thread panics while it takes a run").next();
     let show = |(run, row): &(u64, Vec<Cell>)| {
         bar.inc(1);

@@ -78,7 +78,8 @@ impl Watch {
         let running =
             Running { began: Instant::now(), named_after: SLOW, simulated_ns: Arc::clone(&simulated_ns) };
         let mut observers = Observers::default();
-        (observers.now_ns, observers.is_stopped) = (Some(&*simulated_ns), Some(&**IS_STOPPED));
+        observers.now_ns = Some(&*simulated_ns);
+        observers.is_stopped = Some(&**IS_STOPPED);
         observers.on_operation = on_operation.map(|callback| callback as _);
         self.running().insert(name.into(), running);
         let report = Some(scenario.run_observed(seed, observers)).filter(|_| signal().is_none())?;
@@ -113,8 +114,8 @@ impl Watch {
 
 impl Running {
     fn describe(&self, name: &str) -> String {
-        let (wall, simulated) =
-            (self.began.elapsed().as_secs_f64(), self.simulated_ns.load(Ordering::Relaxed) as f64 / 1e9);
+        let wall = self.began.elapsed().as_secs_f64();
+        let simulated = self.simulated_ns.load(Ordering::Relaxed) as f64 / 1e9;
         format!("{name} has not ended after {wall:.1} s, at {simulated:.1} s of simulated time")
     }
 }

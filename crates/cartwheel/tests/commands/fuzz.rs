@@ -62,7 +62,8 @@ fn each_output_of_a_red_campaign_explains_the_failure_and_repeats_it() {
 
     let json: Value = serde_json::from_slice(&output.stdout).expect("nothing but JSON");
     let failure = &json["failures"][0];
-    let (cause, shrunk) = (failure["cause"].as_str().unwrap(), &failure["shrunk"]);
+    let cause = failure["cause"].as_str().unwrap();
+    let shrunk = &failure["shrunk"];
     assert!(cause.starts_with("Two writes got the same version number, "), "{cause}");
     assert_eq!(failure["seed"], 0);
     assert_eq!(shrunk["file"], "my failures/a/cart- 100% 'sure' -1--0.toml");

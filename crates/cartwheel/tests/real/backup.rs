@@ -160,8 +160,10 @@ fn a_backup_can_become_a_new_cluster_that_the_original_rejects() {
     }
     let identity = |node: &Node| node.get_page::<serde_json::Value>("cluster")["identity"].clone();
     wait_until("all have the identity of their cluster", || {
-        let (original, copies) = (original.nodes.iter().map(identity), copies.iter().map(identity));
-        let (original, copies): (Vec<_>, Vec<_>) = (original.collect(), copies.collect());
+        let original = original.nodes.iter().map(identity);
+        let copies = copies.iter().map(identity);
+        let original: Vec<_> = original.collect();
+        let copies: Vec<_> = copies.collect();
         let is_one = |all: &[serde_json::Value]| all[0].is_string() && all.iter().all(|id| *id == all[0]);
         is_one(&original) && is_one(&copies) && original[0] != copies[0]
     });

@@ -113,7 +113,8 @@ impl CartWorkload {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let union: BTreeSet<u64> = versions.iter().flatten().copied().collect();
         let body: Vec<String> = union.iter().chain([&id]).map(ToString::to_string).collect();
-        let (request, body) = (format!("{id:032x}"), body.join(","));
+        let request = format!("{id:032x}");
+        let body = body.join(",");
         let written = self
             .try_nodes(turn / 2, &[204], |node| put_as(node, &path(cart), &request, current.vclock(), &body));
         let own = |version: &Vec<u64>| WriteId(*version.last().expect("an id"));

@@ -18,7 +18,8 @@ fn writes_and_deletes_with_a_false_condition_are_refused() {
         "a missing key matches no tag"
     );
     let current = get(cluster.http(1), path).expect("answered");
-    let (tag, vclock) = (current.header("etag").expect("a tag"), current.vclock().expect("a context"));
+    let tag = current.header("etag").expect("a tag");
+    let vclock = current.vclock().expect("a context");
     for header in [
         ("If-Match", "\"t\""),
         ("If-None-Match", tag),
@@ -41,14 +42,16 @@ fn writes_and_deletes_with_a_false_condition_are_refused() {
 #[test]
 fn a_deleted_key_has_no_tag_but_the_date_of_its_delete() {
     let cluster = Cluster::of_three();
-    let (http, path) = (cluster.http(0), "/buckets/b/keys/k");
+    let http = cluster.http(0);
+    let path = "/buckets/b/keys/k";
     let status = |method: &str, conditions: &[(&str, &str)]| {
         let headers = [&[("Content-Type", "text/plain")], conditions].concat();
         send(http, method, path, &headers, "").expect("answered").status
     };
     assert_eq!((status("PUT", &[]), status("DELETE", &[])), (204, 204));
     let deleted = get(http, path).expect("answered");
-    let (any, vclock) = (("If-Match", "*"), ("X-Riak-Vclock", deleted.vclock().expect("a context")));
+    let any = ("If-Match", "*");
+    let vclock = ("X-Riak-Vclock", deleted.vclock().expect("a context"));
     assert_eq!(["GET", "DELETE", "PUT"].map(|method| status(method, &[any])), [404, 404, 412]);
     assert_eq!(status("DELETE", &[any, vclock]), 412);
     assert_eq!(status("PUT", &[("If-Unmodified-Since", "Mon, 01 Jan 2024 00:00:00 GMT")]), 412);
@@ -60,7 +63,8 @@ fn a_deleted_key_has_no_tag_but_the_date_of_its_delete() {
 #[test]
 fn counters_and_properties_have_preconditions_too() {
     let cluster = Cluster::of_three();
-    let (counter, props) = ("/buckets/b/counters/k", "/buckets/b/props");
+    let counter = "/buckets/b/counters/k";
+    let props = "/buckets/b/props";
     for (method, path, condition, status) in [
         ("PUT", props, ("If-Match", "\"t\""), 412),
         ("PUT", props, ("If-None-Match", "*"), 412),

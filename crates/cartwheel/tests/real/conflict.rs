@@ -63,7 +63,8 @@ fn a_retried_request_writes_once() {
 #[ignore = "second tier: slow"]
 fn each_repetition_of_a_write_gets_its_own_quorum() {
     let mut cluster = Cluster::of_three();
-    let (node, cart) = (cluster.http(0), "/buckets/carts/keys/clara");
+    let node = cluster.http(0);
+    let cart = "/buckets/carts/keys/clara";
     let status = |options: &str| {
         let id = "0123456789abcdef0123456789abcdef";
         put_as(node, &format!("{cart}?{options}"), id, None, "milk").expect("answered").status

@@ -160,7 +160,8 @@ fn writes_are_read_back_from_a_directory_that_was_put_aside() {
     let mut cluster = Cluster::of_three();
     write(&cluster, 0..20, 3);
     cluster.nodes.iter_mut().for_each(Node::kill);
-    let (old, config) = (cluster.nodes[0].data().with_extension("old-1"), cluster.nodes[0].config());
+    let old = cluster.nodes[0].data().with_extension("old-1");
+    let config = cluster.nodes[0].config();
     fs::rename(cluster.nodes[0].data(), &old).expect("renamed");
     cluster.nodes[1..].iter().for_each(Node::lose_disk);
     cluster.nodes.iter_mut().for_each(Node::spawn);

@@ -61,7 +61,8 @@ pub fn props(node: &Node, bucket: &str) -> Value {
 #[test]
 fn a_key_is_written_read_and_deleted() {
     let cluster = Cluster::of_three();
-    let (node, key) = (&cluster.nodes[0], "a b+c/ä?%");
+    let node = &cluster.nodes[0];
+    let key = "a b+c/ä?%";
     assert!(run(node, &["get", "carts", key], 3).1.contains("has no value"));
     run(
         node,
@@ -95,8 +96,9 @@ fn a_key_is_written_read_and_deleted() {
 #[test]
 fn bytes_and_data_types_come_back_as_they_are() {
     let cluster = Cluster::of_three();
-    let (node, file, key) =
-        (&cluster.nodes[0], cluster.dir.path().join("value"), OsStr::from_bytes(b"\xff\n"));
+    let node = &cluster.nodes[0];
+    let file = cluster.dir.path().join("value");
+    let key = OsStr::from_bytes(b"\xff\n");
     std::fs::write(&file, b"\x00\xfe").expect("written");
     let put = command_at(node, &["put", "-w", "all", "files"]).arg(key).arg("--file").arg(&file).output();
     assert!(put.expect("the binary").status.success());

@@ -61,7 +61,8 @@ pub fn json(response: &Response) -> Value {
 fn retried_increments_count_once_even_if_nodes_die() {
     let mut cluster = cluster();
     let path = "/types/counters/buckets/b/datatypes/visits";
-    let (mut acknowledged, mut unknown) = (0, 0);
+    let mut acknowledged = 0;
+    let mut unknown = 0;
     for number in 0..90_u32 {
         match number {
             30 => cluster.nodes[1].kill(),
@@ -165,7 +166,8 @@ fn large_sets_and_maps_keep_concurrent_changes_through_kills() {
         let element = |node, number| format!("later {round} {node} {number}");
         std::thread::scope(|scope| {
             for node in 0..3 {
-                let (cluster, change) = (&cluster, &change);
+                let cluster = &cluster;
+                let change = &change;
                 scope.spawn(move || {
                     (0..CHANGES)
                         .for_each(|number| change(cluster, node, json!({ "add": element(node, number) })));

@@ -27,7 +27,8 @@ fn path_of(number: usize) -> String {
 }
 
 fn write_key(cluster: &Cluster, number: usize) {
-    let (path, group) = (path_of(number) + "?w=all&timeout=15000", (number % 97).to_string());
+    let path = path_of(number) + "?w=all&timeout=15000";
+    let group = (number % 97).to_string();
     let write = |node: usize, method, headers: &[(&str, &str)], body: &str| {
         let response =
             send(cluster.http((number + node) % 3), method, &path, headers, body).expect("answered");
@@ -62,14 +63,16 @@ fn in_parallel(count: usize, work: impl Fn(usize) + Sync) {
 /// Runs a command, and returns its JSON and the highest resident memory that it had, in KiB.
 #[expect(clippy::print_stderr, reason = "the figures are a result of a run with many keys")]
 fn measured(node: &Node, words: &[&str]) -> (Value, u64) {
-    let (began, node_before) = (Instant::now(), node.memory());
+    let began = Instant::now();
+    let node_before = node.memory();
     let mut child = command_at(node, words).arg("--json").stdout(Stdio::piped()).spawn().expect("the binary");
-    let (mut peak, mut node_peak) = (0, node_before);
+    let mut peak = 0;
+    let mut node_peak = node_before;
     while child.try_wait().expect("a child").is_none() {
         let status = fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap_or_default();
         let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB"));
-        (peak, node_peak) =
-            (line.map_or(peak, |it| it.parse().expect("a number")), node_peak.max(node.memory()));
+        peak = line.map_or(peak, |it| it.parse().expect("a number"));
+        node_peak = node_peak.max(node.memory());
         std::thread::sleep(Duration::from_millis(2));
     }
     let output = child.wait_with_output().expect("ended");
@@ -148,7 +151,8 @@ fn an_exported_cluster_is_imported_into_another_and_equal() {
 #[test]
 #[ignore = "second tier: slow"]
 fn an_imported_value_keeps_its_time_to_live() {
-    let (source, target) = (Cluster::of_three(), Cluster::of_three());
+    let source = Cluster::of_three();
+    let target = Cluster::of_three();
     let file = path_in(&source, "sessions.jsonl");
     run(&source.nodes[0], &["put", "sessions", "alice", "here", "--ttl", "3600", "-w", "all"], 0);
     run(&source.nodes[0], &["export", &file], 0);
@@ -162,8 +166,10 @@ fn an_imported_value_keeps_its_time_to_live() {
 #[test]
 #[ignore = "second tier: slow"]
 fn an_import_names_a_bad_line_and_can_be_repeated() {
-    let (source, target) = (Cluster::of_three(), Cluster::of_three());
-    let (file, node) = (path_in(&source, "export"), &target.nodes[0]);
+    let source = Cluster::of_three();
+    let target = Cluster::of_three();
+    let file = path_in(&source, "export");
+    let node = &target.nodes[0];
     for key in ["a", "b", "c"] {
         let path = format!("/buckets/shop/counters/{key}?w=all");
         assert_eq!(send(source.http(0), "POST", &path, &[], "5").expect("answered").status, 204);
@@ -203,7 +209,8 @@ fn an_import_names_a_bad_line_and_can_be_repeated() {
 #[test]
 fn an_import_keeps_later_writes_and_deletes_unless_it_is_told_to_undelete() {
     let cluster = Cluster::of_three_with(&["reap_after_ms = 0"]);
-    let (node, file) = (&cluster.nodes[0], path_in(&cluster, "export"));
+    let node = &cluster.nodes[0];
+    let file = path_in(&cluster, "export");
     create_type(&cluster, "sets", &json!({ "datatype": "set" }));
     let change = |body: Value| {
         let path = "/types/sets/buckets/b/datatypes/set?w=all&returnbody=true";

@@ -26,10 +26,7 @@ pub fn unpack(archive: &str, to: &Path) {
 }
 
 fn assert_is_complete(node: &Node) {
-    wait_until_ok("it serves", || match node.status()["serves"] == true {
-        true => Ok(()),
-        false => Err(node.log()),
-    });
+    wait_until_ok("it serves", || if node.status()["serves"] == true { Ok(()) } else { Err(node.log()) });
     let read = |path: &str| get(node.http, path).expect("answered");
     let keys = "/buckets/carts/keys";
     let mut siblings = read(&format!("{keys}/siblings?r=1")).values();

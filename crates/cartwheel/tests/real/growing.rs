@@ -50,7 +50,8 @@ fn one_node_becomes_three_with_three_copies_and_then_five_under_load() {
     let workload =
         CartWorkload::new(cluster.nodes.iter().map(|node| node.http).collect(), 10, Duration::from_millis(5));
     std::thread::scope(|scope| {
-        let (_guard, workload) = (workload.start(), &workload);
+        let _guard = workload.start();
+        let workload = &workload;
         (0..2).for_each(|client| drop(scope.spawn(move || workload.run_client(client))));
         let wait_for_progress = || {
             let before = workload.acknowledged_count();

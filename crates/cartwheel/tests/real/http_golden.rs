@@ -37,12 +37,14 @@ fn replay(recording: &Recording) {
     let exchanges = Exchange::parse_all(recording.text);
     assert!(exchanges.len() > 5, "the file was read");
     let cluster = recorded::cluster(|_| String::new());
-    let (to, mut names) = (cluster.http(0), ReplacedValues::default());
+    let to = cluster.http(0);
+    let mut names = ReplacedValues::default();
     for (path, headers, body) in recording.before {
         assert_eq!(send_request(to, &exchange::request("PUT", path, headers), body).status(), 204, "{path}");
     }
     for exchange in &exchanges {
-        let (request, body) = (exchange.request(&names), exchange.body(&names));
+        let request = exchange.request(&names);
+        let body = exchange.body(&names);
         let mut compare = || exchange.compare(&send_request(to, &request, &body), &mut names);
         if LISTINGS.iter().any(|part| exchange.line().contains(part)) {
             // A listing reads from only one home. This home may receive the last write a moment after the client got its response.

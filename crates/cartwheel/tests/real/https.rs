@@ -73,7 +73,8 @@ pub fn peer_tls_config(authority: &Authority, name: &str) -> String {
 }
 
 pub fn client_tls_config(authority: &Authority, node: &Node) -> String {
-    let (ca, name) = (authority.ca(), &node.name);
+    let ca = authority.ca();
+    let name = &node.name;
     format!(
         "[client_tls]\nclient_ca = \"{}\"\ncertificate = \"{name}.pem\"\nkey = \"{name}.key\"\n",
         ca.display()

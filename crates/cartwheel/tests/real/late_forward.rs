@@ -42,8 +42,8 @@ impl Gate {
         thread::spawn(move || {
             for client in listener.incoming().flatten() {
                 let Ok(server) = TcpStream::connect(to) else { continue };
-                let (mut from, mut back) =
-                    (server.try_clone().expect("a socket"), client.try_clone().expect("a socket"));
+                let mut from = server.try_clone().expect("a socket");
+                let mut back = client.try_clone().expect("a socket");
                 thread::spawn(move || std::io::copy(&mut from, &mut back));
                 let gate = Arc::clone(&self);
                 thread::spawn(move || gate.forward_from_client(client, server));
@@ -53,7 +53,8 @@ impl Gate {
     }
 
     fn forward_from_client(&self, mut from: TcpStream, mut to: TcpStream) {
-        let (mut bytes, mut is_n4) = (vec![0; 1 << 16], None);
+        let mut bytes = vec![0; 1 << 16];
+        let mut is_n4 = None;
         while let Ok(length @ 1..) = from.read(&mut bytes) {
             // The first message contains the name of the caller in field 4.
             let is_n4 =

@@ -37,7 +37,8 @@ fn put_with_index_entries(number: usize) -> RpbPutReq {
 }
 
 fn write_all(to: SocketAddr, puts: impl Iterator<Item = RpbPutReq>) {
-    let (mut client, mut unanswered) = (Client::connect(to), 0);
+    let mut client = Client::connect(to);
+    let mut unanswered = 0;
     for put in puts {
         client.send(&put).expect("sent");
         unanswered += 1;
@@ -72,7 +73,8 @@ fn keys_at(to: SocketAddr, path: &str) -> Result<BTreeSet<String>, String> {
     let body = json_at(to, path);
     match body.get("keys") {
         Some(keys) => {
-            let (all, distinct) = (texts(keys), texts(keys).into_iter().collect::<BTreeSet<_>>());
+            let all = texts(keys);
+            let distinct = texts(keys).into_iter().collect::<BTreeSet<_>>();
             assert_eq!(all.len(), distinct.len(), "the listing has no duplicates");
             Ok(distinct)
         }
@@ -196,7 +198,9 @@ fn indexes_are_queried_by_term_by_range_in_pages_and_as_a_stream() {
     let matching = keys_at(at, "/buckets/many/index/half_bin/a/z?term_regex=%5Eev").expect("keys");
     assert_eq!(matching.len(), 600);
 
-    let (mut pages, mut more, mut seen) = (0, String::new(), Vec::new());
+    let mut pages = 0;
+    let mut more = String::new();
+    let mut seen = Vec::new();
     loop {
         let page = json_at(at, &format!("/buckets/many/index/n_int/-100/2000?max_results=500{more}"));
         seen.extend(texts(&page["keys"]));

@@ -20,7 +20,8 @@ fn a_killed_node_receives_the_writes_that_it_missed() {
     cluster.nodes[1].kill();
 
     for key in 0..KEYS {
-        let (here, there) = ([0, 2][key % 2], [2, 0][key % 2]);
+        let here = [0, 2][key % 2];
+        let there = [2, 0][key % 2];
         let current = get(cluster.http(here), &path(key)).expect("answered");
         assert_eq!(current.values(), ["before"]);
         let written =
@@ -134,8 +135,8 @@ fn a_node_is_ok_to_stop_only_while_the_others_hold_everything() {
         crate::membership::cluster_report(&cluster.nodes[0]).identity.is_some()
     });
     let set_homes = |n_val: u8| {
-        let (json, props) =
-            ([("Content-Type", "application/json")], format!(r#"{{"props": {{"n_val": {n_val}}}}}"#));
+        let json = [("Content-Type", "application/json")];
+        let props = format!(r#"{{"props": {{"n_val": {n_val}}}}}"#);
         assert_eq!(
             crate::http::send(cluster.http(0), "PUT", "/buckets/few/props", &json, &props)
                 .expect("answered")

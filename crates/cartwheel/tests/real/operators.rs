@@ -158,7 +158,8 @@ fn a_node_with_a_new_address_is_found_by_the_others() {
     let members: Vec<(String, std::net::SocketAddr)> =
         cluster.nodes.iter().map(|node| (node.name.clone(), node.peer)).collect();
     let moved = &mut cluster.nodes[1];
-    (moved.http, moved.peer) = (free_address(), free_address());
+    moved.http = free_address();
+    moved.peer = free_address();
     let peer = moved.peer;
     let here = |(name, known): &(String, std::net::SocketAddr)| if name == "n2" { peer } else { *known };
     // Only the configuration of the moved node changes.
@@ -188,7 +189,8 @@ fn a_cluster_works_after_all_addresses_have_changed() {
     }
     for node in &mut cluster.nodes {
         node.terminate();
-        (node.http, node.peer) = (free_address(), free_address());
+        node.http = free_address();
+        node.peer = free_address();
     }
     let members: Vec<(String, std::net::SocketAddr)> =
         cluster.nodes.iter().map(|node| (node.name.clone(), node.peer)).collect();

@@ -55,7 +55,9 @@ fn after_a_pause_only_writes_whose_clients_still_wait_are_done() {
 
     node.signal(Signal::STOP);
     std::thread::sleep(Duration::from_secs(1));
-    let (mut new_http, new_pb, mut patient) = (open(node.http), open(pb), open(node.http));
+    let mut new_http = open(node.http);
+    let new_pb = open(pb);
+    let mut patient = open(node.http);
     for stream in [&mut old_http, &mut new_http] {
         send(stream, "DELETE", "kept");
         send(stream, "PUT", "abandoned");

@@ -121,7 +121,8 @@ const LONG_CONTEXT: &str = "AgIBL2AAQB4YJAoGAAEAAAAAAAAAvAoAAAAAAAAEAVAcAAAAAIAw
 #[test]
 fn both_apis_pack_the_long_contexts_of_values_and_data_types_and_take_them_back() {
     let (cluster, pb) = three_nodes();
-    let (http, mut client) = (cluster.http(0), Client::connect(pb[0]));
+    let http = cluster.http(0);
+    let mut client = Client::connect(pb[0]);
     let is_packed = |text: Option<&str>| text.is_some_and(|text| text.len() < LONG_CONTEXT.len() + 100);
     let path = "/buckets/b/keys/k";
     put(http, path, Some(LONG_CONTEXT), "first").expect("answered");

@@ -71,7 +71,8 @@ impl Replay {
     /// The parts of a streamed response are joined, so that they can be decoded as one message.
     fn send_request(&mut self, request: &Frame) -> Frame {
         self.client.send_frame(request).expect("sent");
-        let (is_streamed, mut body) = (is_streamed(request), BytesMut::new());
+        let is_streamed = is_streamed(request);
+        let mut body = BytesMut::new();
         loop {
             let part = self.client.receive().expect("an answer").expect("the connection is still open");
             if !is_streamed || part.code == code::ERROR_RESP {
@@ -152,7 +153,8 @@ fn recorded_requests_get_the_same_responses_as_in_riak() {
     let (_cluster, pb) = start_cluster();
     let mut replay = Replay { to: pb, client: Client::connect(pb), names: ReplacedValues::default() };
     let recording = exchange::parse_all(include_str!("../../../riak/tests/golden/pb.txt"));
-    let (mut compared, mut different) = (0, 0);
+    let mut compared = 0;
+    let mut different = 0;
     for exchange in recording {
         let Exchange { name, request, answers } = &exchange;
         if let Some((.., ours)) = KNOWN_DIFFERENCES.iter().find(|(it, ..)| it == name) {

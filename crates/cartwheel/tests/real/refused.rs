@@ -90,11 +90,14 @@ fn data_in_use_is_not_opened_twice() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut node = single_node(&dir);
     node.start();
-    let (http, peer) = (node.http, node.peer);
-    (node.http, node.peer) = (free_address(), free_address());
+    let http = node.http;
+    let peer = node.peer;
+    node.http = free_address();
+    node.peer = free_address();
     node.configure("shop", &[("n1", node.peer)]);
     assert_contains_all(&start_error(&node), &["data"]);
-    (node.http, node.peer) = (http, peer);
+    node.http = http;
+    node.peer = peer;
 }
 
 #[test]
@@ -115,7 +118,8 @@ fn an_invalid_configuration_is_reported_in_one_line_with_file_setting_and_allowe
 #[test]
 fn a_node_of_another_cluster_is_refused_and_both_nodes_log_the_reason() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (mut ours, mut theirs) = (Node::new(&dir, "n1"), Node::new(&dir, "n2"));
+    let mut ours = Node::new(&dir, "n1");
+    let mut theirs = Node::new(&dir, "n2");
     let members = [("n1", ours.peer), ("n2", theirs.peer)];
     ours.configure("shop", &members);
     theirs.configure("bank", &members);

@@ -79,7 +79,8 @@ fn users_can_only_do_what_they_have_permissions_for() {
     let authority = Authority::new(&dir.path().join("ca"));
     let bob_certificate = authority.certify_user("bob");
     let (node, https) = node_with_users(&dir, &authority);
-    let (anybody, bob) = (Client::new(&authority, None), Client::new(&authority, Some(&bob_certificate)));
+    let anybody = Client::new(&authority, None);
+    let bob = Client::new(&authority, Some(&bob_certificate));
     let path = "/buckets/carts/keys/k";
     let request = |client: &Client, method: &str, path: &str, credentials: Option<&str>| {
         let response = client.send(https, method, path, credentials, "bread").expect("answered");

@@ -72,7 +72,8 @@ fn users_are_shared_by_all_nodes_survive_restarts_and_operators_are_warned_befor
     let authority = Authority::new(&dir.path().join("ca"));
     let bob_certificate = authority.certify_user("bob");
     let mut nodes = cluster(&dir, &authority);
-    let (n1, https) = (&nodes[0].0, nodes[2].1);
+    let n1 = &nodes[0].0;
+    let https = nodes[2].1;
     add_users(n1);
     run_security(n1, &["grant", "cartwheel.admin", "on", "any", "to", "oscar"]);
     let warned = run_security(n1, &["enable"]);
@@ -86,7 +87,8 @@ fn users_are_shared_by_all_nodes_survive_restarts_and_operators_are_warned_befor
             http::get(node.http, "/ping").is_ok_and(|response| response.status == 426)
         });
     }
-    let (anybody, bob) = (Client::new(&authority, None), Client::new(&authority, Some(&bob_certificate)));
+    let anybody = Client::new(&authority, None);
+    let bob = Client::new(&authority, Some(&bob_certificate));
     let status_of = |client: &Client, method: &str, path: &str, credentials: Option<&str>| {
         client.send(https, method, path, credentials, "bread").expect("answered").status
     };

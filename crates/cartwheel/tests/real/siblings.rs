@@ -12,7 +12,8 @@ fn a_key_with_too_many_siblings_refuses_writes_until_a_client_reconciles_them() 
     let dir = tempfile::tempdir().expect("a directory");
     let (node, pb) = single_node(&dir, "siblings_bytes_max = 10000");
     let value = "v".repeat(1_000);
-    let (mut accepted, mut refused) = (0, None);
+    let mut accepted = 0;
+    let mut refused = None;
     while refused.is_none() {
         let response = put(node.http, PATH, None, &value).expect("answered");
         match response.status {

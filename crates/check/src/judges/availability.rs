@@ -96,11 +96,13 @@ impl<'a> Case<'a> {
     }
 
     pub fn explain(&self) -> String {
-        let (Attempt { node, began_ns, ended_ns, .. }, Failure { error, w, members, .. }) =
-            (self.attempt, self.failure);
+        let Attempt { node, began_ns, ended_ns, .. } = self.attempt;
+        let Failure { error, w, members, .. } = self.failure;
         let reached = members.iter().filter(|to| self.reaches(*node, **to));
         let reached: Vec<String> = reached.map(|node| format!("n{node}")).collect();
-        let (began, ended, reached) = (seconds(*began_ns), seconds(*ended_ns), reached.join("+"));
+        let began = seconds(*began_ns);
+        let ended = seconds(*ended_ns);
+        let reached = reached.join("+");
         let quorum = if self.get.is_some() { 'R' } else { 'W' };
         format!(
             "the attempt at n{node} from {began} to {ended} failed ({error}), although {quorum} is {w} and {reached} could be reached"
@@ -164,7 +166,8 @@ impl<'a> Case<'a> {
     /// Returns the node asked, and those that have coordinated for it. From outside, that may be any home, or any member if the node
     /// asked may have avoided all homes.
     fn coordinators(&self) -> Vec<u32> {
-        let (asked, Failure { members, homes, offered_to, .. }) = (self.attempt.node, self.failure);
+        let asked = self.attempt.node;
+        let Failure { members, homes, offered_to, .. } = self.failure;
         let mut nodes = Vec::new();
         if self.run.internals.is_some() {
             nodes.extend(offered_to);
@@ -244,7 +247,8 @@ impl<'a> Case<'a> {
 
     /// Counts the useless nodes that `from` may wait for. All that it knows to be unreachable cost one try together.
     fn tries(&self, from: u32) -> u64 {
-        let (&Attempt { began_ns, ended_ns, .. }, members) = (self.attempt, &self.failure.members);
+        let &Attempt { began_ns, ended_ns, .. } = self.attempt;
+        let members = &self.failure.members;
         let known_ns = began_ns.saturating_sub(self.run.delays.detection_ns);
         let has_watched = !self.run.total.touches(Part::Node(from), known_ns, ended_ns);
         let needs_suspects = !self.has_quorum(|to| self.reaches(from, to) && !self.suspects(from, to));

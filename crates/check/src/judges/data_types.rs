@@ -17,7 +17,9 @@ const NAMES_REMEMBERED: usize = 256;
 /// A counter contains each acknowledged increment once, no refused one, and any other at most once. This also holds for
 /// increments that their clients have repeated, unless [`NAMES_REMEMBERED`] others came in between.
 pub(super) fn judge_counter(court: &mut Court<'_>, key: &KeyHistory) {
-    let (mut acked, mut unknown, mut undone) = (Vec::new(), Vec::new(), Vec::new());
+    let mut acked = Vec::new();
+    let mut unknown = Vec::new();
+    let mut undone = Vec::new();
     for write in &key.writes {
         let Change::Increment(amount) = write.change else { continue };
         match (court.lasting_outcome(write), court.undoing(write)) {
@@ -29,8 +31,8 @@ pub(super) fn judge_counter(court: &mut Court<'_>, key: &KeyHistory) {
     }
     let optional: Vec<i128> =
         unknown.iter().copied().chain(undone.iter().map(|(amount, _)| *amount)).collect();
-    let (required, undone_sum) =
-        (acked.iter().sum::<i128>(), undone.iter().map(|(amount, _)| amount).sum::<i128>());
+    let required = acked.iter().sum::<i128>();
+    let undone_sum = undone.iter().map(|(amount, _)| amount).sum::<i128>();
     for read in &key.final_reads {
         let Reading::Sum(sum) = read.value else { continue };
         let is_concurrent = acked.len() > 1;
@@ -38,7 +40,9 @@ pub(super) fn judge_counter(court: &mut Court<'_>, key: &KeyHistory) {
         court.count(Guarantee::AllShown, if is_concurrent { acked.len() } else { 0 });
         court.count(Guarantee::Once, key.writes.len());
         let sentence = || {
-            let (node, name, others) = (read.node, &key.name, optional.len());
+            let node = read.node;
+            let name = &key.name;
+            let others = optional.len();
             let unknown = match others {
                 0 => String::new(),
                 1 => ", with or without the increment of unknown outcome".into(),
@@ -126,7 +130,8 @@ pub(super) fn judge_set(court: &mut Court<'_>, key: &KeyHistory) {
         let is_refused = |write: &&Write| write.outcome() == Outcome::Refused;
         court.count(Guarantee::Once, key.writes.iter().filter(is_refused).count());
         for element in shown.iter().filter(|element| !is_added(element)) {
-            let (node, name) = (read.node, &key.name);
+            let node = read.node;
+            let name = &key.name;
             let why = "but every add of it was refused, if there was any";
             court.convict(Guarantee::Once, key.violation(Other).node(node), || {
                 format!("at the end n{node} shows {element} in {name}, {why}")

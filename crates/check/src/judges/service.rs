@@ -13,7 +13,8 @@ const ATTEMPTS_MIN: u64 = 100;
 
 /// Rules on each promise of [`Service`]. The keys of `observations` play no part.
 pub fn judge_service(observations: &Observations, log: &ServiceLog) -> Judgement {
-    let (mut judgement, timetables) = (Judgement::default(), Timetables::of(observations));
+    let mut judgement = Judgement::default();
+    let timetables = Timetables::of(observations);
     let mut gets = Docket { cases: log.gets_succeeded, ..Docket::default() };
     for get in &log.failed_gets {
         let Some(case) = Case::of_get(&timetables, get) else { continue };

@@ -8,11 +8,12 @@ const SECOND: u64 = 1_000_000_000;
 
 /// The write with the number `id` is sent to node 1 at second `id`, and takes half a second.
 fn write(id: u64, change: Change, seen: &[u64], outcomes: &[Outcome]) -> Write {
-    let (began_ns, ended_ns) = (id * SECOND, id * SECOND + SECOND / 2);
+    let began_ns = id * SECOND;
+    let ended_ns = id * SECOND + SECOND / 2;
     let attempt =
         |outcome: &Outcome| Attempt { node: 1, began_ns, ended_ns, outcome: *outcome, failure: None };
-    let (seen, attempts) =
-        (seen.iter().copied().map(WriteId).collect(), outcomes.iter().map(attempt).collect());
+    let seen = seen.iter().copied().map(WriteId).collect();
+    let attempts = outcomes.iter().map(attempt).collect();
     Write { id: WriteId(id), client: 1, change, seen, attempts }
 }
 
@@ -162,7 +163,8 @@ fn a_set_keeps_unseen_adds_and_no_removed_ones() {
     let add = |id| write(id, Change::Add("milk".into()), &[], &[Acked]);
     let remove =
         write(2, Change::Remove { elements: vec!["milk".into()], read_ns: 2 * SECOND }, &[], &[Acked]);
-    let (milk, empty) = (Reading::Elements(["milk".to_owned()].into()), Reading::Elements([].into()));
+    let milk = Reading::Elements(["milk".to_owned()].into());
+    let empty = Reading::Elements([].into());
     assert_eq!(broken(KeyKind::Set, &[add(1), remove.clone()], empty.clone()), []);
     assert_eq!(broken(KeyKind::Set, &[add(1), remove.clone()], milk.clone()), [StaysDeleted]);
     assert_eq!(broken(KeyKind::Set, &[add(1), remove.clone(), add(3)], milk), []);
@@ -187,7 +189,8 @@ fn listings_must_agree_with_gets() {
 /// is total, and has its times in tenths of a second.
 fn judge_failure(timeout_ns: u64, outages: &[(Part, u64, u64)]) -> (u64, Vec<Guarantee>, Vec<Exemption>) {
     let mut failed = write(50, Change::Put, &[], &[Unknown]);
-    let (members, homes) = (vec![1, 2, 3, 4], vec![vec![2, 3, 4]]);
+    let members = vec![1, 2, 3, 4];
+    let homes = vec![vec![2, 3, 4]];
     failed.attempts[0].failure =
         Some(Box::new(Failure { timeout_ns, w: 2, members, homes, ..Failure::default() }));
     let outage = |&(part, from, until): &(Part, u64, u64)| Outage {

@@ -55,7 +55,9 @@ impl<'a> Lineage<'a> {
         let parents: Vec<Vec<usize>> = key.writes.iter().enumerate().map(parents_of).collect();
         let mut has_child = vec![false; count];
         parents.iter().flatten().for_each(|parent| has_child[*parent] = true);
-        let (tags, is_done_twice, returns) = (vec![None; count], vec![false; count], vec![None; count]);
+        let tags = vec![None; count];
+        let is_done_twice = vec![false; count];
+        let returns = vec![None; count];
         Self { key, parents, has_child, tags, is_done_twice, returns }
     }
 
@@ -72,7 +74,9 @@ impl<'a> Lineage<'a> {
         let mut oldest_replaced = usize::MAX;
         for (id, tag) in versions(read) {
             let Some(at) = index_of(self.key, *id) else {
-                let (node, name, when) = (read.node, &self.key.name, seconds(read.ended_ns));
+                let node = read.node;
+                let name = &self.key.name;
+                let when = seconds(read.ended_ns);
                 let facts = self.key.violation(Other).write(*id).node(node).at_ns(read.ended_ns);
                 court.convict(Guarantee::Once, facts, || {
                     format!("at {when} n{node} shows {id} in {name}, where nobody wrote it")
@@ -141,7 +145,8 @@ impl<'a> Lineage<'a> {
         if may_be_done_twice && self.key.writes[write].is_repeated() {
             return Some(Exemption::RepeatedByClient);
         }
-        let (Observations { forgotten, revived, .. }, id) = (court.observations, &self.key.writes[write].id);
+        let Observations { forgotten, revived, .. } = court.observations;
+        let id = &self.key.writes[write].id;
         if revived.contains(id) {
             Some(Exemption::OldDataKept)
         } else {
@@ -182,7 +187,9 @@ impl<'a> Lineage<'a> {
                         Guarantee::StaysDeleted,
                         facts.node(read.node).at_ns(read.ended_ns),
                         || {
-                            let (node, when, id) = (read.node, seconds(read.ended_ns), writes[at].id);
+                            let node = read.node;
+                            let when = seconds(read.ended_ns);
+                            let id = writes[at].id;
                             format!(
                                 "at {when} n{node} shows {id}, although the client of {} had seen it",
                                 self.describe(successor)
@@ -223,15 +230,16 @@ impl<'a> Lineage<'a> {
 
     /// Returns which writes were acknowledged beside another one, so that neither client had seen the other write.
     fn concurrent(&self) -> Vec<bool> {
-        let (mut is_concurrent, mut is_replaced) =
-            (vec![false; self.parents.len()], vec![false; self.parents.len()]);
+        let mut is_concurrent = vec![false; self.parents.len()];
+        let mut is_replaced = vec![false; self.parents.len()];
         let mut heads: Vec<usize> = Vec::new();
         for (at, write) in self.key.writes.iter().enumerate() {
             self.parents[at].iter().for_each(|parent| is_replaced[*parent] = true);
             while heads.pop_if(|head| is_replaced[*head]).is_some() {}
             if write.outcome() == Outcome::Acked {
                 if let Some(head) = heads.last() {
-                    (is_concurrent[*head], is_concurrent[at]) = (true, true);
+                    is_concurrent[*head] = true;
+                    is_concurrent[at] = true;
                 }
                 heads.push(at);
             }
@@ -247,8 +255,9 @@ impl<'a> Lineage<'a> {
     }
 
     fn judge_kept(&self, court: &mut Court<'_>, read: &Read) {
-        let (writes, survives, is_concurrent) =
-            (&self.key.writes, self.survivors(court, read), self.concurrent());
+        let writes = &self.key.writes;
+        let survives = self.survivors(court, read);
+        let is_concurrent = self.concurrent();
         let survivors =
             || writes.iter().zip(&survives).filter(|(_, survives)| **survives).map(|(write, _)| write);
         let last_begin_ns = survivors().map(Write::began_ns).max();
@@ -277,7 +286,9 @@ impl<'a> Lineage<'a> {
             } else {
                 let sentence = || {
                     let shown: Vec<String> = versions(read).iter().map(|(id, _)| id.to_string()).collect();
-                    let (write, node, shown) = (self.describe(at), read.node, shown.join(" "));
+                    let write = self.describe(at);
+                    let node = read.node;
+                    let shown = shown.join(" ");
                     format!(
                         "{write} is gone: at the end n{node} shows [{shown}], and no write that had seen it"
                     )

@@ -51,7 +51,8 @@ impl MapValue {
         let mut map = Self::default();
         for entry in entries {
             let MapEntry { field, counter_value, set_value, register_value, flag_value, map_value } = entry;
-            let (kind, name) = (field.field_type(), field.name);
+            let kind = field.field_type();
+            let name = field.name;
             match kind {
                 MapFieldType::Counter => _ = map.counters.insert(name, counter_value.unwrap_or_default()),
                 MapFieldType::Set => _ = map.sets.insert(name, set_value.into_iter().collect()),

@@ -56,7 +56,8 @@ impl TestNode {
     }
 
     pub async fn stop(mut self) {
-        let (stop, running) = (std::mem::replace(&mut self.stop, oneshot::channel().0), &mut self.running);
+        let stop = std::mem::replace(&mut self.stop, oneshot::channel().0);
+        let running = &mut self.running;
         _ = stop.send(());
         _ = running.await;
         self.kill().await;

@@ -56,7 +56,8 @@ async fn a_counter_beyond_64_bits_is_an_error_and_can_be_lowered_again() {
 async fn a_set_contains_what_was_added_and_not_removed() {
     let cluster = TestCluster::start(3).await.expect("a cluster");
     let carts = bucket(&cluster, "set").await;
-    let (mut phone, mut laptop) = (carts.set("alice"), carts.set("alice"));
+    let mut phone = carts.set("alice");
+    let mut laptop = carts.set("alice");
     let stored = phone.add("milk").add("bread").store().await.expect("stored");
     assert_eq!(stored, Some(&set(&["bread", "milk"])));
     laptop.fetch().await.expect("read");

@@ -59,9 +59,12 @@ async fn a_write_without_response_is_repeated_at_the_same_node_with_its_id() {
 async fn if_the_node_is_down_another_node_gets_the_write_with_its_id() {
     for is_counter in [false, true] {
         let stopped = ScriptedNode::start(|_, _| Reply::Stop).await;
-        let running = ScriptedNode::start(move |_, _| match is_counter {
-            true => Reply::message(&DtUpdateResp { counter_value: Some(1), ..DtUpdateResp::default() }),
-            false => put_reply(),
+        let running = ScriptedNode::start(move |_, _| {
+            if is_counter {
+                Reply::message(&DtUpdateResp { counter_value: Some(1), ..DtUpdateResp::default() })
+            } else {
+                put_reply()
+            }
         });
         let running = running.await;
         let client = client(&[&stopped, &running]);
@@ -242,12 +245,17 @@ async fn silent_nodes_are_avoided_and_requests_time_out() {
 async fn a_failed_node_gets_only_pings_until_it_answers_one() {
     let is_back = Arc::new(AtomicBool::new(false));
     let responds = Arc::clone(&is_back);
-    let failing = ScriptedNode::start(move |_, body| match responds.load(Ordering::Relaxed) {
-        false => Reply::NoResponse,
-        true if body.is_empty() => Reply::bare(code::PING_RESP),
-        true => put_reply(),
+    let failing = ScriptedNode::start(move |_, body| {
+        if !responds.load(Ordering::Relaxed) {
+            Reply::NoResponse
+        } else if body.is_empty() {
+            Reply::bare(code::PING_RESP)
+        } else {
+            put_reply()
+        }
     });
-    let (failing, other) = (failing.await, ScriptedNode::start(|_, _| put_reply()).await);
+    let failing = failing.await;
+    let other = ScriptedNode::start(|_, _| put_reply()).await;
     let client = Client::builder()
         .attempt_timeout(Duration::from_millis(500))
         .build([failing.address(), other.address()]);

@@ -51,12 +51,15 @@ impl ScriptedNode {
     pub async fn start(script: impl Fn(usize, Bytes) -> Reply + Send + Sync + 'static) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("bound").to_string();
-        let (requests, connections) = (Arc::new(Mutex::new(Vec::new())), Arc::new(Mutex::new(0)));
+        let requests = Arc::new(Mutex::new(Vec::new()));
+        let connections = Arc::new(Mutex::new(0));
         let (closed_sender, closed_connections) = watch::channel(0);
         let script: Arc<Script> = Arc::new(script);
-        let (recorded, accepted) = (Arc::clone(&requests), Arc::clone(&connections));
+        let recorded = Arc::clone(&requests);
+        let accepted = Arc::clone(&connections);
         let (stop, mut stopped) = watch::channel(false);
-        let (closed_sender, stop) = (Arc::new(closed_sender), Arc::new(stop));
+        let closed_sender = Arc::new(closed_sender);
+        let stop = Arc::new(stop);
         tokio::spawn(async move {
             loop {
                 let stream = tokio::select! {
@@ -64,8 +67,10 @@ impl ScriptedNode {
                     result = listener.accept() => result.expect("accepted").0,
                 };
                 *accepted.lock().expect("the lock is not poisoned") += 1;
-                let (recorded, script) = (Arc::clone(&recorded), Arc::clone(&script));
-                let (closed_sender, stop) = (Arc::clone(&closed_sender), Arc::clone(&stop));
+                let recorded = Arc::clone(&recorded);
+                let script = Arc::clone(&script);
+                let closed_sender = Arc::clone(&closed_sender);
+                let stop = Arc::clone(&stop);
                 tokio::spawn(async move {
                     if serve(stream, &recorded, &*script).await == Some(CloseTarget::Node) {
                         stop.send_replace(true);

@@ -21,7 +21,8 @@ struct Pipes;
 impl World for Pipes {
     fn connect(&self, address: &str) -> Connecting {
         let (slow_step, seconds) = address.split_once(':').expect("an address");
-        let (slow_step, seconds) = (slow_step.to_owned(), seconds.parse().expect("seconds"));
+        let slow_step = slow_step.to_owned();
+        let seconds = seconds.parse().expect("seconds");
         let delay =
             move |step: &str| if step == slow_step { Duration::from_secs(seconds) } else { Duration::ZERO };
         Box::pin(async move {

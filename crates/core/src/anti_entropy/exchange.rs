@@ -260,7 +260,8 @@ impl Exchanges {
     /// Repairs the next few keys: reads each of them from this node's disk, to send it to the peer, and from the peer.
     fn repair(&mut self, cx: &mut Cx, batch: usize) {
         let Some(exchange) = &mut self.running else { return };
-        let (op, peer) = (exchange.op, exchange.peer);
+        let op = exchange.op;
+        let peer = exchange.peer;
         let batch = batch.min(exchange.repairs.keys_left.len());
         self.last_repair = (batch, 0);
         exchange.extensions = (1 << self.slow_repairs.get(&(exchange.partition, peer)).unwrap_or(&0)) - 1;
@@ -374,7 +375,8 @@ impl Exchanges {
 
     fn run_step(&mut self, cx: &mut Cx, step: Step, batch: usize) {
         let Some(exchange) = &mut self.running else { return };
-        let (op, partition) = (exchange.op, exchange.partition);
+        let op = exchange.op;
+        let partition = exchange.partition;
         match step {
             Step::Compare => {
                 let start = exchange.nodes_left.len().saturating_sub(NODES_PER_STEP);
@@ -410,7 +412,8 @@ impl Exchanges {
     fn send_question(&mut self, cx: &mut Cx, question: impl FnOnce(OpId) -> AntiEntropyMessage) {
         let Some(exchange) = &mut self.running else { return };
         let op = cx.next_op();
-        (exchange.open_question, exchange.extensions) = (Some(op), 0);
+        exchange.open_question = Some(op);
+        exchange.extensions = 0;
         cx.send(exchange.peer, Message::AntiEntropy(question(op)));
         self.await_peer(cx);
     }

@@ -48,7 +48,8 @@ impl Schedule {
     /// release does not wait for homes that move up in the preference list. Gets then ask this node too early, so it
     /// must recover the missing partitions as if it had lost its disk.
     pub fn on_ring_changed(&mut self, cx: &mut Cx) {
-        let (me, n) = (cx.me(), cx.n());
+        let me = cx.me();
+        let n = cx.n();
         if cx.env.cluster.ring.phase() == Some(Phase::Switching) {
             cx.env.recovering.append(&mut self.receiving);
         }
@@ -90,7 +91,8 @@ impl Schedule {
     }
 
     fn fetch_lost(&mut self, cx: &mut Cx) {
-        let (me, n) = (cx.me(), cx.n());
+        let me = cx.me();
+        let n = cx.n();
         let ring = cx.env.cluster.ring.clone();
         cx.env.recovering.retain(|partition| ring.is_home_of(me, *partition, n));
         let lost: Vec<Partition> = cx.env.recovering.iter().copied().collect();
@@ -160,7 +162,8 @@ impl Schedule {
         let is_open = |purpose| {
             self.fetches.iter().any(|fetch| (fetch.partition, fetch.purpose) == (partition, purpose))
         };
-        let (recovers, receives) = (is_open(Purpose::Recover), is_open(Purpose::Receive));
+        let recovers = is_open(Purpose::Recover);
+        let receives = is_open(Purpose::Receive);
         if !recovers && cx.env.recovering.remove(&partition) {
             cx.event(Event::PartitionRecovered { partition });
         }

@@ -174,7 +174,8 @@ mod tests {
     /// Compares two trees like an exchange does. It returns the number of hashes that one side sends, and the leaves
     /// that differ.
     fn compare(ours: &MerkleTree, theirs: &MerkleTree) -> (usize, BTreeSet<u16>) {
-        let (mut sent, mut differing) = (1, BTreeSet::new());
+        let mut sent = 1;
+        let mut differing = BTreeSet::new();
         let mut open: Vec<TreeNode> = Vec::new();
         if ours.hash(TreeNode::ROOT) != theirs.hash(TreeNode::ROOT) {
             open.push(TreeNode::ROOT);
@@ -184,7 +185,8 @@ mod tests {
                 differing.insert(leaf);
                 continue;
             }
-            let (a, b) = (ours.child_hashes(node), theirs.child_hashes(node));
+            let a = ours.child_hashes(node);
+            let b = theirs.child_hashes(node);
             sent += a.len();
             open.extend(
                 node.children().zip(a.iter().zip(&b)).filter(|(_, (a, b))| a != b).map(|(child, _)| child),
@@ -194,41 +196,42 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-        fn a_tree_depends_on_the_content_only(changes: Vec<(u8, u8)>) -> bool {
-            let mut content: BTreeMap<u8, u64> = BTreeMap::new();
-            let mut tree = MerkleTree::default();
-            for (name, counter) in changes {
-                let before = content.insert(name, u64::from(counter)).unwrap_or(0);
-                tree.replace(&key(name.into()), &siblings(before), &siblings(counter.into()), PARTITIONS);
+            fn a_tree_depends_on_the_content_only(changes: Vec<(u8, u8)>) -> bool {
+                let mut content: BTreeMap<u8, u64> = BTreeMap::new();
+                let mut tree = MerkleTree::default();
+                for (name, counter) in changes {
+                    let before = content.insert(name, u64::from(counter)).unwrap_or(0);
+                    tree.replace(&key(name.into()), &siblings(before), &siblings(counter.into()), PARTITIONS);
+                }
+                let mut built = MerkleTree::default();
+                for (name, counter) in content {
+                    built.replace(&key(name.into()), &Siblings::default(), &siblings(counter), PARTITIONS);
+                }
+                tree == built
             }
-            let mut built = MerkleTree::default();
-            for (name, counter) in content {
-                built.replace(&key(name.into()), &Siblings::default(), &siblings(counter), PARTITIONS);
-            }
-            tree == built
-        }
 
-        fn every_token_is_in_the_range_of_its_leaf(token: u64, bits: u8) -> bool {
-            let partitions = 1 << (bits % 17);
-            let (leaf, partition) = (Leaf::of(Token(token), partitions), Token(token).partition(partitions));
-            let (first, last) = leaf.tokens(partition, partitions);
-            let at = |token: Token| (Leaf::of(token, partitions), token.partition(partitions));
-            (first..=last).contains(&Token(token)) && at(first) == (leaf, partition) && at(last) == (leaf, partition)
-        }
+            fn every_token_is_in_the_range_of_its_leaf(token: u64, bits: u8) -> bool {
+                let partitions = 1 << (bits % 17);
+                let leaf = Leaf::of(Token(token), partitions);
+    let partition = Token(token).partition(partitions);
+                let (first, last) = leaf.tokens(partition, partitions);
+                let at = |token: Token| (Leaf::of(token, partitions), token.partition(partitions));
+                (first..=last).contains(&Token(token)) && at(first) == (leaf, partition) && at(last) == (leaf, partition)
+            }
 
-        fn a_comparison_finds_exactly_the_leaves_with_different_keys(common: Vec<u8>, differing: BTreeSet<u8>) -> bool {
-            let mut ours = MerkleTree::default();
-            for name in common.iter().copied().filter(|name| !differing.contains(name)).collect::<BTreeSet<_>>() {
-                ours.replace(&key(name.into()), &Siblings::default(), &siblings(1), PARTITIONS);
+            fn a_comparison_finds_exactly_the_leaves_with_different_keys(common: Vec<u8>, differing: BTreeSet<u8>) -> bool {
+                let mut ours = MerkleTree::default();
+                for name in common.iter().copied().filter(|name| !differing.contains(name)).collect::<BTreeSet<_>>() {
+                    ours.replace(&key(name.into()), &Siblings::default(), &siblings(1), PARTITIONS);
+                }
+                let mut theirs = ours.clone();
+                for &name in &differing {
+                    theirs.replace(&key(name.into()), &Siblings::default(), &siblings(2), PARTITIONS);
+                }
+                let leaves = differing.iter().map(|&name| Leaf::of(key(name.into()).token(), PARTITIONS).0).collect();
+                compare(&ours, &theirs).1 == leaves
             }
-            let mut theirs = ours.clone();
-            for &name in &differing {
-                theirs.replace(&key(name.into()), &Siblings::default(), &siblings(2), PARTITIONS);
-            }
-            let leaves = differing.iter().map(|&name| Leaf::of(key(name.into()).token(), PARTITIONS).0).collect();
-            compare(&ours, &theirs).1 == leaves
         }
-    }
 
     /// In theory, the mean number of hashes is 1 + b + sum of b * b^i * (1 - (1 - b^-i)^k), with b = 16 children, i
     /// from 1 to d - 1 for d = 4 levels, and k = 100 changed keys. This is 3,180.
@@ -240,7 +243,8 @@ mod tests {
             ours.replace(&key(name), &Siblings::default(), &siblings(1), 1);
         }
         let mut theirs = ours.clone();
-        let (mut sent, rounds) = (0, 10);
+        let mut sent = 0;
+        let rounds = 10;
         for round in 0..rounds {
             let changed = || (0..100_u32).map(|i| key(round * 1_000 + i));
             changed().for_each(|key| theirs.replace(&key, &siblings(1), &siblings(2), 1));

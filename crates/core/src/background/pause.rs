@@ -36,7 +36,8 @@ mod tests {
     #[test]
     fn a_pause_is_proportional_to_the_step_unless_it_reaches_a_limit() {
         fn holds(took_us: u16, factor: u8, period_ms: u8) -> bool {
-            let (took, factor) = (Duration::from_micros(took_us.into()), u32::from(factor % 5));
+            let took = Duration::from_micros(took_us.into());
+            let factor = u32::from(factor % 5);
             let period_max = Duration::from_millis(period_ms.into());
             let step = LastStep { admitted: Instant(1), began: Instant(7) };
             let pause = step.pause(step.began + took, factor, period_max);

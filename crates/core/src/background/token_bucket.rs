@@ -77,7 +77,9 @@ mod tests {
             let rate = 1 + rate % 20_000;
             let saved = u64::from(batch(rate) * CAPACITY_BATCHES);
             let mut bucket = TokenBucket::full(rate);
-            let (mut now, mut granted, mut last_start) = (Instant(0), 0_u64, Instant(0));
+            let mut now = Instant(0);
+            let mut granted = 0_u64;
+            let mut last_start = Instant(0);
             requests.into_iter().all(|(pause, most)| {
                 now = Instant(now.0 + u64::from(pause % 100_000_000));
                 bucket.refill(now, rate);

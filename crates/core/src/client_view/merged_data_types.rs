@@ -63,7 +63,8 @@ mod tests {
     fn version(node: u64, value: impl FnOnce(Dot) -> Value) -> Version {
         let dot =
             Dot { actor: Actor { node: NodeId(node), store: StoreId(1), boot: 1, sequence: 1 }, counter: 1 };
-        let (request, written_at) = (RequestId(node.into()), WallTime(node));
+        let request = RequestId(node.into());
+        let written_at = WallTime(node);
         Version {
             dot,
             past: VersionVector::EMPTY,

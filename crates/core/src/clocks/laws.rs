@@ -13,7 +13,8 @@ fn now(ms: u64, error_s: i16) -> Now {
 
 /// Returns the time of a node that has read its peers' clocks at time 0. A peer without an error has not answered.
 fn time(own_error_s: i16, peers: &[Option<i16>], at: Now) -> ClusterTime {
-    let (mut clocks, ids) = (Clocks::default(), (0..peers.len() as u64).map(NodeId));
+    let mut clocks = Clocks::default();
+    let ids = (0..peers.len() as u64).map(NodeId);
     for (peer, error_s) in ids.clone().zip(peers).filter_map(|(peer, error)| Some((peer, (*error)?))) {
         clocks.add(ClockReading::new(peer, now(0, own_error_s), wall(0, error_s)), Instant(0));
     }
@@ -60,12 +61,14 @@ cartwheel_laws::laws! {
     fn of_two_clocks_writes_take_the_later_and_reads_the_earlier(own: i16, peer: i16, silent: u8) -> bool {
         let mut peers = Vec::from([Some(peer)]);
         peers.resize(1 + usize::from(silent % 4), None);
-        let (for_reads, for_writes) = (wall(0, own.min(peer)), wall(0, own.max(peer)));
+        let for_reads = wall(0, own.min(peer));
+let for_writes = wall(0, own.max(peer));
         time(own, &peers, now(0, own)) == ClusterTime { for_reads, for_writes, has_majority: peers.len() <= 2 }
     }
 
     fn a_slow_answer_of_a_right_clock_changes_nothing(there_ms: u16, back_ms: u16) -> bool {
-        let (mut clocks, arrival) = (Clocks::default(), now(u64::from(there_ms) + u64::from(back_ms), 0));
+        let mut clocks = Clocks::default();
+let arrival = now(u64::from(there_ms) + u64::from(back_ms), 0);
         clocks.add(ClockReading::new(NodeId(1), now(0, 0), wall(there_ms.into(), 0)), arrival.monotonic);
         clocks.time(arrival, [NodeId(1)].into_iter()) == exactly(arrival.wall)
     }

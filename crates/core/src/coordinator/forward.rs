@@ -226,7 +226,8 @@ impl ForwardedPuts {
     pub fn on_ended(&mut self, cx: &mut Cx, from: NodeId, op: OpId, dot: Option<Dot>) {
         let Some(forward) = self.running.get_mut(&op) else { return };
         if let Some(coordinator) = forward.coordinator.as_mut().filter(|chosen| chosen.node == from) {
-            (coordinator.has_ended, coordinator.dot) = (true, dot.or(coordinator.dot));
+            coordinator.has_ended = true;
+            coordinator.dot = dot.or(coordinator.dot);
             forward.search(cx, op);
         }
     }
@@ -337,8 +338,12 @@ impl ForwardedPut {
         self.undecided.retain(|node| *node != to);
         self.undecided.push(to);
         let PutRequest { key, write, needs, expires_at, .. } = &self.put;
-        let (request, key, needs, value) = (write.request, key.clone(), *needs, write.value.clone());
-        let (context, time_left) = (write.context.forwarded(write.written_at), expires_at.since(cx.time()));
+        let request = write.request;
+        let key = key.clone();
+        let needs = *needs;
+        let value = write.value.clone();
+        let context = write.context.forwarded(write.written_at);
+        let time_left = expires_at.since(cx.time());
         cx.event(Event::Forwarded { key: key.clone(), to });
         let offer = ForwardMessage::Offer {
             op,
@@ -395,7 +400,8 @@ impl ForwardedPut {
 
     /// Reads the key from the homes, to find out whether the coordinator has sent them the write.
     fn search(&self, cx: &mut Cx, op: OpId) {
-        let (me, key) = (cx.me(), &self.put.key);
+        let me = cx.me();
+        let key = &self.put.key;
         for home in cx.placement(key, self.put.needs.n).homes().into_iter().filter(|home| *home != me) {
             cx.send(home, Message::Replica(ReplicaMessage::Read { op, key: key.clone() }));
         }

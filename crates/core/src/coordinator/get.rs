@@ -203,9 +203,12 @@ impl Gets {
             return Ok(());
         }
         let hold_time = cx.env.config.storage_wait_max.unwrap_or_default() / 8;
-        let refuses = |home: NodeId| match home == cx.me() {
-            true => !cx.admits_read(key),
-            false => self.refused_at.get(&home).is_some_and(|at| cx.time().since(*at) < hold_time),
+        let refuses = |home: NodeId| {
+            if home == cx.me() {
+                !cx.admits_read(key)
+            } else {
+                self.refused_at.get(&home).is_some_and(|at| cx.time().since(*at) < hold_time)
+            }
         };
         let refusals = cx.read_homes(key, needs.n).iter().filter(|home| refuses(**home)).count();
         if shortfall::are_too_many(refusals, needs) { Err(cx.too_many_values()) } else { Ok(()) }
@@ -400,7 +403,9 @@ impl Gets {
         // A get with a long timeout must not hold up a ring change.
         let is_overdue = cx.time().since(get.started_at) >= cx.env.config.request_timeout;
         if is_overdue && get.ring != cx.env.cluster.ring.version() {
-            let (caller, key, expires_at) = (get.caller.take()?, get.key.clone(), get.expires_at);
+            let caller = get.caller.take()?;
+            let key = get.key.clone();
+            let expires_at = get.expires_at;
             let needs = GetNeeds { needs: get.tally.needs(), not_found: get.not_found };
             self.finish(cx, op);
             self.start(cx, caller, key, needs, expires_at);
@@ -556,7 +561,9 @@ impl Get {
     fn send_read(&mut self, cx: &mut Cx, op: OpId, node: NodeId, role: Role) {
         let needs_state = node == cx.me() || self.source == Some(node);
         let is_refused = node == cx.me() && !cx.admits_read(&self.key);
-        let (sent_at, digest, reply) = (cx.time(), None, is_refused.then_some(Err(ReplicaError::Overloaded)));
+        let sent_at = cx.time();
+        let digest = None;
+        let reply = is_refused.then_some(Err(ReplicaError::Overloaded));
         self.reads.push(ReplicaRead { node, role, sent_at, is_overdue: false, needs_state, digest, reply });
         if is_refused {
             return;
@@ -579,7 +586,8 @@ impl Get {
     /// Asks the nodes whose reads are overdue whether they are up. Those that are get the read again, after pauses that grow
     /// with the age of the get, because they may only be busy.
     fn ask_again(&mut self, cx: &mut Cx, op: OpId) {
-        let (now, interval) = (cx.time(), cx.env.config.replica_timeout);
+        let now = cx.time();
+        let interval = cx.env.config.replica_timeout;
         let pause = self.asked_at.since(self.started_at).min(cx.env.config.request_timeout);
         let is_due = now.since(self.asked_at) >= pause;
         for read in &self.reads {
@@ -611,14 +619,16 @@ impl Get {
             return;
         }
         for at in 0..self.reads.len() {
-            let (node, digest) = (self.reads[at].node, self.reads[at].digest);
+            let node = self.reads[at].node;
+            let digest = self.reads[at].digest;
             if self.reads[at].reply.is_none()
                 && let Some(state) = digest.and_then(|digest| self.state_with(digest))
             {
                 self.add_reply(node, Ok(state));
             }
         }
-        let (now, state_wait) = (cx.time(), self.state_wait);
+        let now = cx.time();
+        let state_wait = self.state_wait;
         let expected: Vec<ExpectedReply> =
             self.reads.iter().map(|read| read.expected(now, state_wait)).collect();
         if !expected.iter().any(|expected| matches!(expected, ExpectedReply::Nothing(_))) {
@@ -626,7 +636,9 @@ impl Get {
         }
         for at in states_to_request(&expected) {
             let read = &mut self.reads[at];
-            (read.sent_at, read.is_overdue, read.needs_state) = (now, false, true);
+            read.sent_at = now;
+            read.is_overdue = false;
+            read.needs_state = true;
             cx.env.read_planner.on_request(now, op, read.node);
             cx.send(read.node, Message::Replica(ReplicaMessage::Read { op, key: self.key.clone() }));
         }
@@ -785,7 +797,8 @@ impl Get {
         if node == cx.me() && !cx.is_home(&self.key) {
             return;
         }
-        let (key, siblings) = (self.key.clone(), self.merged.clone());
+        let key = self.key.clone();
+        let siblings = self.merged.clone();
         cx.event(Event::ReadRepair { key: key.clone(), node });
         if node == cx.me() {
             let siblings = cx.received(siblings);

@@ -254,7 +254,8 @@ impl Listings {
         let mut stream = listing.streams.swap_remove(at);
         let Some(pending) = &mut stream.pending else { return };
         cx.disarm(pending.timer_at, Timer::ListingPage(op));
-        let (partitions, after) = (&stream.partitions, stream.after.as_ref());
+        let partitions = &stream.partitions;
+        let after = stream.after.as_ref();
         if let Ok(streams) = listing.plan_streams(cx, partitions, after) {
             listing.streams.extend(streams);
             return self.advance(cx, call);
@@ -359,7 +360,8 @@ impl ActiveListing {
 
 impl HomeCounts {
     fn of(cx: &Cx, query: &Query) -> Self {
-        let (cluster, defaults) = (&cx.env.cluster, cx.env.config.effective_props());
+        let cluster = &cx.env.cluster;
+        let defaults = cx.env.config.effective_props();
         let of_bucket = |bucket: &Bucket| {
             let now = cluster.effective_props_of(bucket, &defaults).n.min(cluster.homes_per_get());
             Self { least: *cluster.home_counts_of_bucket(bucket, now).start(), now }
@@ -394,9 +396,12 @@ impl Stream {
         if self.pending.is_some() || !self.source.needs_page() {
             return;
         }
-        let (query, partitions, n) = (query.clone(), Arc::clone(&self.partitions), self.n);
+        let query = query.clone();
+        let partitions = Arc::clone(&self.partitions);
+        let n = self.n;
         let scan = Box::new(Scan::new(query, partitions, self.after.clone(), limit));
-        let (op, sent_at) = (cx.next_op(), cx.time());
+        let op = cx.next_op();
+        let sent_at = cx.time();
         let timer_at = sent_at + cx.env.config.replica_timeout;
         let awaits_clocks = self.node == cx.me() && cx.env.awaits_clocks(cx.now);
         let attempt = if awaits_clocks { Attempt::Paused } else { Attempt::First };
@@ -453,7 +458,9 @@ impl LocalScan {
     }
 
     fn check_partitions(&self, cx: &Cx) -> Result<(), Refusal> {
-        let (ring, me, n) = (&cx.env.cluster.ring, cx.me(), self.n);
+        let ring = &cx.env.cluster.ring;
+        let me = cx.me();
+        let n = self.n;
         let is_here = |partition: &Partition| {
             partition.0 < ring.partitions()
                 && ring.is_home_of(me, *partition, n)

@@ -152,7 +152,8 @@ impl Puts {
         (state, dot): (Siblings, Option<Dot>),
         silent_nodes: &[NodeId],
     ) {
-        let (op, identity) = (cx.next_request(Requester::Puts), put.write.identity());
+        let op = cx.next_request(Requester::Puts);
+        let identity = put.write.identity();
         let (mut running, hint_home) = Put::new(cx, put, identity, callers, dot, silent_nodes);
         let update = Update::Merge { siblings: state.clone(), owed: hint_home, policy: running.policy };
         cx.apply(running.request.key.clone(), update, Waiter::Put(op));
@@ -181,7 +182,8 @@ impl Puts {
             put.request.needs = needs;
             cx.env.lone_writes.on_put(cx.env.boot.number, needs.total);
         }
-        let (callers, request) = (core::mem::take(&mut put.callers), put.request.clone());
+        let callers = core::mem::take(&mut put.callers);
+        let request = put.request.clone();
         self.finish(cx, op);
         self.replicate(cx, callers, request, state, silent_nodes);
         true

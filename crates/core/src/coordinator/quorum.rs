@@ -441,7 +441,8 @@ mod tests {
     fn bucket_quorums_are_reduced_for_a_request_with_fewer_homes() {
         let all = Quorum::Count(3);
         let props = EffectiveProps { r: all, w: all, pr: all, pw: all, dw: all, node_confirms: 3, ..props() };
-        let (read, write) = (ReadOptions { n: Some(2), ..ReadOptions::default() }, WriteOptions::default());
+        let read = ReadOptions { n: Some(2), ..ReadOptions::default() };
+        let write = WriteOptions::default();
         let write = WriteOptions { n: Some(2), ..write };
         assert_eq!(read_needs(read, &props), Ok((2, 2)));
         assert_eq!(write_needs(&write, &props), Ok((2, 2)));

@@ -172,7 +172,8 @@ mod tests {
 
     #[test]
     fn a_busy_node_forgets_by_age_and_a_quiet_one_by_count() {
-        let (mut queue, key) = (RecentPuts::default(), Key::new(b"carts", b"alice"));
+        let mut queue = RecentPuts::default();
+        let key = Key::new(b"carts", b"alice");
         (0..10_000).for_each(|request| queue.push(Instant(0), RequestId(request), &key, ()));
         let mut left_after = |seconds, puts_max| {
             while queue.exceeds(Retention { now: Instant(0) + Duration::from_secs(seconds), puts_max }) {

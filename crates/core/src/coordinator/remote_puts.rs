@@ -48,7 +48,9 @@ mod tests {
     fn siblings(request: u128) -> Siblings {
         let actor = Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 1 };
         let dot = Dot { actor, counter: request as u64 };
-        let (past, written_at, value) = (VersionVector::EMPTY, WallTime(0), Value::Tombstone);
+        let past = VersionVector::EMPTY;
+        let written_at = WallTime(0);
+        let value = Value::Tombstone;
         Siblings::from_versions(vec![Version {
             dot,
             past,
@@ -61,7 +63,8 @@ mod tests {
 
     #[test]
     fn remembers_the_latest_requests_with_their_keys() {
-        let (mut remote_puts, key) = (RemotePuts::default(), Key::new(b"carts", b"alice"));
+        let mut remote_puts = RemotePuts::default();
+        let key = Key::new(b"carts", b"alice");
         for request in [1, 2, 2, 3] {
             remote_puts.record(&key, &siblings(request), Retention { now: Instant(0), puts_max: 2 });
         }

@@ -177,7 +177,8 @@ mod tests {
     }
 
     fn add_successful(memory: &mut RequestMemory, request: u128, value: Value, memory_max: u32) {
-        let (past, written_at) = (VersionVector::EMPTY, WallTime(0));
+        let past = VersionVector::EMPTY;
+        let written_at = WallTime(0);
         let version =
             Version { dot: DOT, past, request: RequestId(request), written_at, value, expiry: Expiry::NEVER };
         let siblings = Siblings::from_versions(vec![version]);

@@ -107,10 +107,13 @@ impl Counter {
 
     /// Replaces all counts by one. It remembers the latest requests of each, because a home may still go on with an old count.
     pub(super) fn rewrite(&mut self, dot: Dot) {
-        let (value, share, mut seen) = (self.value(), REQUESTS_MAX / self.0.len().max(1), BTreeSet::new());
+        let value = self.value();
+        let share = REQUESTS_MAX / self.0.len().max(1);
+        let mut seen = BTreeSet::new();
         let latest = self.0.values().flat_map(|count| count.recent.iter().rev().take(share));
         let recent = latest.copied().filter(|it| it.amount != 0 && seen.insert(it.request)).collect();
-        let (increments, decrements) = (value.max(0).unsigned_abs(), value.min(0).unsigned_abs());
+        let increments = value.max(0).unsigned_abs();
+        let decrements = value.min(0).unsigned_abs();
         self.0 = [(dot.actor, Count { counter: dot.counter, increments, decrements, recent })].into();
     }
 

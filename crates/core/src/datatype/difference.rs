@@ -29,7 +29,8 @@ impl Difference {
 impl DataType {
     /// Returns `None` unless both values are large, and have most of their content in common.
     pub fn difference_from(&self, base: &Self) -> Option<Difference> {
-        let (Form::Large(new), Form::Large(old)) = (&self.state, &base.state) else { return None };
+        let Form::Large(new) = &self.state else { return None };
+        let Form::Large(old) = &base.state else { return None };
         let (changed, removed) = (new.kind == old.kind).then(|| new.changes_since(old))??;
         let changed = Self::from_parts(self.clock.clone(), changed, self.deferred.clone());
         Some(Difference::new([digest(base), digest(self)], changed, removed))

@@ -316,7 +316,8 @@ cartwheel_laws::laws! {
                 0 => world.send(usize::from(n) % STORES, at),
                 1 => {
                     let value = if n % 2 == 0 { Value::Tombstone } else { Value::Data(element(n)) };
-                    let (request, context) = (RequestId(world.minted.into()), world.context(n / 2));
+                    let request = RequestId(world.minted.into());
+let context = world.context(n / 2);
                     let seen = context.unwrap_or_default();
                     world.coordinate(at, request, value.into(), seen.clone());
                     replaced.push(seen.0);
@@ -344,7 +345,8 @@ cartwheel_laws::laws! {
             match action % 4 {
                 0 => world.send(usize::from(n) % STORES, at),
                 1 => {
-                    let (minted, value) = (world.minted, Value::Data(element(n)));
+                    let minted = world.minted;
+let value = Value::Data(element(n));
                     world.coordinate(at, RequestId(minted.into()), value.into(), Context::EMPTY);
                     plain.insert(minted);
                 }

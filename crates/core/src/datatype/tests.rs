@@ -331,7 +331,8 @@ fn a_node_remembers_a_limited_number_of_requests_over_all_its_starts() {
 
 #[test]
 fn an_assignment_wins_over_a_value_that_its_client_had_read_but_its_coordinator_had_not() {
-    let (mut here, mut there) = (DataType::new(Kind::Map), DataType::new(Kind::Map));
+    let mut here = DataType::new(Kind::Map);
+    let mut there = DataType::new(Kind::Map);
     apply(&mut there, update("r", FieldOp::Register(name("old"))), dot(2, 1)).unwrap();
     let assign =
         Mutation { op: update("r", FieldOp::Register(name("new"))), context: Some(context_of(&there)) };

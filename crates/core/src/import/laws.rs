@@ -41,7 +41,8 @@ impl History {
     /// In each step, a replica merges another one, and writes. At the end all agree, and the function returns their export.
     fn play(&mut self, steps: Steps) -> Siblings {
         for (at, other) in steps.into_iter().take(8).chain([(0, 0)]) {
-            let (at, other) = (usize::from(at % 3), usize::from(other % 3));
+            let at = usize::from(at % 3);
+            let other = usize::from(other % 3);
             let seen = self.replicas[at].merge(&self.replicas[other], self.policy);
             self.replicas[at] = self.write(&seen, at as u64);
         }
@@ -106,7 +107,8 @@ impl History {
         deletes: Deletes,
     ) -> (Outcome, Siblings) {
         self.now += 10;
-        let (policy, now) = (self.policy, WallTime(self.now));
+        let policy = self.policy;
+        let now = WallTime(self.now);
         let target = Target {
             policy,
             now,
@@ -236,7 +238,8 @@ cartwheel_laws::laws! {
         let mut history = History::new(kind);
         let mut versions = history.play(steps).versions().to_vec();
         versions.iter_mut().for_each(|it| it.expiry = Expiry(WallTime(history.now)));
-        let (file, nothing) = (Siblings::from_versions(versions), Siblings::default());
+        let file = Siblings::from_versions(versions);
+let nothing = Siblings::default();
         history.import(&file, &nothing, Homes::All, Deletes::Undo) == (Outcome::Expired, nothing)
     }
 }

@@ -23,7 +23,8 @@ impl Renaming {
 
     /// Returns the latest renaming under which `held` knows the history of `exported`, if it knows any of it.
     pub fn between(exported: &Context, held: &Context) -> Option<Self> {
-        let (exported, held) = (latest_renamings(exported), latest_renamings(held));
+        let exported = latest_renamings(exported);
+        let held = latest_renamings(held);
         exported.iter().filter_map(|(actor, own)| Some(held.get(actor)?.saturating_sub(*own))).max().map(Self)
     }
 

@@ -36,7 +36,8 @@ impl Scan {
         all.sort_unstable_by(|a, b| order((&a.0, a.1), (&b.0, b.1)));
         all.dedup_by(|a, b| order((&a.0, a.1), (&b.0, b.1)).is_eq());
         let mut rest = all.into_iter();
-        let (mut entries, mut bytes): (Vec<Entry>, usize) = (Vec::new(), 0);
+        let mut entries: Vec<Entry> = Vec::new();
+        let mut bytes: usize = 0;
         while entries.len() < self.most() && bytes < PAGE_BYTES_MAX {
             let Some((term, name)) = rest.next() else { break };
             let entry = Entry { term, key: Bytes::copy_from_slice(name) };

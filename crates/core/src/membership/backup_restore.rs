@@ -119,7 +119,8 @@ mod tests {
     /// know.
     #[test]
     fn restored_nodes_do_not_take_each_other_for_old_copies() {
-        let (mut n1, n2) = (running_cluster(7).restored(NodeId(1)), running_cluster(4).restored(NodeId(2)));
+        let mut n1 = running_cluster(7).restored(NodeId(1));
+        let n2 = running_cluster(4).restored(NodeId(2));
         n1.merge(&n2);
         let known = &n1.members[&NodeId(2)].boots[&StoreId(2)];
         assert!(!known.outdates(&LastBoot::new(4, 4)), "{known:?}");
@@ -133,7 +134,8 @@ mod tests {
             state.rename("test");
             state
         };
-        let (n1, n2) = (become_test(1), become_test(2));
+        let n1 = become_test(1);
+        let n2 = become_test(2);
         assert!(before.id().is_some() && n1.id().is_some());
         assert_ne!(n1.id(), before.id());
         assert_eq!(n1.id(), n2.id());

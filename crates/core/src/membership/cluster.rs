@@ -74,7 +74,9 @@ impl Cluster {
         let founding = Some(ring.version().fingerprint);
         let is_raised = ring.homes().len() > usize::from(n) * ring.owners().len();
         let ring = if is_raised { ring } else { ring.with_founding_n(n) };
-        let (staged, props, types) = (Register::default(), BTreeMap::new(), BTreeMap::new());
+        let staged = Register::default();
+        let props = BTreeMap::new();
+        let types = BTreeMap::new();
         Self { members, ring, staged, fence: 0, n, founding, props, types, metadata: Metadata::new() }
     }
 
@@ -230,7 +232,8 @@ impl Cluster {
 
     /// Returns the number of transfers in the current ownership change, and the number of those that are done.
     pub fn transfers(&self) -> (usize, usize) {
-        let (mut all, mut done) = (0, 0);
+        let mut all = 0;
+        let mut done = 0;
         for (partition, nodes) in self.fetches(&self.ring) {
             for node in nodes {
                 all += 1;

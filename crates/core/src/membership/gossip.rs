@@ -99,8 +99,10 @@ struct SavedState {
 
 impl SavedState {
     fn of(env: &Env, revision: u64) -> Self {
-        let (ring, fence) = (env.cluster.ring.version(), env.cluster.fence);
-        let (reaping_fence, lone_boots) = (env.cluster.reaping_fence(), env.lone_writes.to_save());
+        let ring = env.cluster.ring.version();
+        let fence = env.cluster.fence;
+        let reaping_fence = env.cluster.reaping_fence();
+        let lone_boots = env.lone_writes.to_save();
         Self { digest: env.cluster_digest, ring, fence, reaping_fence, lone_boots, revision }
     }
 }
@@ -191,15 +193,18 @@ impl Gossip {
 
     /// Updates this node's own entry in the cluster's state: its contact, and the current boot of its store.
     fn update_own_entry(&mut self, cx: &mut Cx) {
-        let (me, config) = (cx.me(), &cx.env.config);
-        let contact = match config.announces_features {
-            true => config.contact.with_features().published(),
-            false => config.contact.published(),
+        let me = cx.me();
+        let config = &cx.env.config;
+        let contact = if config.announces_features {
+            config.contact.with_features().published()
+        } else {
+            config.contact.published()
         };
         if cx.env.cluster.is_gone(me) {
             return;
         }
-        let (store, boot) = (cx.env.boot.store, self.boot.clone());
+        let store = cx.env.boot.store;
+        let boot = self.boot.clone();
         self.change(cx, |cluster| {
             cluster.set_contact(me, &contact);
             cluster.members.update(me, |member| member.boots.entry(store).or_default().merge(&boot));
@@ -520,7 +525,8 @@ impl Gossip {
     /// Reports a version of the ring once it is on the disk and no request uses an older one. Reports that this node
     /// has left, once it has nothing left to hand over.
     fn report_progress(&mut self, cx: &mut Cx, work: WorkInProgress) {
-        let (me, version) = (cx.me(), cx.env.cluster.ring.version());
+        let me = cx.me();
+        let version = cx.env.cluster.ring.version();
         let Some(member) = cx.env.cluster.members.get(&me) else { return };
         let is_finished = work.oldest_ring.is_none_or(|oldest| oldest >= version);
         if self.is_ready()
@@ -529,7 +535,8 @@ impl Gossip {
             && self.saved.ring == version
             && is_finished
         {
-            let (store, is_founder) = (cx.env.boot.store, cx.env.config.founders.contains(&me));
+            let store = cx.env.boot.store;
+            let is_founder = cx.env.config.founders.contains(&me);
             return self.change(cx, |cluster| {
                 if is_founder {
                     cluster.propose_id(me, store);
@@ -578,11 +585,13 @@ impl Gossip {
     /// Sends `node` the digest of the cluster's state. Once this node knows how much its own store holds, it also sends
     /// what it remembers of the store of `node`.
     fn send_digest(&self, cx: &mut Cx, node: NodeId) {
-        let (digest, ready) = (cx.env.cluster_digest, self.is_ready());
+        let digest = cx.env.cluster_digest;
+        let ready = self.is_ready();
         let is_lost = cx.env.cluster.is_lost(cx.me());
         let message = match cx.env.own_mark {
             Some(mine) => {
-                let (whole, yours) = (ready && !is_lost, cx.env.marks.of(node));
+                let whole = ready && !is_lost;
+                let yours = cx.env.marks.of(node);
                 MembershipMessage::Greeting { digest, ready, whole, mine, yours }
             }
             None => MembershipMessage::Digest { digest, ready },

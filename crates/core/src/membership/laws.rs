@@ -37,7 +37,8 @@ enum Step {
 impl Arbitrary for Step {
     fn arbitrary(g: &mut Gen) -> Self {
         let mut node = || u8::arbitrary(g) % NODES as u8;
-        let (at, other) = (node(), node());
+        let at = node();
+        let other = node();
         match u8::arbitrary(g) % 13 {
             12 => Self::Cancel { at },
             11 => Self::Upgrade { at },

@@ -80,7 +80,8 @@ impl Liveness {
     pub fn heard(&mut self, node: NodeId, now: Instant) -> bool {
         let Some(peer) = self.peers.get_mut(node) else { return false };
         peer.last_heard = now;
-        (peer.missed_requests, peer.pings) = (0, 0);
+        peer.missed_requests = 0;
+        peer.pings = 0;
         core::mem::take(&mut peer.is_suspected)
     }
 

@@ -56,7 +56,8 @@ impl LoneWrites {
             self.must_be_saved = true;
         }
         if self.to_save() != before {
-            (self.awaits_save, self.needs_save) = (true, true);
+            self.awaits_save = true;
+            self.needs_save = true;
         }
     }
 
@@ -79,7 +80,8 @@ impl LoneWrites {
     }
 
     pub fn on_old_copy(&mut self) {
-        (self.must_be_saved, self.is_old_copy) = (true, true);
+        self.must_be_saved = true;
+        self.is_old_copy = true;
     }
 }
 

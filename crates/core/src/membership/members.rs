@@ -104,7 +104,8 @@ impl Members {
     /// The `changes` must be in the order of their nodes.
     fn put(&mut self, changes: impl IntoIterator<Item = (NodeId, Entry)>) {
         let entries = Arc::make_mut(&mut self.entries);
-        let (mut added, mut has_new_status) = (Vec::new(), false);
+        let mut added = Vec::new();
+        let mut has_new_status = false;
         for (node, entry) in changes {
             self.digest_sum = self.digest_sum.wrapping_add(entry.digest);
             match self.roster.statuses.position(node) {
@@ -128,7 +129,9 @@ impl Members {
     }
 
     pub fn merge(&mut self, other: &Self) {
-        let (mut changes, mut added, mut self_has_more) = (Vec::new(), 0, false);
+        let mut changes = Vec::new();
+        let mut added = 0;
+        let mut self_has_more = false;
         for (node, ours, theirs) in other.differences(self) {
             // If possible, share one copy of the entry instead of creating a third one.
             match ours.map(|ours| ours.member.as_ref()) {
@@ -213,7 +216,8 @@ impl Index<&NodeId> for Members {
 
 impl FromIterator<(NodeId, Member)> for Members {
     fn from_iter<I: IntoIterator<Item = (NodeId, Member)>>(members: I) -> Self {
-        let (mut all, mut last) = (Self::default(), Arc::new(Member::default()));
+        let mut all = Self::default();
+        let mut last = Arc::new(Member::default());
         all.put(BTreeMap::from_iter(members).into_iter().map(|(node, member)| {
             // Founders begin with equal entries, and share one copy.
             if *last != member {
@@ -267,45 +271,47 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-        fn the_cached_sum_and_roster_match_the_entries(a: Vec<(u8, u8)>, b: Vec<(u8, u8)>) -> bool {
-            let both = merge(&members(&a), &members(&b));
-            let active = both.iter().filter(|(_, member)| member.status.is_active()).map(|(node, _)| node);
-            both.digest_sum == rebuild(&both).digest_sum && both == rebuild(&both)
-                && both.roster == rebuild(&both).roster && active.eq(&both.roster.active)
-        }
+            fn the_cached_sum_and_roster_match_the_entries(a: Vec<(u8, u8)>, b: Vec<(u8, u8)>) -> bool {
+                let both = merge(&members(&a), &members(&b));
+                let active = both.iter().filter(|(_, member)| member.status.is_active()).map(|(node, _)| node);
+                both.digest_sum == rebuild(&both).digest_sum && both == rebuild(&both)
+                    && both.roster == rebuild(&both).roster && active.eq(&both.roster.active)
+            }
 
-        fn merging_tables_merges_each_entry(a: Vec<(u8, u8)>, b: Vec<(u8, u8)>) -> bool {
-            let (a, b) = (members(&a), members(&b));
-            let both = merge(&a, &b);
-            let each = |node: &NodeId| {
-                let mut member = a.get(node).or(b.get(node)).cloned().unwrap_or_default();
-                if let Some(other) = b.get(node) {
-                    member.merge(other);
-                }
-                member
-            };
-            let expected: Members = a.keys().chain(b.keys()).map(|node| (*node, each(node))).collect();
-            both == expected
-        }
+            fn merging_tables_merges_each_entry(a: Vec<(u8, u8)>, b: Vec<(u8, u8)>) -> bool {
+                let a = members(&a);
+    let b = members(&b);
+                let both = merge(&a, &b);
+                let each = |node: &NodeId| {
+                    let mut member = a.get(node).or(b.get(node)).cloned().unwrap_or_default();
+                    if let Some(other) = b.get(node) {
+                        member.merge(other);
+                    }
+                    member
+                };
+                let expected: Members = a.keys().chain(b.keys()).map(|node| (*node, each(node))).collect();
+                both == expected
+            }
 
-        fn an_entry_covers_another_if_merging_changes_nothing(a: Vec<(u8, u8)>, b: Vec<(u8, u8)>) -> bool {
-            let (a, b) = (members(&a), members(&b));
-            let is_changed_by = |member: &Member, other: &Member| {
-                let mut merged = member.clone();
-                merged.merge(other);
-                merged != *member
-            };
-            let of_both: Vec<(&Member, &Member)> =
-                a.iter().filter_map(|(node, member)| Some((member, b.get(node)?))).collect();
-            of_both.iter().all(|(member, other)| member.covers(other) != is_changed_by(member, other))
-        }
+            fn an_entry_covers_another_if_merging_changes_nothing(a: Vec<(u8, u8)>, b: Vec<(u8, u8)>) -> bool {
+                let a = members(&a);
+    let b = members(&b);
+                let is_changed_by = |member: &Member, other: &Member| {
+                    let mut merged = member.clone();
+                    merged.merge(other);
+                    merged != *member
+                };
+                let of_both: Vec<(&Member, &Member)> =
+                    a.iter().filter_map(|(node, member)| Some((member, b.get(node)?))).collect();
+                of_both.iter().all(|(member, other)| member.covers(other) != is_changed_by(member, other))
+            }
 
-        fn changed_since_returns_exactly_the_changed_members(a: Vec<(u8, u8)>, b: Vec<(u8, u8)>) -> bool {
-            let before = members(&a);
-            let now = merge(&before, &members(&b));
-            let changed: Vec<NodeId> = now.changed_since(&before).map(|(node, ..)| node).collect();
-            let differ = now.keys().filter(|node| now.get(node) != before.get(node));
-            changed == differ.copied().collect::<Vec<_>>()
+            fn changed_since_returns_exactly_the_changed_members(a: Vec<(u8, u8)>, b: Vec<(u8, u8)>) -> bool {
+                let before = members(&a);
+                let now = merge(&before, &members(&b));
+                let changed: Vec<NodeId> = now.changed_since(&before).map(|(node, ..)| node).collect();
+                let differ = now.keys().filter(|node| now.get(node) != before.get(node));
+                changed == differ.copied().collect::<Vec<_>>()
+            }
         }
-    }
 }

@@ -208,7 +208,8 @@ impl Cluster {
         let mut changed = self.with_changes(&changes)?;
         let raised = self.staged_n().filter(|_| obstacle.is_none());
         let is_forced = changes.values().any(Change::is_forced);
-        let (left, n) = (changed.claimants().count(), raised.unwrap_or_else(|| self.n_to_keep(is_forced)));
+        let left = changed.claimants().count();
+        let n = raised.unwrap_or_else(|| self.n_to_keep(is_forced));
         if left < usize::from(n.max(1)) {
             return Err(PlanError::TooFewMembers { left, n });
         }

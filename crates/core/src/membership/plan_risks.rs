@@ -21,7 +21,8 @@ impl Status<'_> {
     /// Returns the nodes that leave requests unanswered, and those to which the driver's connection `has_failed`. A joining node
     /// need not answer.
     pub fn unreachable(&self, has_failed: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
-        let (cluster, silent) = (self.cluster(), [self.down(), self.suspected()].concat());
+        let cluster = self.cluster();
+        let silent = [self.down(), self.suspected()].concat();
         let is_silent = |node| silent.contains(&node) && cluster.status(node) != Some(MemberStatus::Joining);
         cluster.remaining_nodes().filter(|node| is_silent(*node) || has_failed(*node)).collect()
     }
@@ -103,7 +104,8 @@ mod tests {
             let seen = cluster.ring.version();
             for node in (0..4).map(NodeId).filter(|node| !silent.contains(node)) {
                 cluster.members.update(node, |it| {
-                    (it.progress.seen, it.progress.received) = (seen, (0..8).map(Partition).collect());
+                    it.progress.seen = seen;
+                    it.progress.received = (0..8).map(Partition).collect();
                 });
             }
             cluster.take_steps();
@@ -112,23 +114,26 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-        fn a_commit_awaits_nobody_exactly_if_it_can_end(silent: u8) -> bool {
-            let risks = staged().risks_of_commit(&staged().plan().unwrap(), &nodes(silent));
-            risks.awaited.is_empty() == ends_without(copying(), &nodes(silent))
-        }
+            fn a_commit_awaits_nobody_exactly_if_it_can_end(silent: u8) -> bool {
+                let risks = staged().risks_of_commit(&staged().plan().unwrap(), &nodes(silent));
+                risks.awaited.is_empty() == ends_without(copying(), &nodes(silent))
+            }
 
-        fn a_cancel_awaits_no_newcomer_exactly_if_it_can_end(silent: u8, dead: u8) -> bool {
-            let (mut cluster, silent, dead) = (copying(), nodes(silent & 0b1110), nodes(dead & 0b110));
-            let risks = cluster.risks_of_cancel(&dead, &silent);
-            cluster.cancel(&dead).unwrap();
-            risks.awaited.is_empty() == ends_without(cluster, &silent)
-        }
+            fn a_cancel_awaits_no_newcomer_exactly_if_it_can_end(silent: u8, dead: u8) -> bool {
+                let mut cluster = copying();
+    let silent = nodes(silent & 0b1110);
+    let dead = nodes(dead & 0b110);
+                let risks = cluster.risks_of_cancel(&dead, &silent);
+                cluster.cancel(&dead).unwrap();
+                risks.awaited.is_empty() == ends_without(cluster, &silent)
+            }
 
-        fn a_removal_awaits_nobody_and_risks_only_the_copies_of_old_homes(dead: u64, silent: u8) -> bool {
-            let (mut cluster, dead) = (copying(), NodeId(dead % 3));
-            cluster.stage(FOUNDER, dead, Change::Remove).unwrap();
-            let risks = cluster.risks_of_commit(&cluster.plan().unwrap(), &nodes(silent));
-            risks.awaited.is_empty() && risks.last_copies == if dead == FOUNDER { 8 } else { 0 }
+            fn a_removal_awaits_nobody_and_risks_only_the_copies_of_old_homes(dead: u64, silent: u8) -> bool {
+                let mut cluster = copying();
+    let dead = NodeId(dead % 3);
+                cluster.stage(FOUNDER, dead, Change::Remove).unwrap();
+                let risks = cluster.risks_of_commit(&cluster.plan().unwrap(), &nodes(silent));
+                risks.awaited.is_empty() && risks.last_copies == if dead == FOUNDER { 8 } else { 0 }
+            }
         }
-    }
 }

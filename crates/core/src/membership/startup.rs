@@ -218,10 +218,15 @@ impl StartupCheck {
         let others = || self.latest_cluster(env).active().filter(|node| *node != env.config.node);
         let has_heard_enough = others().all(|node| self.peers_fences.contains_key(&node))
             || (self.is_time_up(env, now) && !self.peers_fences.is_empty());
-        let remaining_data = match self.is_merely_stale(env) {
-            true if has_heard_enough && self.rejecting_peer(env, now).is_none() => RemainingData::Stale,
-            false if is_due => RemainingData::Used,
-            _ => return false,
+        let remaining_data = if self.is_merely_stale(env) {
+            if !has_heard_enough || self.rejecting_peer(env, now).is_some() {
+                return false;
+            }
+            RemainingData::Stale
+        } else if is_due {
+            RemainingData::Used
+        } else {
+            return false;
         };
         let kept_fork = self.fork(env);
         *self = Self { rejected_by: self.rejected_by, remaining_data, kept_fork, ..Self::new(now) };
@@ -254,7 +259,8 @@ impl StartupCheck {
     /// Checks whether this disk may have the last copy of an acknowledged write: N is 1, or another member lacks
     /// data too. That includes members that wait as this one does, and removed homes whose replacement waits for this node.
     fn is_data_needed(&self, env: &Env, now: Instant) -> bool {
-        let (config, latest) = (&env.config, self.latest_cluster(env));
+        let config = &env.config;
+        let latest = self.latest_cluster(env);
         let start_time = config.start_wait + config.gossip_interval * PEER_START_INTERVALS;
         let lacks_data = |answer: &PeerAnswer| match answer.data {
             PeerData::Whole => false,
@@ -325,9 +331,10 @@ fn knows_other_members(env: &Env, theirs: &Cluster) -> bool {
 
 /// Compares the boots of this disk with those that the members of `latest` know.
 pub(super) fn find_fork(env: &Env, latest: &Cluster, original: &BootLog) -> Option<Fork> {
-    let peers = match env.cluster.active().any(|node| node != env.config.node && !latest.is_gone(node)) {
-        true => PeersOfCopy::SomeRemain,
-        false => PeersOfCopy::NoneRemain,
+    let peers = if env.cluster.active().any(|node| node != env.config.node && !latest.is_gone(node)) {
+        PeersOfCopy::SomeRemain
+    } else {
+        PeersOfCopy::NoneRemain
     };
     env.cluster.boot_log(env.boot.store).fork_from(original, peers)
 }
@@ -358,7 +365,8 @@ pub(super) fn has_remaining_data(env: &Env) -> bool {
 /// Returns the boot in which this node's store held more than at the start of the current boot. `remembered` is what a
 /// peer remembers of the store. The function returns `None` if the store has lost nothing since.
 pub(super) fn boot_that_held_more(remembered: Option<StoreMark>, env: &Env) -> Option<u64> {
-    let (remembered, own) = (remembered?, env.mark_at_start?);
+    let remembered = remembered?;
+    let own = env.mark_at_start?;
     let is_noticed = env.config.flaw != Some(Flaw::CopyTakenForLatest);
     (is_noticed && remembered.lacks(&own)).then_some(remembered.boot)
 }

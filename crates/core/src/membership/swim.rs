@@ -357,10 +357,13 @@ impl Swim {
     fn filter_news(&mut self, news: &mut Vec<Member<Identity>>) {
         let me = *self.foca.identity();
         let mut has_own_news = false;
-        news.retain(|news| match *news.id() == me {
-            true => !core::mem::replace(&mut has_own_news, true),
-            // Most news is old, and `foca` would search all members for each piece.
-            false => self.known_member(news.id().node).is_some_and(|known| known != news),
+        news.retain(|news| {
+            if *news.id() == me {
+                !core::mem::replace(&mut has_own_news, true)
+            } else {
+                // Most news is old, and `foca` would search all members for each piece.
+                self.known_member(news.id().node).is_some_and(|known| known != news)
+            }
         });
     }
 

@@ -272,7 +272,8 @@ impl Machines {
         }
         let is_kept =
             !matches!(op, AdminOp::Stage { .. } | AdminOp::StageN { .. } | AdminOp::Clear | AdminOp::Plan);
-        let (me, flaw) = (cx.me(), cx.env.config.flaw);
+        let me = cx.me();
+        let flaw = cx.env.config.flaw;
         match self.gossip.change(cx, |cluster| administer(cluster, me, op, flaw)) {
             Ok(plan) if is_kept => self.gossip.answer_when_saved(cx, call, plan),
             result => membership::admin_reply(cx, call, result),

@@ -37,7 +37,7 @@ impl Machines {
                     (Err(error), false) => answer_caller(cx, caller, Err(error)),
                 }
             }
-            ForwardMessage::Proceed { op, ticket, key } => self.on_proceed(cx, (from, op), ticket, &key),
+            ForwardMessage::Proceed { op, ticket, key } => self.on_proceed(cx, from, op, ticket, &key),
             ForwardMessage::Withdraw { op, ticket } => {
                 self.offers.take(cx, Caller::Peer { node: from, op }, ticket);
             }
@@ -56,7 +56,7 @@ impl Machines {
     }
 
     /// Executes an offered put. If the ticket is used up, the sender wants to know what has become of the put.
-    fn on_proceed(&mut self, cx: &mut Cx, (from, op): (NodeId, OpId), ticket: OpId, key: &Key) {
+    fn on_proceed(&mut self, cx: &mut Cx, from: NodeId, op: OpId, ticket: OpId, key: &Key) {
         let caller = Caller::Peer { node: from, op };
         if let Some(put) = self.offers.redeem(cx, caller, ticket) {
             if !self.gossip.serves(cx.env) {

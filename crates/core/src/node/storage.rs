@@ -176,7 +176,8 @@ impl Machines {
                     self.handoff.schedule_check(cx, partition);
                 }
                 if change.is_some() {
-                    let (waiter, homes_added) = (Waiter::Ignored, Vec::new());
+                    let waiter = Waiter::Ignored;
+                    let homes_added = Vec::new();
                     cx.env
                         .pending_storage
                         .await_sync(ticket, UnsyncedUpdate { waiter, homes_added, bytes: 0, key });
@@ -193,7 +194,8 @@ impl Machines {
             (Ok(result), Waiter::Expiry) => self.sweeper.on_applied(cx, result.is_ok()),
             (Ok(Ok(change)), waiter) => {
                 let put = if let Waiter::Put(op) = waiter { Some(op) } else { None };
-                let (homes_added, bytes) = (change.newly_owed.clone(), change.siblings.value_bytes());
+                let homes_added = change.newly_owed.clone();
+                let bytes = change.siblings.value_bytes();
                 cx.env.pending_storage.await_sync(ticket, UnsyncedUpdate { waiter, homes_added, bytes, key });
                 if let Some(op) = put {
                     self.puts.on_applied(cx, op, &change);

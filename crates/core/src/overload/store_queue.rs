@@ -45,9 +45,11 @@ impl StoreQueue {
         // One long step counts for less than new work may wait. So a stall is soon forgotten, and a store that takes long for each
         // batch, whatever its size, is allowed larger batches.
         self.busy_time += now.since(arrival.max(self.last_completion)).min(wait_max / 8 * 3);
-        (self.last_completion, self.completions) = (now, self.completions + 1);
+        self.last_completion = now;
+        self.completions += 1;
         if self.busy_time / 4 > wait_max {
-            (self.busy_time, self.completions) = (self.busy_time / 2, self.completions.div_ceil(2));
+            self.busy_time /= 2;
+            self.completions = self.completions.div_ceil(2);
         }
     }
 
@@ -86,12 +88,15 @@ mod tests {
 
     /// Offers a request in each `gap_ms` for a minute to a store that completes up to `batch` requests in each `step_ms`. The
     /// function returns the completions and the longest wait of the last 30 seconds.
-    fn offer(gap_ms: u64, (batch, step_ms): (usize, u64)) -> (u64, Duration) {
-        let (mut queue, mut served, mut longest) = (StoreQueue::new(Some(WAIT_MAX)), 0, Duration::ZERO);
+    fn offer(gap_ms: u64, batch: usize, step_ms: u64) -> (u64, Duration) {
+        let mut queue = StoreQueue::new(Some(WAIT_MAX));
+        let mut served = 0;
+        let mut longest = Duration::ZERO;
         for ms in 0..60_000 {
             for _ in 0..if ms % step_ms == 0 { batch.min(queue.arrivals.len()) } else { 0 } {
                 if ms >= 30_000 {
-                    (served, longest) = (served + 1, longest.max(at(ms).since(queue.arrivals[0])));
+                    served += 1;
+                    longest = longest.max(at(ms).since(queue.arrivals[0]));
                 }
                 queue.on_completion(at(ms), &Ok::<_, ()>(()));
             }
@@ -103,16 +108,17 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-        fn the_store_serves_what_it_can_and_no_request_waits_long(gap_ms: u8, step_ms: u8) -> bool {
-            let (gap_ms, step_ms) = (u64::from(gap_ms % 40) + 5, u64::from(step_ms % 20) + 1);
-            let (served, longest) = offer(gap_ms, (1, step_ms));
-            served + 2 >= 30_000 / gap_ms.max(step_ms) && longest <= WAIT_MAX
+            fn the_store_serves_what_it_can_and_no_request_waits_long(gap_ms: u8, step_ms: u8) -> bool {
+                let gap_ms = u64::from(gap_ms % 40) + 5;
+    let step_ms = u64::from(step_ms % 20) + 1;
+                let (served, longest) = offer(gap_ms, 1, step_ms);
+                served + 2 >= 30_000 / gap_ms.max(step_ms) && longest <= WAIT_MAX
+            }
         }
-    }
 
     #[test]
     fn a_slow_sync_is_no_overload_if_each_batch_empties_the_queue() {
-        assert_eq!(offer(10, (usize::MAX, 1_000)).0, 3_000);
+        assert_eq!(offer(10, usize::MAX, 1_000).0, 3_000);
     }
 
     #[test]

@@ -32,7 +32,9 @@ enum Step {
 
 impl Arbitrary for Step {
     fn arbitrary(g: &mut Gen) -> Self {
-        let (kind, clock, write) = (u8::arbitrary(g) % 8, u8::arbitrary(g) % 8, usize::arbitrary(g));
+        let kind = u8::arbitrary(g) % 8;
+        let clock = u8::arbitrary(g) % 8;
+        let write = usize::arbitrary(g);
         let [client, at] = [0; 2].map(|_: usize| usize::arbitrary(g) % STORES);
         match kind {
             0 | 1 => Self::Read { client, at },

@@ -89,7 +89,8 @@ impl OwnershipHandoff {
 
     /// `result` lists the partitions that have records. If the store failed, all partitions are checked.
     pub fn on_occupied(&mut self, cx: &mut Cx, result: Result<Vec<Partition>, StorageError>) {
-        let (me, n) = (cx.me(), cx.n());
+        let me = cx.me();
+        let n = cx.n();
         let ring = &cx.env.cluster.ring;
         let occupied = result.unwrap_or_else(|_| (0..ring.partitions()).map(Partition).collect());
         self.unchecked.extend(occupied.into_iter().filter(|partition| !ring.is_home_of(me, *partition, n)));
@@ -175,7 +176,9 @@ impl OwnershipHandoff {
     /// Returns the partitions of other nodes for which the store has not applied all updates. It may answer a scan before it
     /// applies them, so a record that is not there yet would be overlooked.
     fn foreign_partitions_in_update(cx: &Cx) -> BTreeSet<Partition> {
-        let (me, n, ring) = (cx.me(), cx.n(), &cx.env.cluster.ring);
+        let me = cx.me();
+        let n = cx.n();
+        let ring = &cx.env.cluster.ring;
         let partitions = cx.env.pending_storage.keys_waiting().map(|key| ring.partition(key.token()));
         partitions.filter(|partition| !ring.is_home_of(me, *partition, n)).collect()
     }
@@ -316,7 +319,8 @@ impl OwnershipHandoff {
         if let Some(after) = pass.next.take() {
             return self.request_page(cx, Some(after));
         }
-        let (partition, is_incomplete) = (pass.partition, pass.is_incomplete);
+        let partition = pass.partition;
+        let is_incomplete = pass.is_incomplete;
         self.pass = None;
         if is_incomplete {
             self.unchecked.insert(partition);

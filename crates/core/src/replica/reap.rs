@@ -221,7 +221,8 @@ impl Reaper {
     /// Makes candidates of the tombstones whose first home is this node.
     pub fn on_page(&mut self, cx: &mut Cx, result: Result<Page, StorageError>) {
         self.is_reading = false;
-        let (Ok(page), Some(reap_after)) = (result, cx.env.config.reap_after) else { return };
+        let Ok(page) = result else { return };
+        let Some(reap_after) = cx.env.config.reap_after else { return };
         self.scan = page.next.map(Some);
         cx.background_done(page.records.len());
         let mut of_others = Vec::new();

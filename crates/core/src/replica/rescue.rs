@@ -98,9 +98,11 @@ impl Rescue {
         if self.pass.replace(pass) != Some(pass) {
             let partitions = (0..order.cluster.ring.partitions()).map(Partition).map(Part::Partition);
             let hints = cx.env.hint_totals.totals().into_iter().map(|(home, _)| Part::Hints(home));
-            (self.parts, self.after) = (partitions.chain(hints).collect(), None);
+            self.parts = partitions.chain(hints).collect();
+            self.after = None;
         }
-        let (after, limit) = (self.after.clone(), cx.env.config.handoff_batch_max);
+        let after = self.after.clone();
+        let limit = cx.env.config.handoff_batch_max;
         let scan = match self.parts.last().copied() {
             Some(Part::Hints(home)) => StorageOp::ScanHints { home, after, limit },
             Some(Part::Partition(partition)) if order.needs_partitions() => {
@@ -122,8 +124,10 @@ impl Rescue {
         result: Result<Page, StorageError>,
     ) -> bool {
         self.step = Step::Idle;
-        let (Some(order), Ok(Page { records, next })) = (order, result) else { return false };
-        let (mut unacknowledged, mut bytes) = (BTreeSet::new(), 0);
+        let Some(order) = order else { return false };
+        let Ok(Page { records, next }) = result else { return false };
+        let mut unacknowledged = BTreeSet::new();
+        let mut bytes = 0;
         let owed = Some(cx.me()).filter(|me| order.cluster.is_gone(*me));
         let first_boot = match self.parts.last() {
             Some(Part::Hints(_)) => order.first_hinted_boot,
@@ -148,9 +152,11 @@ impl Rescue {
                 continue;
             }
             bytes += siblings.value_bytes();
-            let (op, fence) = (cx.next_request(Requester::Rescue), order.cluster.fence);
+            let op = cx.next_request(Requester::Rescue);
+            let fence = order.cluster.fence;
             for to in order.receivers_of(&key) {
-                let (key, siblings) = (key.clone(), siblings.clone());
+                let key = key.clone();
+                let siblings = siblings.clone();
                 cx.send(to, Message::Replica(ReplicaMessage::Write { op, key, siblings, owed, fence }));
             }
             unacknowledged.insert(op);

@@ -41,7 +41,8 @@ impl TestNode {
     pub fn with(set: impl FnOnce(&mut Config)) -> Self {
         let mut config = Config::new(ME, ring(5));
         set(&mut config);
-        let (store, number) = (StoreId(1), 1);
+        let store = StoreId(1);
+        let number = 1;
         let boot =
             Boot { store, number, continuous_since: 1, owed: Vec::new(), cluster: None, seed: [1; 32] };
         let env = Env::new(config.into(), boot, Now { monotonic: Instant(0), wall: WallTime(0) });
@@ -186,7 +187,8 @@ pub(crate) fn ring(nodes: u64) -> Ring {
 pub(crate) fn state(count: u64, value: Value) -> Siblings {
     let actor = Actor { node: ME, store: StoreId(1), boot: 1, sequence: 1 };
     let dot = Dot { actor, counter: count };
-    let (past, request) = (VersionVector::EMPTY, RequestId(count.into()));
+    let past = VersionVector::EMPTY;
+    let request = RequestId(count.into());
     Siblings::from_versions(alloc::vec![Version {
         dot,
         past,

@@ -249,7 +249,8 @@ fn shares(nodes: &[Claimant], zones: &[u64], partitions: usize, n: usize) -> Vec
         nodes.iter().map(|node| zones.partition_point(|&zone| zone < node.zone)).collect();
     let zone_max = partitions * (n - zones.len().min(n) + 1);
     let zone_min = if zones.len() <= n { partitions } else { 0 };
-    let (mut shares, mut zone_shares) = (alloc::vec![0; nodes.len()], alloc::vec![0; zones.len()]);
+    let mut shares = alloc::vec![0; nodes.len()];
+    let mut zone_shares = alloc::vec![0; zones.len()];
     let load =
         |node: usize, share: usize| ((2 * share as u64 + 1) << 32) / u64::from(nodes[node].weight.max(1));
     let mut loads: Vec<u64> = (0..nodes.len()).map(|node| load(node, 0)).collect();

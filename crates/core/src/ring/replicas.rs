@@ -19,7 +19,9 @@ impl Ring {
             return self.clone();
         }
         let Table { version, members, now, next, .. } = &*self.0;
-        let (members, now, next) = (members.clone(), Arc::clone(now), next.clone());
+        let members = members.clone();
+        let now = Arc::clone(now);
+        let next = next.clone();
         Self(Arc::new(Table { version: *version, members, now, next, founding_n: Some(n) }))
     }
 

@@ -94,7 +94,8 @@ impl VersionVector {
         }
         let pasts = stored.versions().iter().map(|version| &version.past).chain([&self]);
         let newest = pasts.filter_map(|past| past.attempt_entries().last()).map(|dot| dot.actor.boot).max();
-        let (actor, boot) = (provisional_actor(request), newest.unwrap_or(0).saturating_add(1));
+        let actor = provisional_actor(request);
+        let boot = newest.unwrap_or(0).saturating_add(1);
         let mut past = self.without(actor);
         past.insert(Dot { actor: Actor { boot, ..actor }, counter });
         past

@@ -68,9 +68,12 @@ impl Siblings {
         if !self.next_expiry().is_due(now) {
             return self.clone();
         }
-        self.map(|version| match self.expiry_of(version).is_due(now) {
-            true => Version { value: Value::Tombstone, ..version.clone() },
-            false => version.clone(),
+        self.map(|version| {
+            if self.expiry_of(version).is_due(now) {
+                Version { value: Value::Tombstone, ..version.clone() }
+            } else {
+                version.clone()
+            }
         })
     }
 

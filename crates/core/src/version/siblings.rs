@@ -366,9 +366,12 @@ impl Siblings {
             .filter(|version| !is_pruned(version))
             .flat_map(|version| version.past.entries().iter().chain([&version.dot]));
         // A past can only contain the earlier dots of its own actor.
-        let before_latest = |dot: &Dot| match dot.actor == latest.dot.actor {
-            true => Dot { counter: dot.counter.min(latest.dot.counter - 1), ..*dot },
-            false => *dot,
+        let before_latest = |dot: &Dot| {
+            if dot.actor == latest.dot.actor {
+                Dot { counter: dot.counter.min(latest.dot.counter - 1), ..*dot }
+            } else {
+                *dot
+            }
         };
         let mut winner = latest.clone();
         known.map(before_latest).filter(|dot| dot.counter > 0).for_each(|dot| winner.past.insert(dot));

@@ -20,10 +20,12 @@ impl Siblings {
         past.join(&deleted.0);
         let past = past.with_latest(WallTime::default());
         let hash = digest(&(self.digest(), &past));
-        let (mut versions, mut kinds) = (Vec::new(), Vec::new());
+        let mut versions = Vec::new();
+        let mut kinds = Vec::new();
         let has_data_type = MergedValue::of_any(self).is_some();
         for (sequence, old) in (0..).zip(self.versions()) {
-            let (store, boot) = (StoreId(hash as u64), (hash >> 64) as u64);
+            let store = StoreId(hash as u64);
+            let boot = (hash >> 64) as u64;
             let dot = Dot { actor: Actor { store, boot, sequence, ..old.dot.actor }, counter: 1 };
             let (value, past) = match &old.value {
                 // The past of a plain value would remove the elements of a data type beside it.

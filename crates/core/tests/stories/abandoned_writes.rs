@@ -56,7 +56,9 @@ fn a_busy_node_still_knows_a_request_when_its_client_repeats_it() {
 #[test]
 fn a_write_that_still_waits_for_the_disk_when_its_time_is_up_is_cancelled() {
     let mut cluster = TestCluster::new(3);
-    (cluster.hung, cluster.can_cancel, cluster.timeout) = ([1].into(), false, Some(SHORT));
+    cluster.hung = [1].into();
+    cluster.can_cancel = false;
+    cluster.timeout = Some(SHORT);
     cluster.put(1, "milk", Context::EMPTY);
     cluster.advance(2 * SHORT);
     assert_eq!(cluster.count_events(|event| matches!(event, Event::StoreStalled { .. })), 1);

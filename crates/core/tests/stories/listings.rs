@@ -135,7 +135,8 @@ fn homes_that_fail_one_after_the_other_do_not_end_a_listing() {
     fill(&mut cluster, 24_000);
     cluster.log.clear();
     let call = cluster.list(1, keys_of("carts"));
-    let (mut found, mut failed) = (Vec::new(), Vec::<u64>::new());
+    let mut found = Vec::new();
+    let mut failed = Vec::<u64>::new();
     loop {
         match cluster.parts.get_mut(&call).and_then(Vec::pop) {
             None => cluster.advance(Duration::from_millis(100)),
@@ -281,7 +282,8 @@ fn pages_of_an_index_have_no_gaps_and_no_repetitions() {
     let whole = cluster.collect_listing(3, call).unwrap();
     assert_eq!(whole.len(), 11 + 10);
     assert!(whole.is_sorted());
-    let (mut pages, mut after) = (Vec::new(), None);
+    let mut pages = Vec::new();
+    let mut after = None;
     loop {
         let listing = Listing { query: query.clone(), after, limit: Some(4), timeout: None };
         let call = cluster.list(3, listing);

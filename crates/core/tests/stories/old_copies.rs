@@ -139,7 +139,8 @@ fn an_empty_member_of_a_restored_cluster_fetches_its_data() {
 
 #[test]
 fn a_bucket_that_had_one_home_keeps_only_its_own_keys_of_an_old_copy() {
-    let (mut cluster, single) = (TestCluster::new(3), key_in(b"default", b"single"));
+    let mut cluster = TestCluster::new(3);
+    let single = key_in(b"default", b"single");
     let props = Props { n_val: Some(1), ..Props::default() };
     cluster.administer(1, AdminOp::SetProps { bucket: Bucket::of(&single), props });
     cluster.advance(LONG);

@@ -21,7 +21,8 @@ fn a_get_with_pr_needs_homes() {
     cluster.broken.extend([2, 3]);
     cluster.put(1, "milk", Context::EMPTY);
     let options = ReadOptions { pr: Some(Quorum::Majority), ..ReadOptions::default() };
-    let (plain, primary) = (cluster.get(1, Quorum::Default), cluster.get_with(1, options));
+    let plain = cluster.get(1, Quorum::Default);
+    let primary = cluster.get_with(1, options);
     cluster.advance(LONG);
     assert!(cluster.reply(plain).unwrap().is_ok(), "a fallback holds a copy");
     let unmet = ClientError::QuorumUnmet { quorum: QuorumKind::Pr, needed: 2, got: 1 };

@@ -15,7 +15,8 @@ const AGREEMENT: Duration = Duration::from_secs(45);
 
 fn cluster_with_milk() -> TestCluster {
     let mut cluster = TestCluster::new(3);
-    (cluster.expiry_interval, cluster.tombstone_retention) = (Some(Duration::from_secs(1)), Some(RETENTION));
+    cluster.expiry_interval = Some(Duration::from_secs(1));
+    cluster.tombstone_retention = Some(RETENTION);
     restart(&mut cluster, Vec::new());
     cluster.put(1, "milk", Context::EMPTY);
     cluster

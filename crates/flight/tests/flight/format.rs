@@ -60,7 +60,8 @@ type ReadResult = (Vec<(u64, RecordedInput)>, Vec<String>);
 
 fn read(file: &[u8]) -> Result<ReadResult, String> {
     let segment = Segment::of(Path::new("000000.rec"), Bytes::copy_from_slice(file));
-    let (mut inputs, mut lost) = (Vec::new(), Vec::new());
+    let mut inputs = Vec::new();
+    let mut lost = Vec::new();
     for item in segment.map_err(|error| error.to_string())? {
         match item {
             Item::Input(index, one) => inputs.push((index, *one)),
@@ -87,7 +88,8 @@ fn written_inputs_can_be_read() {
 fn every_prefix_of_a_file_reads_as_a_prefix_of_the_inputs() {
     fn holds(inputs: Vec<AnyRecordedInput>) -> bool {
         let inputs = &inputs[..inputs.len().min(12)];
-        let (file, all) = (segment(inputs), number_inputs(inputs));
+        let file = segment(inputs);
+        let all = number_inputs(inputs);
         let mut best = 0;
         (0..file.len()).all(|cut| match read(&file[..cut]) {
             Ok((some, lost)) => {
@@ -107,7 +109,8 @@ fn every_prefix_of_a_file_reads_as_a_prefix_of_the_inputs() {
 #[ignore = "second tier: slow"]
 fn a_changed_byte_is_detected_and_damages_only_its_frame() {
     fn holds(inputs: Vec<AnyRecordedInput>, at: usize, by: u8) -> bool {
-        let (mut file, all) = (segment(&inputs), number_inputs(&inputs));
+        let mut file = segment(&inputs);
+        let all = number_inputs(&inputs);
         let at = at % file.len();
         file[at] ^= by.max(1);
         match read(&file) {
@@ -160,7 +163,8 @@ fn a_segment_contains_each_large_value_once() {
         |seed: u64| (0..512).flat_map(|n| xxh3_64_with_seed(&[], seed * 512 + n).to_le_bytes()).collect();
     let values: Vec<Bytes> = (0..4).map(value).collect();
     let inputs: Vec<AnyRecordedInput> = (0..100).map(|n| read_input(&values[n % 4])).collect();
-    let (once, file) = (segment(&inputs[..4]), segment(&inputs));
+    let once = segment(&inputs[..4]);
+    let file = segment(&inputs);
     assert!(file.len() < 2 * once.len(), "{} and {} bytes", file.len(), once.len());
     assert_eq!(read(&file), Ok((number_inputs(&inputs), Vec::new())));
 

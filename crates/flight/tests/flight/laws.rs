@@ -131,7 +131,8 @@ cartwheel_laws::laws! {
 #[ignore = "second tier: slow"]
 fn a_changed_input_is_found_and_named() {
     // One put is recorded as a get.
-    let (mut changed, mut count) = (None, 0);
+    let mut changed = None;
+    let mut count = 0;
     let run = record_simulation(&swarm::scenario(3), 3, Values::Whole, UNLIMITED, &mut |_, input| {
         let Input::Client(request) = input else { return None };
         let ClientOp::Put { .. } = request.op else { return None };
@@ -145,7 +146,8 @@ fn a_changed_input_is_found_and_named() {
         Some(Input::Client(request))
     });
     let changed = changed.expect("forty puts");
-    let (mut equal, mut named) = (0, Vec::new());
+    let mut equal = 0;
+    let mut named = Vec::new();
     for boot in boots(&run) {
         // Find the number of the changed input by reading the recording.
         let mut index = None;

@@ -36,7 +36,8 @@ fn the_oldest_segments_are_deleted_and_the_others_can_still_be_read() {
         cluster = { nodes = 3, partitions = 8 }
         workload.cart = { clients = 2, carts = 2, think.fixed.value = '100ms' }
         fault = [{ crash = { at = '9900ms', lasts = '90ms', node = 1 } }]";
-    let (scenario, seed) = (text.parse().expect("the scenario is valid"), 1);
+    let scenario = text.parse().expect("the scenario is valid");
+    let seed = 1;
     let run = record_simulation(
         &scenario,
         seed,
@@ -44,7 +45,9 @@ fn the_oldest_segments_are_deleted_and_the_others_can_still_be_read() {
         Limits { bytes_max: ROOM, free_min: 0 },
         &mut |_, _| None,
     );
-    let (mut cut, mut whole, mut read) = (0, 0, 0);
+    let mut cut = 0;
+    let mut whole = 0;
+    let mut read = 0;
     for node in files(run.dir.path()) {
         let dir = node.join("flight");
         let bytes: u64 = files(&dir).iter().map(|file| fs::metadata(file).expect("a file").len()).sum();
@@ -119,8 +122,8 @@ fn a_recorder_leaves_the_reserved_disk_space_to_the_store() {
     assert!(files(&dir).len() > 2);
     let found = find(std::slice::from_ref(&dir)).expect("a recording");
     let boot = &found.boots[0];
-    let (origin, birth) =
-        (boot.origin.clone(), boot.birth.clone().expect("the boot is recorded from its beginning"));
+    let origin = boot.origin.clone();
+    let birth = boot.birth.clone().expect("the boot is recorded from its beginning");
     let begin = |limits| Recorder::begin(&dir, limits, origin.clone(), birth.clone(), (&[], None));
     let mut recorder = begin(several).expect("a recorder");
     recorder.keep_free(u64::MAX);

@@ -26,7 +26,8 @@ impl Content {
         self.grow(end);
         let mut done = 0;
         while done < bytes.len() {
-            let (page, within) = ((at + done) / PAGE_BYTES, (at + done) % PAGE_BYTES);
+            let page = (at + done) / PAGE_BYTES;
+            let within = (at + done) % PAGE_BYTES;
             let old = &mut self.pages[page];
             let count = (old.len() - within).min(bytes.len() - done);
             let new = bytes.slice(done..done + count);
@@ -57,7 +58,8 @@ impl Content {
 
     /// The result is shorter if the content ends earlier.
     pub fn read(&self, bytes: Range<usize>) -> Vec<u8> {
-        let (start, end) = (bytes.start.min(self.len()), bytes.end.min(self.len()));
+        let start = bytes.start.min(self.len());
+        let end = bytes.end.min(self.len());
         let mut read = Vec::with_capacity(end.saturating_sub(start));
         let mut at = start;
         while at < end {

@@ -67,7 +67,8 @@ impl SparseBytes {
             return self.clone();
         }
         if let Self::Pages(pages) = self {
-            let (page, within) = (range.start / PAGE_BYTES, range.start % PAGE_BYTES);
+            let page = range.start / PAGE_BYTES;
+            let within = range.start % PAGE_BYTES;
             if let Some(page) = pages.get(page).filter(|page| within + range.len() <= page.len()) {
                 return page.slice(within..within + range.len());
             }

@@ -31,7 +31,8 @@ fn synced_batches_survive_failed_syncs_and_full_disks_before_a_power_cut() {
 
 /// Runs a program that ends [`CUTS`] times, usually because the power fails. `prepare` can add disk faults before each run.
 fn survives_cuts(seed: u64, prepare: impl Fn(&mut Directory, &mut Rng)) {
-    let (mut rng, mut model) = (Rng(seed), Model::default());
+    let mut rng = Rng(seed);
+    let mut model = Model::default();
     let journal = Journal::create(Directory::default(), 1, 7).expect("the journal is created");
     let mut directory = journal.files().clone();
     for _ in 0..CUTS {

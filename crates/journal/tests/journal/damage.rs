@@ -13,7 +13,8 @@ const PAGE: usize = 4096;
 
 /// The [`BATCHES`] batches lie in two segments.
 fn create_journal() -> (Directory, Model) {
-    let (mut model, mut rng) = (Model::default(), Rng(5));
+    let mut model = Model::default();
+    let mut rng = Rng(5);
     let mut journal = Journal::create(Directory::default(), 1, 3).expect("a new journal");
     for batch in 0..BATCHES {
         model.write(&mut journal, &mut rng).expect("no fault is injected");
@@ -92,7 +93,8 @@ fn a_flipped_bit_in_the_last_batch_is_reported_even_without_its_seal() {
 
 #[test]
 fn a_page_of_zeros_is_reported() {
-    let (mut damaged, size) = (0, create_journal().0.read("2.wal", 0..u64::MAX).expect("read").len());
+    let mut damaged = 0;
+    let size = create_journal().0.read("2.wal", 0..u64::MAX).expect("read").len();
     for page in 0..size / PAGE {
         let (missing, report) = missing_after(|directory| {
             directory.damage("2.wal", |bytes| bytes[page * PAGE..][..PAGE].fill(0));
@@ -182,7 +184,8 @@ fn replay_and_report_equal_what_was_written_and_damaged_however_often() {
     for seed in 0..100 {
         let mut rng = Rng(seed);
         let mut journal = Journal::create(Directory::default(), 1, 3).expect("a new journal");
-        let (mut intact, mut unhandled) = (Vec::new(), BTreeSet::new());
+        let mut intact = Vec::new();
+        let mut unhandled = BTreeSet::new();
         for salt in 10..16 {
             for _ in 0..3 + rng.below(3) {
                 if rng.below(8) == 0 {

@@ -68,7 +68,9 @@ fn a_journal_opens_on_a_full_disk_and_accepts_batches_when_there_is_room() {
 
 #[test]
 fn retired_segments_are_reused() {
-    let (mut journal, mut rng, mut model) = (new_journal(), Rng(1), Model::default());
+    let mut journal = new_journal();
+    let mut rng = Rng(1);
+    let mut model = Model::default();
     let mut sizes = Vec::new();
     for _ in 0..20 {
         (0..10).for_each(|_| model.write(&mut journal, &mut rng).expect("written"));

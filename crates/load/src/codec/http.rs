@@ -40,7 +40,8 @@ fn write_head(codec: &Codec, request: &Request, out: &mut BytesMut) -> std::fmt:
             write!(out, "/buckets/{bucket}/keys/{}?timeout={timeout}{returned}", text(key))?;
         }
         Request::Scan { from, count } => {
-            let (from, to) = (text(from), String::from_utf8_lossy(KEYS_END));
+            let from = text(from);
+            let to = String::from_utf8_lossy(KEYS_END);
             write!(out, "/buckets/{bucket}/index/$key/{from}/{to}?max_results={count}&timeout={timeout}")?;
         }
     }
@@ -61,7 +62,8 @@ pub fn decode(request: &Request, incoming: &mut BytesMut) -> Result<Option<Respo
     let httparse::Status::Complete(head_bytes) = parsed else { return Ok(None) };
     let field =
         |name: &str| head.headers.iter().find(|it| it.name.eq_ignore_ascii_case(name)).map(|it| it.value);
-    let (status, rest) = (head.code.unwrap_or(0), &incoming[head_bytes..]);
+    let status = head.code.unwrap_or(0);
+    let rest = &incoming[head_bytes..];
     let body_bytes = if matches!(request, Request::Head { .. }) || matches!(status, 204 | 304) {
         Some(0)
     } else if field("transfer-encoding").is_some_and(|it| it.eq_ignore_ascii_case(b"chunked")) {

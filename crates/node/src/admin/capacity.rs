@@ -142,7 +142,8 @@ impl SpaceReport {
         if self.holding.peak <= self.holding.now && !self.recovering {
             return Fit::Fits;
         }
-        let (Some(disk), Some(estimate)) = (self.disk, self.estimate) else { return Fit::Unknown };
+        let Some(disk) = self.disk else { return Fit::Unknown };
+        let Some(estimate) = self.estimate else { return Fit::Unknown };
         if estimate.peak_bytes > disk.capacity_bytes {
             Fit::TooLarge
         } else if estimate.peak_bytes > disk.capacity_bytes / 100 * NEARLY_FULL_PERCENT {

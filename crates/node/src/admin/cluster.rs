@@ -258,8 +258,11 @@ impl Names<'_> {
 impl ClusterReport {
     pub(crate) fn of(cluster_name: &str, reporter: &Node) -> Self {
         let status = reporter.status();
-        let (cluster, me) = (status.cluster(), status.node());
-        let (down, suspected, unheard) = (status.down(), status.suspected(), status.unheard());
+        let cluster = status.cluster();
+        let me = status.node();
+        let down = status.down();
+        let suspected = status.suspected();
+        let unheard = status.unheard();
         let seen = |node: &NodeId| match () {
             () if *node == me => "self",
             () if !cluster.members[node].status.is_active() => "-",
@@ -474,18 +477,18 @@ pub(crate) fn refusal(cluster: &Cluster, error: &PlanError, requested: Option<&C
         PlanError::UnknownNode(node) => {
             let name = requested.and_then(|requested| requested.name_of(*node));
             let name = name.map_or_else(|| names.of(*node), str::to_owned);
-            let advice = match is_new(*node) {
-                true => "start it with a configuration that lists a member",
-                false => "name one of them",
+            let advice = if is_new(*node) {
+                "start it with a configuration that lists a member"
+            } else {
+                "name one of them"
             };
             format!("{name} has not made itself known to this cluster; known are {}; {advice}", names.list())
         }
         PlanError::Status { node, status, needed } => {
-            let advice = match status.is_gone() && is_new(*node) {
-                true => {
-                    "; start the node again, with an empty data directory if it was removed, and it asks to join anew"
-                }
-                false => "",
+            let advice = if status.is_gone() && is_new(*node) {
+                "; start the node again, with an empty data directory if it was removed, and it asks to join anew"
+            } else {
+                ""
             };
             format!("{} is {status}; it must be {needed}{advice}", names.of(*node))
         }

@@ -181,8 +181,8 @@ impl KeyLine {
         if crc32c::crc32c(&bytes) != self.crc32c {
             return Err(format!("the versions of {key} do not match their checksum"));
         }
-        let (length, undecodable) =
-            (bytes.len(), |why| format!("the versions of {key} cannot be decoded: {why}"));
+        let length = bytes.len();
+        let undecodable = |why| format!("the versions of {key} cannot be decoded: {why}");
         let record = decode_record(bytes.into()).map_err(|error| undecodable(error.to_string()))?;
         // The decoder skips fields that it does not know.
         if encode_record(&record).is_ok_and(|known| known.len() < length) {

@@ -120,9 +120,12 @@ impl ClientApi {
     pub async fn replicas_of(&self, key: &Key) -> Result<ObjectReport, AdminError> {
         let place = self.send_request(|answer| NodeRequest::Place(key.clone(), answer)).await??;
         let directory = self.send_request(NodeRequest::Directory).await?;
-        let decode = |content: bytes::Bytes| match content.is_empty() {
-            true => Ok(Record::default()),
-            false => cartwheel_wire::decode_record(content).map_err(|error| error.to_string()),
+        let decode = |content: bytes::Bytes| {
+            if content.is_empty() {
+                Ok(Record::default())
+            } else {
+                cartwheel_wire::decode_record(content).map_err(|error| error.to_string())
+            }
         };
         let contents = self.survey(&directory, Question::record(key)).await;
         let records = contents.into_iter().map(|(node, content)| (node, content.and_then(decode))).collect();

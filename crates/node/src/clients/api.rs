@@ -127,8 +127,10 @@ impl ClientApi {
     /// Returns the server task's report, with the parts that this task does not know or must not wait for.
     pub async fn full_report(&self) -> Result<Report, AdminError> {
         let report = self.send_request(NodeRequest::Status).await?;
-        let (certificates, strangers) = (self.certificates.report(), self.rejections.report());
-        let (disk, memory) = (self.disk_report().await, MemoryReport::read());
+        let certificates = self.certificates.report();
+        let strangers = self.rejections.report();
+        let disk = self.disk_report().await;
+        let memory = MemoryReport::read();
         let health = Some(self.health.report());
         Ok(Report { health, disk, memory, certificates, strangers, ..report })
     }
@@ -170,7 +172,8 @@ impl serve::Node for ClientConnection {
 
     /// This fails at once if too many requests are waiting.
     async fn execute(&self, step: Step) -> Result<Reply, ClientError> {
-        let (request, operation) = (step.request, Operation::of(&step.op));
+        let request = step.request;
+        let operation = Operation::of(&step.op);
         let value_bytes = match &step.op {
             ClientOp::Put { value: Value::Data(bytes), .. } => Some(bytes.len()),
             ClientOp::Update { op, .. } => usize::try_from(op.value_bytes()).ok(),

@@ -13,7 +13,8 @@ use cartwheel_wire::ContextFormat;
 const PACKED: usize = 256;
 
 static ALL: [Defaults; 2 * PACKED] = {
-    let (mut all, mut n) = ([Defaults::new(0); 2 * PACKED], 0);
+    let mut all = [Defaults::new(0); 2 * PACKED];
+    let mut n = 0;
     while n < PACKED {
         all[n].n = n as u8;
         all[PACKED + n] = Defaults { n: n as u8, context_format: ContextFormat::Packed };

@@ -38,7 +38,8 @@ pub(crate) async fn discard_input(
 /// Reads and discards what the client still sends, until it closes the connection or becomes silent. The [`Pace`] of
 /// `time_max` and [`DISCARD_BYTES_MAX`] limit this.
 pub(crate) async fn discard(stream: &mut (impl AsyncRead + Unpin), time_max: Duration) {
-    let (mut chunk, mut discarded) = (vec![0; CHUNK_BYTES], 0);
+    let mut chunk = vec![0; CHUNK_BYTES];
+    let mut discarded = 0;
     let mut pace = Pace::new(time_max);
     while discarded < DISCARD_BYTES_MAX
         && let Ok(Ok(Ok(bytes @ 1..))) = pace.wait(timeout(SILENCE_MAX, stream.read(&mut chunk))).await

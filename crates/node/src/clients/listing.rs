@@ -49,7 +49,8 @@ impl ListingParts {
         let request = ListingCall::Begin(Box::new(listing), id_sender, sender);
         node_requests.send(NodeRequest::List(request)).await.map_err(|_| ListingError::NotAMember)?;
         let call = id_receiver.await.map_err(|_| ListingError::NotAMember)?;
-        let (is_taken, has_ended) = (false, false);
+        let is_taken = false;
+        let has_ended = false;
         Ok(Self {
             reauthorization,
             node_requests,
@@ -103,7 +104,8 @@ impl ListingParts {
         failed: impl Fn(ListingError) -> E,
         too_long: impl FnOnce() -> E,
     ) -> Result<Vec<Entry>, E> {
-        let (mut all, mut bytes) = (Vec::new(), 0);
+        let mut all = Vec::new();
+        let mut bytes = 0;
         while let Some(part) = self.next().await? {
             let entries = part.map_err(&failed)?;
             bytes += entries.iter().map(Entry::bytes).sum::<usize>();

@@ -81,7 +81,8 @@ impl ConfigFile {
     fn check_new_node(&self) -> Result<(), String> {
         let own = self.advertise.clone().unwrap_or_else(|| self.peer.into());
         let Some(member) = self.members.iter().find(|member| member.peer == own) else { return Ok(()) };
-        let (node, name) = (&self.node, &member.name);
+        let node = &self.node;
+        let name = &member.name;
         Err(format!("peer: {own} belongs to member {name:?}; {node:?} is not a member and needs its own"))
     }
 
@@ -160,7 +161,8 @@ impl ConfigFile {
             }
         }
         if self.bodies_bytes_max < self.body_bytes_max {
-            let (all, each) = (self.bodies_bytes_max, self.body_bytes_max);
+            let all = self.bodies_bytes_max;
+            let each = self.body_bytes_max;
             return Err(format!(
                 "bodies_bytes_max: {all} is not allowed; allowed are {each} (body_bytes_max)..=2147483648"
             ));

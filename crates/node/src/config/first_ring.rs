@@ -21,7 +21,8 @@ impl ConfigFile {
     }
 
     fn listed_ring(&self) -> Result<Ring, String> {
-        let (lists, partitions) = (&self.first_homes, self.partitions as usize);
+        let lists = &self.first_homes;
+        let partitions = self.partitions as usize;
         let founders: BTreeSet<&String> = self.members.iter().map(|member| &member.name).collect();
         let length = if lists.iter().all(|list| list.len() == 1) { 1 } else { usize::from(self.n) };
         let is_valid = |list: &&Vec<String>| {

@@ -162,7 +162,8 @@ impl ClientApi {
         }
         let permit = self.inspect()?;
         self.check_has_its_data().await?;
-        let (inspector, to) = (self.inspector.clone(), self.backups.join(name));
+        let inspector = self.inspector.clone();
+        let to = self.backups.join(name);
         let path = to.display().to_string();
         tracing::info!(path, "a backup begins");
         let back_up = move || {

@@ -40,7 +40,8 @@ impl ClientConnection {
     /// `path` is the path after `/cartwheel/data/`.
     pub(super) async fn handle_data_request(
         &self,
-        (head, path): (&Parts, &str),
+        head: &Parts,
+        path: &str,
         body: &mut RequestBody,
         principal: &Principal,
     ) -> Result<Response, RequestFailure> {
@@ -151,7 +152,9 @@ impl ClientConnection {
     ) -> Result<Page<Vec<(Key, Answer)>>, AdminError> {
         let key = |name: &UserBytes| Key::typed(&bucket.bucket_type, &bucket.name, &name.0);
         let keys: Vec<Key> = names.found.iter().map(key).collect();
-        let (mut found, mut done, mut bytes) = (Vec::new(), 0, 0);
+        let mut found = Vec::new();
+        let mut done = 0;
+        let mut bytes = 0;
         while done < keys.len() {
             if bytes >= PAGE_BYTES_MAX {
                 return Ok(Page { found, next: Some(keys[done - 1].key().into()) });
@@ -188,7 +191,8 @@ impl ClientConnection {
     /// Each delete has the context of its read, so a write that came later survives.
     async fn delete_all(&self, found: &[(Key, Answer)]) -> Result<(), AdminError> {
         let delete = |(key, answer): &(Key, Answer)| {
-            let (context, options) = (answer.context(), WriteOptions::default());
+            let context = answer.context();
+            let options = WriteOptions::default();
             (key.clone(), ClientOp::Put { context, value: Value::Tombstone, options })
         };
         for some in found.chunks(CALLS_MAX) {

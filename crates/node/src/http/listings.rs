@@ -110,7 +110,9 @@ async fn send_index(
     first: Vec<Entry>,
     chunk_sender: ChunkSender,
 ) -> Result<(), Denial> {
-    let (mut count, mut last, mut next) = (0, None, Some(Ok(first)));
+    let mut count = 0;
+    let mut last = None;
+    let mut next = Some(Ok(first));
     while let Some(part) = next {
         match part {
             Ok(entries) if entries.is_empty() => {}

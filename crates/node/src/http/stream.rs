@@ -158,7 +158,8 @@ mod tests {
     #[tokio::test]
     async fn a_streamed_body_is_complete_only_when_it_was_finished() {
         let (sender, body) = streamed_body().await;
-        let (chunks, permit) = (sender.clone(), Arc::clone(&body.permit));
+        let chunks = sender.clone();
+        let permit = Arc::clone(&body.permit);
         sender.finish_after(async move {
             chunks.send("one".into()).await;
             chunks.send(" two".into()).await;

@@ -64,7 +64,8 @@ mod tests {
     #[test]
     fn pages_of_other_origins_may_not_change_data() {
         let refused = Err(StatusCode::FORBIDDEN);
-        let (plain, private) = (Proof::NoTls, Proof::NoCertificate);
+        let plain = Proof::NoTls;
+        let private = Proof::NoCertificate;
         for (proof, host, page, expected) in [
             (&plain, "127.0.0.1:8098", "http://127.0.0.1:8098", Ok(())),
             (&plain, "localhost:8098", "http://LOCALHOST:8098", Ok(())),

@@ -221,7 +221,8 @@ mod tests {
 
     #[test]
     fn pauses_grow_until_the_node_has_worked_for_a_while() {
-        let (mut retries, mut now) = (Retries::default(), Instant::now());
+        let mut retries = Retries::default();
+        let mut now = Instant::now();
         let mut fail = |after: Duration| {
             now += after;
             let pause = retries.pause(now);

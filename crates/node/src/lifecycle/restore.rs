@@ -92,7 +92,8 @@ fn stopped_node(settings: &Settings) -> Result<(Identity, impl Fn(&Key) -> Polic
         OpenError::InUse { .. } => format!("{error}; stop the node first"),
         error => error.to_string(),
     })?;
-    let (cluster, defaults) = (cluster.ok_or_else(unstarted)?, settings.core.effective_props());
+    let cluster = cluster.ok_or_else(unstarted)?;
+    let defaults = settings.core.effective_props();
     Ok((owner, move |key: &Key| cluster.effective_props(key, &defaults).policy))
 }
 
@@ -112,9 +113,10 @@ fn check_names(owner: &Identity, cluster: &str, node: &str, target: RestoreTarge
         return Ok(());
     }
     let Identity { cluster: of_cluster, node: of_node } = owner;
-    let advice = match owner.node == node {
-        true => format!("; --as {cluster} restores it as a new cluster"),
-        false => String::new(),
+    let advice = if owner.node == node {
+        format!("; --as {cluster} restores it as a new cluster")
+    } else {
+        String::new()
     };
     Err(format!(
         "the backup is from node {of_node:?} of cluster {of_cluster:?}; the configuration is for {node:?} of {cluster:?}{advice}"

@@ -178,12 +178,14 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
         header_timeout: Duration::from_millis(file.header_timeout_ms),
     });
     watchers.spawn(monitor::watch_node(Arc::clone(&api), file.data.clone()));
-    let (roster, weak_api) = (peers.roster.clone(), Arc::downgrade(&api));
+    let roster = peers.roster.clone();
+    let weak_api = Arc::downgrade(&api);
     let inbox = Inbox { credentials, roster, rejections, peer_inputs, api: weak_api };
     let inputs = Inputs { client_calls: calls, peer: messages, completions, requests, stop: server_signal };
     let server = server(&settings, boot, store, peers, api.gate.shared.clone(), defaults, standstills);
     let address_of = |listener: &Option<TcpListener>| listener.as_ref().and_then(|it| it.local_addr().ok());
-    let (https_address, pb_address) = (address_of(&https), address_of(&pb));
+    let https_address = address_of(&https);
+    let pb_address = address_of(&pb);
     let http_address = http.local_addr().unwrap_or(file.http);
     let ports = client_ports(http, https, pb, tls.clients, file.connections_max);
     Ok(RunningNode {
@@ -232,7 +234,8 @@ fn watch(tls: &Certificates, gate: &Gate) -> JoinSet<()> {
 
 async fn serve(ports: [Option<ClientPort>; 3], api: Arc<ClientApi>, stop: StopSignal) {
     let [http, https, pb] = ports.map(|port| {
-        let (api, stop) = (Arc::clone(&api), stop.clone());
+        let api = Arc::clone(&api);
+        let stop = stop.clone();
         async move {
             if let Some(port) = port {
                 port.serve(api, stop).await;
@@ -279,7 +282,8 @@ fn credentials(settings: &Settings, boot: &Boot, tls: Transport) -> Credentials 
 
 /// Checks that the configuration does not change a setting that was fixed when the cluster was founded.
 fn check_shape(settings: &Settings, cluster: &Cluster) -> Result<(), StartError> {
-    let (file, kept) = (&settings.file, cluster.ring.partitions());
+    let file = &settings.file;
+    let kept = cluster.ring.partitions();
     for (key, asked, kept) in [("partitions", file.partitions, kept), ("n", file.n.into(), cluster.n.into())]
     {
         if asked != kept {

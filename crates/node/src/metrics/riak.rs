@@ -147,7 +147,8 @@ pub(crate) fn stats(metrics: &Metrics, report: &Report, cluster: &ClusterReport)
         .iter()
         .filter(|name| ***name != report.about.node && !report.suspected.contains(name))
         .collect();
-    let (counters, minute_ago) = (&report.counters, &report.minute_ago);
+    let counters = &report.counters;
+    let minute_ago = &report.minute_ago;
     let hints: u64 = report.hints.iter().map(|hint| hint.keys).sum();
     let rest = json!({
         "nodename": report.about.node,

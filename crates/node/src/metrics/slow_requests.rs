@@ -80,14 +80,17 @@ impl SlowRequests {
             return;
         }
         let Some(unsaid) = self.counter.count() else { return };
-        let (operation, key, took_ms) = (trace.operation.name(), printable_key(&trace.key), millis(took));
+        let operation = trace.operation.name();
+        let key = printable_key(&trace.key);
+        let took_ms = millis(took);
         let waits = trace.waits(now.monotonic, name);
         let words = |wait: &WaitReport| {
             format!("{} {} ms{}", wait.what, wait.took_ms, if wait.is_answered { "" } else { " (no answer)" })
         };
         let waited_for = waits.iter().map(words).collect::<Vec<_>>().join(", ");
         tracing::warn!(operation, key, outcome, took_ms, waited_for, unsaid, "slow request");
-        let (operation, outcome) = (operation.to_owned(), outcome.to_owned());
+        let operation = operation.to_owned();
+        let outcome = outcome.to_owned();
         let ended_at_ms = now.wall.0 / 1_000;
         self.latest.push_front(SlowRequest { ended_at_ms, operation, key, outcome, took_ms, waits });
         self.latest.truncate(LATEST_MAX);

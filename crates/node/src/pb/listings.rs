@@ -82,7 +82,8 @@ pub(super) async fn index(
 ) -> Result<(), RequestFailure> {
     let index = Index::new(request)?;
     let filter = index.term_filter()?;
-    let (listing, query) = (index.listing.clone(), &index.listing.query);
+    let listing = index.listing.clone();
+    let query = &index.listing.query;
     let failed = |error| listing_refusal(query, &error);
     let mut parts =
         ListingParts::begin(&client.api, reauthorization, listing, filter).await.map_err(failed)?;
@@ -91,7 +92,8 @@ pub(super) async fn index(
         let continuation = index.continuation(all.len(), all.last());
         return Ok(out.send(&RpbIndexResp { continuation, ..index.found(&all) }).await?);
     }
-    let (mut count, mut last) = (0, None);
+    let mut count = 0;
+    let mut last = None;
     while let Some(part) = parts.next().await? {
         let entries = part.map_err(failed)?;
         count += entries.len();
@@ -103,7 +105,8 @@ pub(super) async fn index(
         }
         flush_unless_interrupted(out).await?;
     }
-    let (continuation, done) = (index.continuation(count, last.as_ref()), Some(true));
+    let continuation = index.continuation(count, last.as_ref());
+    let done = Some(true);
     if index.has_bodies {
         return Ok(out.send(&RpbIndexBodyResp { objects: Vec::new(), continuation, done }).await?);
     }

@@ -188,12 +188,12 @@ impl<'a> Session<'a> {
             }
             RequestFailure::Refused(refusal) => refusal,
         };
-        let next = match refusal.closes() {
-            true => NextAction::End(ConnectionEnd::Broken(refusal.to_string())),
-            false if self.failed_logins >= FAILED_LOGINS_MAX => {
-                NextAction::End(ConnectionEnd::Rejected("too many logins failed".to_owned()))
-            }
-            false => NextAction::Request,
+        let next = if refusal.closes() {
+            NextAction::End(ConnectionEnd::Broken(refusal.to_string()))
+        } else if self.failed_logins >= FAILED_LOGINS_MAX {
+            NextAction::End(ConnectionEnd::Rejected("too many logins failed".to_owned()))
+        } else {
+            NextAction::Request
         };
         out.send(&self.error_message(&refusal, matches!(next, NextAction::End(_)))).await?;
         Ok(next)
@@ -260,7 +260,8 @@ impl<'a> Session<'a> {
             return Err(Refusal::Unauthenticated.into());
         };
         let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
-        let (user, password) = (text(&user), text(&password));
+        let user = text(&user);
+        let password = text(&password);
         let result = tokio::select! {
             biased;
             () = self.client.permit.evicted() => {

@@ -82,7 +82,8 @@ mod tests {
         let node = NodeId(1);
         let [original, copy] = [1, 2].map(|life| BootId { store: StoreId(7), life });
         assert_eq!(table.admit(node, original), Ok(()));
-        let (first, second) = (table.open_connection(node, original), table.open_connection(node, original));
+        let first = table.open_connection(node, original);
+        let second = table.open_connection(node, original);
         drop(first);
         assert_eq!(table.admit(node, copy), Err(BootConflict { by: original, is_proven: false }));
         drop(second);

@@ -62,14 +62,16 @@ pub(crate) async fn watch(
         }
         let Ok((_, measurement)) = inquiry::ask(&peer, &credentials, &Question::default()).await else {
             peer.set_clock(None);
-            (pause, backoff) = (backoff, (backoff * 2).min(RETRY_MAX));
+            pause = backoff;
+            backoff = (backoff * 2).min(RETRY_MAX);
             continue;
         };
         let Measurement { asked_at, asked_us, answered_us } = measurement;
         peer.set_clock(Some(ClockReport::measure(asked_us, answered_us, asked_at.elapsed())));
         let asked = Now { monotonic: own_clock.monotonic(asked_at), wall: WallTime(asked_us) };
         let reading = ClockReading::new(NodeId::from_name(&peer.name), asked, WallTime(answered_us));
-        (pause, backoff) = (reading.repeat_after(), RETRY_MIN);
+        pause = reading.repeat_after();
+        backoff = RETRY_MIN;
         drop(peer_inputs.send(PeerInput::Clock(reading)).await);
     }
 }

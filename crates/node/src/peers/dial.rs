@@ -52,7 +52,8 @@ async fn connect_to_first(
         tokio::time::sleep(HEAD_START).await;
         connect_to(&other, peer, credentials, intent).await
     };
-    let (mut first, mut second) = (pin!(first), pin!(second));
+    let mut first = pin!(first);
+    let mut second = pin!(second);
     tokio::select! {
         result = &mut first => match result {
             Ok(connection) => Ok(connection),

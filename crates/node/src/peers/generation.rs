@@ -9,8 +9,9 @@ use crate::config::{Member, Settings};
 impl Settings {
     /// Gives the node the name of another generation.
     pub fn rename(&mut self, name: &str) {
-        (self.file.node, self.core.node, self.core.contact.name) =
-            (name.into(), NodeId::from_name(name), name.into());
+        self.file.node = name.into();
+        self.core.node = NodeId::from_name(name);
+        self.core.contact.name = name.into();
     }
 
     /// Lets the node ask `members` too when it joins again. Its configuration may list only itself, or nodes that have gone.

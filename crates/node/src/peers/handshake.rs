@@ -230,7 +230,8 @@ impl Credentials {
         };
         // Refuse the caller if this node accepts messages from another process under the same name. Older releases do not
         // report their boot, so they are not checked. An inquiry must not decide which process is accepted.
-        let (node, boot) = (NodeId::from_name(&hello.node), hello.boot().filter(|_| !hello.is_inquiry));
+        let node = NodeId::from_name(&hello.node);
+        let boot = hello.boot().filter(|_| !hello.is_inquiry);
         if let Some(Err(BootConflict { by, is_proven })) = boot.map(|boot| self.callers.admit(node, boot)) {
             let text = format!(
                 "another process runs as {:?} and is connected here; a copy of its data must not run beside it",
@@ -275,7 +276,8 @@ impl Credentials {
         self.check_cluster_id(hello)?;
         let version = hello.version_max.min(*VERSIONS.end());
         if version < hello.version_min || !VERSIONS.contains(&version) {
-            let (min, max) = (hello.version_min, hello.version_max);
+            let min = hello.version_min;
+            let max = hello.version_max;
             return Err(format!("peer protocol {min}..={max} is not within {VERSIONS:?}"));
         }
         Ok((version, callee))
@@ -286,7 +288,10 @@ impl Credentials {
     /// It only refuses if both sides are certain: each must know the settled identity of its cluster, and the caller's
     /// store must never have been part of this cluster.
     fn check_cluster_id(&self, hello: &Hello) -> Result<(), String> {
-        let (Some(ours), Some(theirs)) = (self.saved_cluster.id(), hello.cluster_id.map(ClusterId)) else {
+        let Some(ours) = self.saved_cluster.id() else {
+            return Ok(());
+        };
+        let Some(theirs) = hello.cluster_id.map(ClusterId) else {
             return Ok(());
         };
         if ours == theirs || self.saved_cluster.knows_store(&hello.node, hello.boot()) {
@@ -333,7 +338,8 @@ mod tests {
     const PLAIN: Proof = Proof::NoTls;
 
     fn credentials(cluster: &str, node: &str) -> Credentials {
-        let (shape, address) = ("64 partitions".to_owned(), format!("peer={node}"));
+        let shape = "64 partitions".to_owned();
+        let address = format!("peer={node}");
         Credentials { shape, address, ..Credentials::plain(cluster, node) }
     }
 
@@ -352,8 +358,8 @@ mod tests {
         callee: &Credentials,
     ) -> (Result<u32, String>, Result<Caller, String>) {
         let (here, there) = tokio::io::duplex(1024);
-        let ((here_in, mut here_out), (there_in, mut there_out)) =
-            (tokio::io::split(here), tokio::io::split(there));
+        let (here_in, mut here_out) = tokio::io::split(here);
+        let (there_in, mut there_out) = tokio::io::split(there);
         let mut here_in = FrameReader::new(here_in, HELLO_BYTES_MAX);
         let mut there_in = FrameReader::new(there_in, HELLO_BYTES_MAX);
         let (here, there) = tokio::join!(
@@ -434,8 +440,9 @@ mod tests {
             boot: Some(BootId { store: StoreId(store), life: 1 }),
             ..credentials("shop", name)
         };
-        let (one, other, unsettled) =
-            (settled_cluster("one"), settled_cluster("other"), SavedCluster::default());
+        let one = settled_cluster("one");
+        let other = settled_cluster("other");
+        let unsettled = SavedCluster::default();
         for (caller, callee) in [(&one, &one), (&one, &unsettled), (&unsettled, &one)] {
             let (here, there) = handshake(&node("n1", caller, 1), "n2", &node("n2", callee, 7)).await;
             assert!(here.is_ok() && there.is_ok(), "{there:?}");
@@ -450,7 +457,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_certificate_must_name_the_caller() {
-        let (n1, n2) = (credentials("shop", "n1"), credentials("shop", "n2"));
+        let n1 = credentials("shop", "n1");
+        let n2 = credentials("shop", "n2");
         let certificate = |names: &[&str]| Proof::Certificate {
             common_name: Some("n1".to_owned()),
             names: names.iter().copied().map(str::to_owned).collect(),

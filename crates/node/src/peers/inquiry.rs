@@ -92,7 +92,8 @@ pub(crate) async fn ask(
     let exchange = async {
         let ((mut reader, mut writer), _) = dial::connect(peer, credentials, Intent::Inquiry).await?;
         reader.payload_max = REPLY_BYTES_MAX + QUESTION_BYTES_MAX;
-        let (asked_us, asked_at) = (runtime::unix_micros(), tokio::time::Instant::now());
+        let asked_us = runtime::unix_micros();
+        let asked_at = tokio::time::Instant::now();
         send(&mut writer, question).await?;
         let reply = Reply::decode(reader.next().await?.ok_or(HandshakeError::Closed)?)?;
         Ok((Measurement { asked_at, asked_us, answered_us: reply.clock_us }, reply))
@@ -131,11 +132,13 @@ impl ClientApi {
     /// Asks all active members at once, including this node. The result has an entry for each of them.
     pub async fn survey(&self, directory: &Directory, question: Question) -> BTreeMap<NodeId, Content> {
         let _permit = self.surveys.acquire().await;
-        let (mut contents, mut inquiries) = (BTreeMap::new(), JoinSet::new());
+        let mut contents = BTreeMap::new();
+        let mut inquiries = JoinSet::new();
         for (node, peer) in directory.members.iter().cloned() {
             contents.insert(node, Err("its address is not known".to_owned()));
             let Some(peer) = peer else { continue };
-            let (credentials, question) = (Arc::clone(&directory.credentials), question.clone());
+            let credentials = Arc::clone(&directory.credentials);
+            let question = question.clone();
             inquiries.spawn(async move { (node, ask(&peer, &credentials, &question).await) });
         }
         let own = timeout(INQUIRY_TIMEOUT, self.reply_to(question)).await;

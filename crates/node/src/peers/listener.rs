@@ -103,14 +103,15 @@ async fn serve_peer(
         return Ok(());
     }
     permit.set_state(ConnectionState::Busy);
-    let (peer, from) = (caller.name.clone(), NodeId::from_name(&caller.name));
+    let peer = caller.name.clone();
+    let from = NodeId::from_name(&caller.name);
     let too_many = |_| HandshakeError::TooManyUnknown { max: UNKNOWN_CALLERS_MAX };
     let unknown_permit = inbox.roster.reserve_for_unknown(from).map_err(too_many)?;
     tracing::info!(peer, from = %address, "peer connected");
     let connected = caller.boot.map(|boot| inbox.credentials.callers.open_connection(from, boot));
     let callee = caller.callee;
     let reason = match inbox.peer_inputs.send(PeerInput::Caller { caller, ip: address.ip() }).await {
-        Ok(()) => read_messages((reader, writer), (from, connected.as_ref()), callee, inbox, unknown_permit)
+        Ok(()) => read_messages((reader, writer), from, connected.as_ref(), callee, inbox, unknown_permit)
             .await
             .map_or_else(|error| error.to_string(), str::to_owned),
         Err(_) => STOPPING.to_owned(),
@@ -121,9 +122,10 @@ async fn serve_peer(
 
 /// The caller reports a failure to the person who has asked, so this node does not log it.
 async fn answer_inquiry(caller: &Caller, connection: Connection, inbox: &Inbox) {
-    let api = match inbox.roster.knows(NodeId::from_name(&caller.name)) {
-        true => inbox.api.upgrade().ok_or("it is stopping"),
-        false => Err("it does not know the node that asks"),
+    let api = if inbox.roster.knows(NodeId::from_name(&caller.name)) {
+        inbox.api.upgrade().ok_or("it is stopping")
+    } else {
+        Err("it does not know the node that asks")
     };
     let answer = inquiry::answer(connection, |question| async move { api?.reply_to(question).await });
     drop(timeout(INQUIRY_TIMEOUT, answer).await);
@@ -145,7 +147,8 @@ const STOPPING: &str = "this node is stopping";
 /// Returns the reason why the connection ended.
 async fn read_messages(
     (reader, mut writer): Connection,
-    (from, connected): (NodeId, Option<&CallerConnection>),
+    from: NodeId,
+    connected: Option<&CallerConnection>,
     callee: Callee,
     inbox: &Inbox,
     mut unknown_permit: Option<OwnedSemaphorePermit>,

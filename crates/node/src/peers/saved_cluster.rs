@@ -31,7 +31,8 @@ impl SavedCluster {
     /// Checks whether `node` has run on the store of `boot` as a member of this cluster. Such a node belongs to this
     /// cluster, whatever identity it reports.
     pub fn knows_store(&self, node: &str, boot: Option<BootId>) -> bool {
-        let (Some(cluster), Some(boot)) = (self.load(), boot) else { return false };
+        let Some(cluster) = self.load() else { return false };
+        let Some(boot) = boot else { return false };
         let member = cluster.members.get(&NodeId::from_name(node));
         member.is_some_and(|member| member.boots.contains_key(&boot.store))
     }

@@ -50,7 +50,8 @@ pub(crate) async fn peek(stream: &mut TcpStream, buffer: &mut [u8]) -> io::Resul
 /// Asks the operating system whether the other side has closed its sending side, or reset the connection. Unlike a peek, this
 /// sees the end behind unread bytes, such as further requests or the last message of TLS. Tokio may not have heard of it yet.
 pub(crate) fn has_input_ended(stream: &TcpStream) -> io::Result<bool> {
-    let (mut poll, mut events) = (Poll::new()?, Events::with_capacity(1));
+    let mut poll = Poll::new()?;
+    let mut events = Events::with_capacity(1);
     poll.registry().register(&mut SourceFd(&stream.as_raw_fd()), Token(0), Interest::READABLE)?;
     poll.poll(&mut events, Some(Duration::ZERO))?;
     Ok(events.iter().any(mio::event::Event::is_read_closed))

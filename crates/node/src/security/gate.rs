@@ -195,10 +195,13 @@ impl Gate {
         let address = origin.address;
         match required_hash(policy, origin, &name) {
             Ok(None) => Ok(name),
-            Ok(Some(hash)) => match self.check(address, &name, &password, hash).await? {
-                true => Ok(name),
-                false => Err(format!("wrong password of user {name:?}").into()),
-            },
+            Ok(Some(hash)) => {
+                if self.check(address, &name, &password, hash).await? {
+                    Ok(name)
+                } else {
+                    Err(format!("wrong password of user {name:?}").into())
+                }
+            }
             Err(reason) => {
                 self.check(address, &name, &password, &self.dummy_hash_for(policy, &name)).await?;
                 Err(reason.into())
@@ -259,7 +262,8 @@ impl Gate {
         if self.remembered_passwords.contains(&code) {
             return true;
         }
-        let (hash, password) = (hash.clone(), password.to_owned());
+        let hash = hash.clone();
+        let password = password.to_owned();
         let remembered_passwords = Arc::clone(&self.remembered_passwords);
         // If the client disconnects, the check continues in its thread. The place in the queue is only free when the
         // check has finished.
@@ -499,7 +503,8 @@ mod tests {
         assert_eq!(authenticate(&gate, &local, Some("alice:milk")).await, Ok("alice".to_owned()));
         let mut guesses = tokio::task::JoinSet::new();
         for number in 0..300 {
-            let (gate, local) = (Arc::clone(&gate), local.clone());
+            let gate = Arc::clone(&gate);
+            let local = local.clone();
             guesses.spawn(async move { authenticate(&gate, &local, Some(&format!("alice:{number}"))).await });
         }
         assert_eq!(
@@ -530,7 +535,8 @@ mod tests {
         let gate = Arc::new(gate());
         let busy = gate.checks.block_all().await;
         let log_in = || {
-            let (gate, local) = (Arc::clone(&gate), from([127, 0, 0, 1], Proof::NoCertificate));
+            let gate = Arc::clone(&gate);
+            let local = from([127, 0, 0, 1], Proof::NoCertificate);
             tokio::spawn(async move { authenticate(&gate, &local, Some("alice:milk")).await })
         };
         let first = log_in();

@@ -84,7 +84,8 @@ impl FromStr for PasswordHash {
         let iterations = iterations.strip_prefix("i=").and_then(|it| it.parse::<u32>().ok());
         let iterations = iterations.filter(|it| ITERATIONS_ALLOWED.contains(it)).and_then(NonZeroU32::new);
         let iterations = iterations.ok_or_else(|| {
-            let (min, max) = (ITERATIONS_ALLOWED.start(), ITERATIONS_ALLOWED.end());
+            let min = ITERATIONS_ALLOWED.start();
+            let max = ITERATIONS_ALLOWED.end();
             format!("the hash has too few or too many iterations; use i={min} to i={max}")
         })?;
         let [salt, hash] = [salt, hash].map(|part| STANDARD_NO_PAD.decode(part).unwrap_or_default());

@@ -113,7 +113,8 @@ impl EventLog {
     }
 
     fn log_member_change(&self, node: NodeId, status: MemberStatus, name: impl Fn(NodeId) -> String) {
-        let (member, status_text) = (name(node), status.to_string());
+        let member = name(node);
+        let status_text = status.to_string();
         match status {
             _ if node != self.me => tracing::info!(member, status = status_text, "a member changed"),
             MemberStatus::Removed => {

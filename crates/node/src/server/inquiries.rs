@@ -32,7 +32,8 @@ impl Server {
             let name = printable(key.bucket_type(), 100);
             return Err(AdminError::new("not_found", format!("there is no active bucket type \"{name}\"")));
         }
-        let (ring, props) = (&status.cluster().ring, status.effective_props_of_key(key));
+        let ring = &status.cluster().ring;
+        let props = status.effective_props_of_key(key);
         let homes = ring.placement(key.token(), props.n).homes();
         Ok(KeyPlace { partition: ring.partition(key.token()).0, homes, policy: props.policy })
     }

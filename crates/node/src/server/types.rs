@@ -11,10 +11,12 @@ impl Server {
     /// Returns `None` if clients cannot use the type. A node that does not serve may only not know it yet.
     pub(super) fn props_of(&self, owner: &Owner) -> Result<Option<OwnerProps>, AdminError> {
         let status = self.node.status();
-        match status.cluster().has_type(owner.bucket_type()) {
-            true => Ok(Some(self.props_of_any(owner))),
-            false if status.serves() => Ok(None),
-            false => Err(AdminError::new("not_a_member", ClientError::NotAMember.to_string())),
+        if status.cluster().has_type(owner.bucket_type()) {
+            Ok(Some(self.props_of_any(owner)))
+        } else if status.serves() {
+            Ok(None)
+        } else {
+            Err(AdminError::new("not_a_member", ClientError::NotAMember.to_string()))
         }
     }
 

@@ -36,7 +36,8 @@ impl CallerTls {
         let config = match identity {
             None => builder.with_no_client_auth(),
             Some((certificate, own_key)) => {
-                let (certificate, own_key) = (FileContent::read(certificate)?, FileContent::read(own_key)?);
+                let certificate = FileContent::read(certificate)?;
+                let own_key = FileContent::read(own_key)?;
                 builder
                     .with_client_auth_cert(chain(&certificate)?, key(&own_key)?)
                     .map_err(|error| mismatch(&certificate, &own_key, &error))?

@@ -34,7 +34,8 @@ impl OwnCertificate {
         let Some((own, intermediates)) = self.chain.split_first() else {
             return Err(Error::NoCertificatesPresented);
         };
-        let (name, now) = (ServerName::try_from(self.node.as_str()), UnixTime::now());
+        let name = ServerName::try_from(self.node.as_str());
+        let now = UnixTime::now();
         self.called.verify_client_cert(own, intermediates, now)?;
         self.calling.verify_server_cert(own, intermediates, &name.map_err(|_| wrong_name())?, &[], now)?;
         // The handshake compares the names without wildcards.

@@ -100,14 +100,16 @@ async fn nodes_with_certificates_of_one_authority_prove_their_names() {
 
 #[tokio::test]
 async fn both_sides_describe_why_the_handshake_failed() {
-    let (ours, theirs) = (Authority::new(), Authority::new());
+    let ours = Authority::new();
+    let theirs = Authority::new();
     for name in ["n1", "n2", "n3"] {
         ours.certify(name, 1);
         theirs.certify(name, 1);
     }
     ours.certify("old", -1);
     let ca = ours.path("ca.pem");
-    let (n1, n2) = (ours.node("n1", &ca), ours.node("n2", &ca));
+    let n1 = ours.node("n1", &ca);
+    let n2 = ours.node("n2", &ca);
     let plain = Transport::default();
 
     let (here, there) = connect(&n1, &theirs.node("n2", &ca)).await;
@@ -161,7 +163,8 @@ async fn valid_new_files_are_used_for_new_connections() {
     let ca = authority.path("ca.pem");
     authority.certify("n1", 1);
     authority.certify("n2", -1);
-    let (n1, n2) = (authority.node("n1", &ca), authority.node("n2", &ca));
+    let n1 = authority.node("n1", &ca);
+    let n2 = authority.node("n2", &ca);
     assert_error(&connect(&n1, &n2).await.0, "the other side's certificate has expired");
     assert!(n2.report()[0].days_left < 0);
 
@@ -177,13 +180,15 @@ async fn valid_new_files_are_used_for_new_connections() {
 
 #[tokio::test]
 async fn a_renewed_certificate_that_peers_refuse_does_not_replace_a_good_one() {
-    let (authority, other) = (Authority::new(), Authority::new());
+    let authority = Authority::new();
+    let other = Authority::new();
     let ca = authority.path("ca.pem");
     for name in ["n1", "n2", "n2.shop.example"] {
         authority.certify(name, 1);
     }
     other.certify("n2", 1);
-    let (n1, n2) = (authority.node("n1", &ca), authority.node("n2", &ca));
+    let n1 = authority.node("n1", &ca);
+    let n2 = authority.node("n2", &ca);
     let replace = |from: &Authority, name: &str| {
         for end in ["pem", "key"] {
             std::fs::copy(from.path(&format!("{name}.{end}")), authority.path(&format!("n2.{end}")))
@@ -213,7 +218,8 @@ async fn a_renewed_certificate_that_peers_refuse_does_not_replace_a_good_one() {
 /// The peers of a node can trust an authority that the node itself does not know.
 #[test]
 fn a_certificate_that_was_always_in_doubt_can_be_renewed() {
-    let (authority, other) = (Authority::new(), Authority::new());
+    let authority = Authority::new();
+    let other = Authority::new();
     authority.certify("n1", 1);
     let n1 = authority.node("n1", &other.path("ca.pem"));
     authority.certify("n1", 400);

@@ -66,7 +66,8 @@ impl Cluster {
         };
         let no_delays = vec![Delays::default(); model.n.into()];
         for (index, node) in founders.iter().enumerate() {
-            let (config, boot) = (config(*node, &founders, &ring), boot(*node));
+            let config = config(*node, &founders, &ring);
+            let boot = boot(*node);
             cluster.nodes.push(Node::start(config.into(), boot, cluster.now(), &mut cluster.outbox));
             cluster.carry_out(index, &no_delays);
         }
@@ -85,12 +86,17 @@ impl Cluster {
     /// All reads have the same delays.
     pub fn trial(&mut self, delays: &[Delays]) -> Outcome {
         let Model { n, r, w, .. } = self.model;
-        let (writer, reader, began_ns) = (usize::from(n), usize::from(n) + 1, self.now_ns);
+        let writer = usize::from(n);
+        let reader = usize::from(n) + 1;
+        let began_ns = self.now_ns;
         let options = WriteOptions { w: Quorum::Count(w + 1), ..WriteOptions::default() };
-        let (context, value) = (self.context.clone(), Value::Data(Bytes::from_static(b"value")));
+        let context = self.context.clone();
+        let value = Value::Data(Bytes::from_static(b"value"));
         self.request(0, writer, ClientOp::Put { context, value, options });
         let (_, written) = self.next_answer(delays).expect("the put ends");
-        let (acknowledged_ns, write_ns, first_get) = (self.now_ns, self.now_ns - began_ns, self.calls + 1);
+        let acknowledged_ns = self.now_ns;
+        let write_ns = self.now_ns - began_ns;
+        let first_get = self.calls + 1;
         self.context = written.context();
 
         let mut times = vec![0];
@@ -118,7 +124,9 @@ impl Cluster {
 
     fn request(&mut self, after_ns: u64, node: usize, op: ClientOp) {
         self.calls += 1;
-        let (call, request, key) = (CallId(self.calls), RequestId(self.calls.into()), self.key.clone());
+        let call = CallId(self.calls);
+        let request = RequestId(self.calls.into());
+        let key = self.key.clone();
         self.schedule(after_ns, node, Input::Client(ClientRequest { call, request, key, op, timeout: None }));
     }
 
@@ -131,7 +139,8 @@ impl Cluster {
     fn next_answer(&mut self, delays: &[Delays]) -> Option<(CallId, Answer)> {
         while let Some(Reverse((at_ns, index))) = self.queue.pop() {
             self.now_ns = at_ns;
-            let ((node, input), now) = (self.inputs[index].take()?, self.now());
+            let (node, input) = self.inputs[index].take()?;
+            let now = self.now();
             self.nodes[node].handle(now, input, &mut self.outbox);
             if let Some(answer) = self.carry_out(node, delays) {
                 return Some(answer);
@@ -142,7 +151,8 @@ impl Cluster {
     }
 
     fn carry_out(&mut self, node: usize, delays: &[Delays]) -> Option<(CallId, Answer)> {
-        let (mut outbox, mut answer) = (std::mem::take(&mut self.outbox), None);
+        let mut outbox = std::mem::take(&mut self.outbox);
+        let mut answer = None;
         loop {
             for output in outbox.drain() {
                 match output {
@@ -150,8 +160,9 @@ impl Cluster {
                         answer = Some((reply.call, reply.result.expect("no request fails")));
                     }
                     Output::Send { to, message } => {
-                        let (from, to) = (NodeId(node as u64 + 1), to.0 as usize - 1);
-                        self.schedule(delay(delays, (node, to), &message), to, Input::Peer { from, message });
+                        let from = NodeId(node as u64 + 1);
+                        let to = to.0 as usize - 1;
+                        self.schedule(delay(delays, node, to, &message), to, Input::Peer { from, message });
                     }
                     Output::Storage(request) => self.execute(node, request),
                     _ => {}
@@ -187,8 +198,9 @@ impl Cluster {
     }
 }
 
-fn delay(delays: &[Delays], (from, to): (usize, usize), message: &Message) -> u64 {
-    let (Message::Replica(message), Some(delays)) = (message, delays.get(from.min(to))) else { return 0 };
+fn delay(delays: &[Delays], from: usize, to: usize, message: &Message) -> u64 {
+    let Message::Replica(message) = message else { return 0 };
+    let Some(delays) = delays.get(from.min(to)) else { return 0 };
     match message {
         ReplicaMessage::Write { .. } | ReplicaMessage::Confirm { .. } => delays.write,
         ReplicaMessage::WriteReply { .. } | ReplicaMessage::Held { .. } => delays.ack,
@@ -213,6 +225,7 @@ fn config(node: NodeId, founders: &[NodeId], ring: &Ring) -> Config {
 }
 
 fn boot(node: NodeId) -> Boot {
-    let (store, seed) = (StoreId(node.0), [node.0 as u8; 32]);
+    let store = StoreId(node.0);
+    let seed = [node.0 as u8; 32];
     Boot { store, number: 1, continuous_since: 1, owed: Vec::new(), cluster: None, seed }
 }

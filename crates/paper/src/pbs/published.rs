@@ -86,8 +86,10 @@ fn printed(text: &str) -> (f64, f64) {
 }
 
 pub fn compare_all(trials: usize, lab: Lab<'_>) -> Result<Comparison, String> {
-    let (mut latencies, mut visibility, mut probabilities, mut curves) =
-        (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    let mut latencies = Vec::new();
+    let mut visibility = Vec::new();
+    let mut probabilities = Vec::new();
+    let mut curves = Vec::new();
     let table = TABLE_4
         .iter()
         .flat_map(|(set, rows)| QUORUMS.into_iter().zip(rows).map(|(quorum, row)| (*set, quorum, row)));
@@ -169,7 +171,8 @@ fn by_chance(row: Row, difference: f64, error: f64) -> Row {
 
 fn probability(row: Row, published: &str) -> Row {
     let (published, rounding) = printed(published);
-    let (difference, error) = (row.ours - published, (published * (1.0 - published) / 50_000.0).sqrt());
+    let difference = row.ours - published;
+    let error = (published * (1.0 - published) / 50_000.0).sqrt();
     row.published(Some(published))
         .within(0.0015 + rounding)
         .explained(
@@ -188,8 +191,8 @@ impl Experiment {
         let [low, high] =
             [0.005, 0.995].map(|share| self.core.first_crossing_ms(self.model.latencies.grid_ms(), share));
         let estimated = self.first_crossing().published(Some(published));
-        let (median, exact) =
-            (estimated.ours, self.row("t, true quantile", 2, |trials| trials.visible_ms(0.999)));
+        let median = estimated.ours;
+        let exact = self.row("t, true quantile", 2, |trials| trials.visible_ms(0.999));
         let check = exact.check.unwrap_or(0.0);
         let difference = exact.ours - check;
         [

@@ -77,15 +77,17 @@ fn by_formula(Model { r, w, .. }: Model, delays: &mut [Delays]) -> Outcome {
 impl Trials {
     pub fn by_core(model: Model, count: usize, step: &str, lab: Lab<'_>) -> Self {
         Self::collect(count, step, lab, |part, count| {
-            let (mut network, mut cluster, mut draws) =
-                (Network::new(model), Cluster::new(model), lab.draws(&[0, part]));
+            let mut network = Network::new(model);
+            let mut cluster = Cluster::new(model);
+            let mut draws = lab.draws(&[0, part]);
             (0..count).map(|_| cluster.trial(network.draw(&mut draws))).collect()
         })
     }
 
     pub fn by_formula(model: Model, count: usize, step: &str, lab: Lab<'_>) -> Self {
         Self::collect(count, step, lab, |part, count| {
-            let (mut network, mut draws) = (Network::new(model), lab.draws(&[1, part]));
+            let mut network = Network::new(model);
+            let mut draws = lab.draws(&[1, part]);
             let trial = |_| {
                 network.draw(&mut draws);
                 by_formula(model, &mut network.delays)
@@ -147,7 +149,8 @@ impl Trials {
         let has_crossed = |ms: &f64| {
             let stale = 50_000.0 * (1.0 - self.consistent_after(*ms));
             // The number of stale trials has a Poisson distribution.
-            let (mut term, mut at_most_50) = (libm::exp(-stale), 0.0);
+            let mut term = libm::exp(-stale);
+            let mut at_most_50 = 0.0;
             for count in 1..=51 {
                 at_most_50 += term;
                 term *= stale / f64::from(count);
@@ -174,8 +177,9 @@ mod tests {
         let quorums = [(1, 1, 1), (3, 1, 1), (3, 2, 1), (3, 1, 3), (5, 2, 2), (10, 1, 1), (31, 3, 2)];
         for ((n, r, w), set) in quorums.into_iter().zip(PublishedLatencies::ALL.into_iter().cycle()) {
             let model = Model { n, r, w, latencies: Latencies::Published(set) };
-            let (mut network, mut cluster, mut draws) =
-                (Network::new(model), Cluster::new(model), Draws::from(7));
+            let mut network = Network::new(model);
+            let mut cluster = Cluster::new(model);
+            let mut draws = Draws::from(7);
             for _ in 0..100 {
                 let by_core = cluster.trial(network.draw(&mut draws));
                 assert_eq!(by_core, by_formula(model, &mut network.delays), "{model:?}");

@@ -60,9 +60,10 @@ impl Call {
         let head = &Head { method: &head.method, headers: &head.headers, query };
         let call = Self::of_route(route, head)?;
         if matches!(call, Self::Props(_) | Self::List(_) | Self::Index(_)) {
-            let preconditions = match head.method.is_safe() {
-                true => Preconditions::for_read(head.headers),
-                false => Preconditions::for_other_change(head.headers)?,
+            let preconditions = if head.method.is_safe() {
+                Preconditions::for_read(head.headers)
+            } else {
+                Preconditions::for_other_change(head.headers)?
             };
             preconditions
                 .refusal_without_tag()

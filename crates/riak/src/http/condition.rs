@@ -227,7 +227,8 @@ mod tests {
                     )
                 })
                 .collect();
-            let (read, write) = (Preconditions::for_read(&headers), Preconditions::for_write(&headers));
+            let read = Preconditions::for_read(&headers);
+            let write = Preconditions::for_write(&headers);
             let statuses = [
                 read.check(object),
                 write.check(object),

@@ -88,9 +88,10 @@ impl DataType {
         } else {
             Verb::Read(head.query.read_options()?)
         };
-        let preconditions = match is_change {
-            true => Preconditions::for_other_change(head.headers)?,
-            false => Preconditions::for_read(head.headers),
+        let preconditions = if is_change {
+            Preconditions::for_other_change(head.headers)?
+        } else {
+            Preconditions::for_read(head.headers)
         };
         let check =
             (is_change && !preconditions.is_empty()).then(|| head.query.read_options()).transpose()?;

@@ -34,7 +34,8 @@ pub struct Delete {
 impl Delete {
     pub(super) fn parse(path: &BucketPath, key: &[u8], head: &Head) -> Result<Self, Refusal> {
         let preconditions = Preconditions::for_other_change(head.headers)?;
-        let (key, context) = (path.key(key)?, fields::context(head.headers, fields::VCLOCK)?);
+        let key = path.key(key)?;
+        let context = fields::context(head.headers, fields::VCLOCK)?;
         let (read, write) = head.query.delete_options()?;
         let attempt = if context.is_some() { attempt(head.headers)? } else { 0 };
         Ok(Self {

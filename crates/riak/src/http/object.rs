@@ -68,7 +68,8 @@ impl RenderedVersion {
         let metas = headers.len();
         let mut omitted = self.content.usermeta.len() - metas;
         for pair in &self.content.indexes {
-            let (name, value) = (named(INDEX_PREFIX, &pair.key), pair.value.clone().unwrap_or_default());
+            let name = named(INDEX_PREFIX, &pair.key);
+            let value = pair.value.clone().unwrap_or_default();
             let is_full = headers.len() == CUSTOM_HEADERS_MAX;
             match headers[metas..].iter_mut().find(|(have, _)| *have == name) {
                 Some((_, values)) => values.extend([b", ".as_slice(), &value].concat()),
@@ -85,7 +86,8 @@ impl RenderedVersion {
     }
 
     pub fn render(&self, (bucket, form): (&[u8], PathForm), vclock: &str) -> Response {
-        let (content_type, value) = (self.content_type(), self.content.value.clone());
+        let content_type = self.content_type();
+        let value = self.content.value.clone();
         let mut response = response::with_body(StatusCode::OK, content_type.as_bytes(), value);
         set(&mut response, HeaderName::from_static(fields::VCLOCK), vclock.as_bytes());
         for (name, value) in self.custom_headers() {

@@ -97,7 +97,8 @@ mod tests {
         put_bare(&mut bytes, code::PING_RESP);
         assert_eq!(bytes[..5], [0, 0, 0, 1, 1]);
         for step in 1..bytes.len() {
-            let (mut buffer, mut frames) = (BytesMut::new(), Vec::new());
+            let mut buffer = BytesMut::new();
+            let mut frames = Vec::new();
             for chunk in bytes.chunks(step) {
                 buffer.extend_from_slice(chunk);
                 while let Some(frame) = take(&mut buffer, MAX).expect("frames") {

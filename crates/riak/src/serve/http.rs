@@ -56,9 +56,10 @@ pub async fn delete(node: &impl Node, id: RequestId, delete: &Delete) -> Result<
         Some(context) => context.clone(),
         None => {
             let read = Step::new(id, &delete.key, delete.read_op(), delete.timeout);
-            let read = match delete.is_conditional() {
-                true => read.unfilled().run(node).await,
-                false => read_for_delete(node, read).await,
+            let read = if delete.is_conditional() {
+                read.unfilled().run(node).await
+            } else {
+                read_for_delete(node, read).await
             };
             delete.context_from_read(id, &read)?
         }

@@ -57,7 +57,8 @@ impl Parser<'_> {
 
     /// Parses up to the end of the pattern or of the group.
     fn alternatives(&mut self, depth: usize) -> Parsed<String> {
-        let (mut text, mut has_ended) = (String::new(), false);
+        let mut text = String::new();
+        let mut has_ended = false;
         while self.rest.first().is_some_and(|next| self.is_quoting || *next != b')') {
             if self.is_quoting && self.eat(r"\E") {
                 self.is_quoting = false;
@@ -232,7 +233,8 @@ impl Parser<'_> {
             ("word:]", is_word),
             ("xdigit:]", u8::is_ascii_hexdigit),
         ];
-        let (is_named, is_negated) = (self.eat(":"), self.eat("^"));
+        let is_named = self.eat(":");
+        let is_negated = self.eat("^");
         let class = classes.into_iter().find(|(name, _)| is_named && self.eat(name));
         let (_, has) = class.ok_or("the POSIX class is unknown")?;
         Ok(self.with_other_case(&ByteSet::of(has)).negated_if(is_negated))

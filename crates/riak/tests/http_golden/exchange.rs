@@ -52,7 +52,9 @@ impl Exchange {
         let (asked, request_body) = line.split_once(" body='").unwrap_or((line, "'"));
         let mut words = asked.splitn(3, ' ');
         let mut word = || words.next().unwrap_or_default().trim().to_owned();
-        let (method, target, headers_json) = (word(), word(), word());
+        let method = word();
+        let target = word();
+        let headers_json = word();
         Self {
             line: line.to_owned(),
             method,

@@ -227,7 +227,8 @@ impl InMemoryNode {
 /// Applies a change of a data type in the same way as a real store.
 fn apply_change(siblings: &Siblings, value: WriteContent, write: u64) -> Result<Change, ClientError> {
     let record = Record { siblings: siblings.clone(), ..Record::default() };
-    let (request, context) = (RequestId(u128::from(write)), Context::EMPTY);
+    let request = RequestId(u128::from(write));
+    let context = Context::EMPTY;
     let update = Update::Coordinate {
         write: Arc::new(Write {
             request,

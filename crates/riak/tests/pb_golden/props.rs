@@ -33,7 +33,8 @@ fn answer(node: &mut InMemoryNode, request: &Request) -> Result<Frame, Refusal> 
 
 #[test]
 fn property_requests_match_the_recording() {
-    let (mut node, mut compared) = (InMemoryNode::default(), 0);
+    let mut node = InMemoryNode::default();
+    let mut compared = 0;
     for Exchange { name, request, answers } in recording() {
         // Riak accepts an R that no request can meet. Cartwheel does not.
         let is_about_props = name.contains("props") || name.starts_with("set type");

@@ -164,7 +164,8 @@ pub struct View {
 impl View {
     /// Returns the view of the node with this status.
     pub fn of_status(status: Status<'_>) -> Self {
-        let (suspected, down) = (status.suspected(), status.down());
+        let suspected = status.suspected();
+        let down = status.down();
         let member = |(name, member): (&NodeId, &Member)| MemberView {
             node: name.to_string(),
             status: status.cluster().status(*name).unwrap_or(member.status).to_string(),

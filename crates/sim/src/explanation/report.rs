@@ -298,7 +298,8 @@ impl Report {
         for (guarantee, ruling) in self.judgement.rulings().filter(|(_, ruling)| ruling.cases() > 0) {
             found.extend(at_most(&format!("{guarantee} broken"), ruling.violations(), 0));
         }
-        let (actual, min) = (self.availability, expect.availability_min.value());
+        let actual = self.availability;
+        let min = expect.availability_min.value();
         if !actual.is_nan() || min > 0.0 {
             let what = format!("{AVAILABILITY}: {}, at least {}", percent(actual), percent(min));
             found.push(Expectation { what, holds: actual >= min });

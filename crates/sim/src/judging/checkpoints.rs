@@ -182,7 +182,8 @@ impl Checkpoints {
 
     /// The rulings on forgotten writes count on a final check of the writes that have replaced them.
     pub fn take_judgement(&mut self, reads: &FinalReads) -> Judgement {
-        let (mut judgement, is_read) = (mem::take(&mut self.judgement), reads.are_complete());
+        let mut judgement = mem::take(&mut self.judgement);
+        let is_read = reads.are_complete();
         judgement.guarantees.retain(|_, ruling| ruling.violations() > 0 || (is_read && ruling.cases() > 0));
         judgement.service.retain(|_, ruling| ruling.cases() > 0);
         judgement
@@ -204,7 +205,8 @@ impl Checkpoints {
         let has_use = (is_crowded || run.agenda.now() >= every_ns)
             && run.agenda.now() + every_ns < run.scenario.duration.ns();
         if self.open.is_none() && has_use && run.faults.copy_processes.is_empty() {
-            (self.open, self.visits) = (Some(Checkpoint::new(run)), visits);
+            self.open = Some(Checkpoint::new(run));
+            self.visits = visits;
         }
     }
 

@@ -44,7 +44,8 @@ struct Queue {
 
 impl DiskQueues {
     pub fn new(scenario: &Scenario) -> Self {
-        let (cluster, timeout_ns) = (&scenario.cluster, scenario.cluster.request_timeout.ns());
+        let cluster = &scenario.cluster;
+        let timeout_ns = scenario.cluster.request_timeout.ns();
         let wait_max = scenario.further.cluster.storage_wait_max.filter(|wait| !wait.is_zero());
         Self {
             timeout_ns,
@@ -60,7 +61,8 @@ impl DiskQueues {
     }
 
     pub fn on_completed(&mut self, now_ns: u64, node: NodeIndex, ticket: Ticket) {
-        let (long_ns, queue) = (self.long_ns, &mut self.disks[node.position()]);
+        let long_ns = self.long_ns;
+        let queue = &mut self.disks[node.position()];
         let completed = queue.waiting.pop_front_if(|(first, _)| *first == ticket).or_else(|| {
             queue.waiting.remove(queue.waiting.binary_search_by_key(&ticket, |(ticket, _)| *ticket).ok()?)
         });
@@ -105,7 +107,8 @@ impl DiskQueues {
     }
 
     fn occupy(&mut self, now_ns: u64, node: NodeIndex, until_ns: u64) {
-        let (long_ns, queue) = (self.long_ns, &mut self.disks[node.position()]);
+        let long_ns = self.long_ns;
+        let queue = &mut self.disks[node.position()];
         queue.is_strained =
             (queue.is_strained && queue.ideal_empty_ns >= now_ns) || until_ns >= now_ns + long_ns;
         queue.ideal_empty_ns = queue.ideal_empty_ns.max(until_ns);
@@ -121,7 +124,8 @@ impl DiskQueues {
             let part = Part::Node(node.number());
             internals.long_queues.extend(periods.map(|period| Outage { part, period, is_total: false }));
         }
-        (internals.strains, internals.disk_times) = (self.strains.clone(), self.times.clone());
+        internals.strains = self.strains.clone();
+        internals.disk_times = self.times.clone();
     }
 
     pub fn forget_before(&mut self, at_ns: u64) {

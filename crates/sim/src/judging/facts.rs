@@ -208,7 +208,8 @@ impl Facts {
     }
 
     pub fn on_output(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, output: &Output) {
-        let (now_ns, process) = (snapshot.at_ns, &snapshot.processes[node.position()]);
+        let now_ns = snapshot.at_ns;
+        let process = &snapshot.processes[node.position()];
         match output {
             Output::Storage(request) => self.queues.on_submitted(now_ns, node, request.ticket),
             Output::Send {
@@ -253,7 +254,8 @@ impl Facts {
 
     pub fn internals(&self, now_ns: u64) -> Internals {
         let mut internals = Internals::default();
-        (internals.disk_faults, internals.suspicions) = (self.disk_faults.clone(), self.suspicions.clone());
+        internals.disk_faults = self.disk_faults.clone();
+        internals.suspicions = self.suspicions.clone();
         let all = || NodeIndex::all(self.nodes.len());
         for (node, facts) in all().zip(&self.nodes) {
             let lasting =

@@ -19,7 +19,10 @@ pub fn is_too_large(cluster: &ClusterSpec, disk: &Disk, key: &Key, update: &Upda
     let mut unlimited = disk.limits.of_records;
     let deferred_max = std::mem::replace(&mut unlimited.deferred_max, usize::MAX);
     let trial = without_size_limit(update).apply_within(disk.record(key), &unlimited);
-    let (Some(write), Ok((_, Change { siblings: after, .. }))) = (update.write(), trial) else {
+    let Some(write) = update.write() else {
+        return false;
+    };
+    let Ok((_, Change { siblings: after, .. })) = trial else {
         return false;
     };
     if matches!(write.value, WriteContent::Changed(_)) {

@@ -277,7 +277,8 @@ impl Oracle {
 
     /// The disk of `node` has lost synced data, or reports a loss, although no fault has taken anything from it.
     pub fn on_unexplained_loss(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, loss: &Loss) {
-        let (at, node) = (seconds(snapshot.at_ns), node.id());
+        let at = seconds(snapshot.at_ns);
+        let node = node.id();
         let facts = found(ViolationKind::Other, node, snapshot.at_ns);
         self.findings.add(Promise::DurableAck, facts, || {
             let keys = join(&loss.synced, " ");
@@ -328,7 +329,8 @@ impl Oracle {
         self.placement.on_ring_changed(snapshot, node.id(), &mut self.findings);
         self.ring_steps.on_ring_changed(
             snapshot,
-            (&self.known.losses, &self.ledger),
+            &self.known.losses,
+            &self.ledger,
             node.id(),
             &mut self.findings,
         );
@@ -456,7 +458,8 @@ impl Oracle {
                         | ForwardMessage::Offer { op, request, key, value, needs, .. },
                     ),
             } if !self.ledger.judges(key) => {
-                let (total, homes) = (usize::from(needs.total), usize::from(needs.homes));
+                let total = usize::from(needs.total);
+                let homes = usize::from(needs.homes);
                 let needs = QuorumNeeds { n: needs.n, total, homes, sloppy: needs.sloppy };
                 let request = snapshot.truth.own_request_of(*request, value);
                 self.once_per_request.on_forward(node, *to, request);
@@ -519,7 +522,8 @@ impl Oracle {
         {
             let facts = found(ViolationKind::NeedlessRecovery, node, snapshot.at_ns);
             self.findings.add(Promise::RingConverge, facts, || {
-                let (at, number) = (seconds(snapshot.at_ns), partition.0);
+                let at = seconds(snapshot.at_ns);
+                let number = partition.0;
                 format!(
                     "{node} had no vote on partition {number} until {at}, although it has never lost data"
                 )
@@ -548,7 +552,9 @@ impl Oracle {
             && let Some(state) = &request.state
             && !self.ledger.judges(&request.key)
         {
-            let (key, since_ns, known) = (&request.key, request.at_ns, &self.known);
+            let key = &request.key;
+            let since_ns = request.at_ns;
+            let known = &self.known;
             let claim = Claim { node, key, state, since_ns };
             let holds = claim.holds(snapshot, &known.losses)
                 || (known.losses.is_dropped_since(since_ns, node, key)
@@ -569,7 +575,8 @@ impl Oracle {
     }
 
     fn on_client_reply(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, reply: &ClientReply) {
-        let (call, answer) = ((node, reply.call), reply.result.as_ref().ok());
+        let call = (node, reply.call);
+        let answer = reply.result.as_ref().ok();
         if let (Some(put), Some(answer)) = (self.quorums.take_put(snapshot, node, reply.call), answer) {
             if !self.data_types.is_of_application && answer.by.len() >= put.needs.total {
                 quorum::check_n_in_force(snapshot, node, &put.key, answer, &mut self.findings);
@@ -588,7 +595,8 @@ impl Oracle {
                 format!("{node} refused a valid request at {}: {error}", seconds(snapshot.at_ns))
             });
         }
-        let (reaped, findings) = (&self.known.reaped_tombstones, &mut self.findings);
+        let reaped = &self.known.reaped_tombstones;
+        let findings = &mut self.findings;
         self.quorums.on_get_response(snapshot, call, answer, &self.known.losses, findings);
         self.regular_reads.on_get_response(snapshot, call, answer, reaped, findings);
         self.overlap.on_get_response(snapshot, call, answer, reaped, findings);
@@ -611,9 +619,10 @@ impl Oracle {
         let Some(write) = snapshot.truth.of_request(*request) else { return };
         // A copy does not count if a fault has destroyed it since its node acknowledged the write.
         let still_holds = |node: &&NodeId| !self.known.losses.is_lost_since(*since_ns, **node, key);
-        let by: Cow<'_, [NodeId]> = match by.iter().all(|node| still_holds(&node)) {
-            true => by.into(),
-            false => by.iter().filter(still_holds).copied().collect(),
+        let by: Cow<'_, [NodeId]> = if by.iter().all(|node| still_holds(&node)) {
+            by.into()
+        } else {
+            by.iter().filter(still_holds).copied().collect()
         };
         self.regular_reads.on_put_acknowledged(snapshot, key, write, &by);
         self.overlap.on_put_acknowledged(snapshot, (node, *request), key, write, &by);

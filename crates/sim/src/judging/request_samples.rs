@@ -29,7 +29,8 @@ impl RequestSamples {
     ) {
         let FinishedRequest { client, node, key, kind, outcome, .. } = *request;
         let sample = |of, check, what: String| {
-            let (name, key) = (request_name(request.request), clients.key_name(key));
+            let name = request_name(request.request);
+            let key = clients.key_name(key);
             let facts = Violation::of(of).key(key).request(request.request.0).at_ns(now_ns);
             let facts = facts.client(client as u32 + 1).node(node as u32 + 1);
             facts.found_by(check, format!("the {kind} {name} of {key} {what} at {}", seconds(now_ns)))

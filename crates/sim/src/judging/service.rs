@@ -19,7 +19,8 @@ pub(crate) struct ServiceRecord {
 
 impl ServiceRecord {
     pub fn new(scenario: &Scenario) -> Self {
-        let (mut log, mut load) = (ServiceLog::default(), Load::default());
+        let mut log = ServiceLog::default();
+        let mut load = Load::default();
         load.until_ns = scenario.duration.ns();
         log.loads = Some([load; 2]);
         Self {
@@ -43,7 +44,8 @@ impl ServiceRecord {
             before.attempts = 0;
         }
         after.from_ns = after.from_ns.max(until_ns + RECOVERY_TIMEOUTS * self.timeout_ns);
-        (after.attempts, after.failed) = (0, 0);
+        after.attempts = 0;
+        after.failed = 0;
     }
 
     pub fn count(&mut self, began_ns: u64, result: Result<(), ()>) {

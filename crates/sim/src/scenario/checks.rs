@@ -116,7 +116,8 @@ impl Scenario {
             positive("cluster.background_latency_target", target)?;
         }
         positive("cluster.background_window", cluster.background_window)?;
-        let (min, max) = (cluster.background_rate_min, cluster.background_rate_max);
+        let min = cluster.background_rate_min;
+        let max = cluster.background_rate_max;
         if min == 0 || min > max {
             let allowed = format!("{min}; allowed: 1 to {max} (cluster.background_rate_max)");
             return wrong("background_rate_min", allowed);
@@ -142,7 +143,8 @@ impl Scenario {
     }
 
     fn check_store_limits(&self) -> Result<(), (String, String)> {
-        let (disk, real) = (&self.disk, DiskSpec::default());
+        let disk = &self.disk;
+        let real = DiskSpec::default();
         check_range("disk.update_bytes", disk.update_bytes, 8..=1 << 16, None)?;
         let limits = [
             ("disk.record_bytes_max", disk.record_bytes_max, real.record_bytes_max),
@@ -179,7 +181,8 @@ impl Scenario {
     }
 
     fn check_visits(&self) -> Result<(), (String, String)> {
-        let (workload, nodes) = (&self.workload, self.cluster.nodes);
+        let workload = &self.workload;
+        let nodes = self.cluster.nodes;
         let clients = format!("workload.{}.clients", workload.kind.name());
         let keys = format!("workload.{}.{}", workload.kind.name(), workload.kind.keys_name());
         let last_key = format!("{keys} - 1");
@@ -256,8 +259,11 @@ impl Scenario {
             let message = format!("node {node}; allowed: 1 to {nodes} (cluster.nodes + cluster.spares)");
             return wrong("", message);
         }
-        let (n, keys, buckets) = (self.n_max(), self.workload.keys, self.workload.buckets);
-        let (kind, named) = (self.workload.kind.name(), self.workload.kind.keys_name());
+        let n = self.n_max();
+        let keys = self.workload.keys;
+        let buckets = self.workload.buckets;
+        let kind = self.workload.kind.name();
+        let named = self.workload.kind.keys_name();
         match fault {
             Fault::SetBucketProps { n_val: Some(n_val), .. } if !(1..=n).contains(n_val) => {
                 return wrong(".set_props.n_val", format!("{n_val}; allowed: 1 to {n} (cluster.n)"));

@@ -380,8 +380,8 @@ impl Fault {
     /// Returns the shorter faults of which a repeated one consists. Their `at` counts from its beginning.
     pub(crate) fn repetitions(&self, members: impl Iterator<Item = u32>) -> Vec<Self> {
         let Some(every) = self.every() else { return Vec::new() };
-        let (times, half) =
-            ((0..).map(|turn| Span::from_ns(turn * every.ns())), Span::from_ns(every.ns() / 2));
+        let times = (0..).map(|turn| Span::from_ns(turn * every.ns()));
+        let half = Span::from_ns(every.ns() / 2);
         match *self {
             Self::CrashLoop { lasts, node, .. } => {
                 times.take_while(|at| *at < lasts).map(|at| Self::Crash { at, lasts: half, node }).collect()

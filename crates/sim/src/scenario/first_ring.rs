@@ -83,8 +83,10 @@ impl Scenario {
 
     /// Returns the weight and the zone with which each founder and each spare node becomes a member.
     pub fn shares(&self) -> Vec<Share> {
-        let (cluster, nodes) = (&self.cluster, self.cluster.nodes + self.cluster.spares);
-        let (listed, mut weights) = (self.assign(nodes, |zone| &zone.nodes), cluster.weights.iter().cycle());
+        let cluster = &self.cluster;
+        let nodes = self.cluster.nodes + self.cluster.spares;
+        let listed = self.assign(nodes, |zone| &zone.nodes);
+        let mut weights = cluster.weights.iter().cycle();
         let share_of = |node: u32| {
             let zone = listed.get(node as usize).map(|zone| *zone as u32).or(node.checked_rem(cluster.zones));
             share(*weights.next().unwrap_or(&Share::default().weight), zone.map_or(0, |zone| zone + 1))

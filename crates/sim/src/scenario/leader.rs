@@ -111,7 +111,8 @@ impl Scenario {
     }
 
     fn unmodelled_setting(&self) -> Option<&'static str> {
-        let (cluster, FurtherKeys { cluster: further, workload, .. }) = (&self.cluster, &self.further);
+        let cluster = &self.cluster;
+        let FurtherKeys { cluster: further, workload, .. } = &self.further;
         let is_on = |span: Option<Span>| span.is_some_and(|span| !span.is_zero());
         let settings = [
             ("cluster.spares", cluster.spares > 0),
@@ -141,7 +142,8 @@ impl Scenario {
     }
 
     fn unmodelled_requests(&self) -> Option<String> {
-        let (mix, never) = (&self.workload.requests, Probability::default());
+        let mix = &self.workload.requests;
+        let never = Probability::default();
         let requests = [
             ("reuse_id", mix.reuse_id != never),
             ("stale_context", mix.stale_context != never),

@@ -109,12 +109,12 @@ impl PublishedLatencies {
 
     /// Returns the latencies of writes, acks, reads and responses.
     pub fn wars(self) -> [Latency; 4] {
-        let ssd = fit(9_122, (235, 10.0), 1.66);
+        let ssd = fit(9_122, 235, 10.0, 1.66);
         let (write, others) = match self {
             Self::LnkdSsd => (ssd.clone(), ssd),
-            Self::LnkdDisk | Self::Wan => (fit(3_800, (1_050, 1.51), 0.183), ssd),
+            Self::LnkdDisk | Self::Wan => (fit(3_800, 1_050, 1.51, 0.183), ssd),
             // The table prints an alpha of 3.35. The authors' code has 3.5, and only that gives their results.
-            Self::Ymmr => (fit(9_390, (3_000, 3.5), 0.002_8), fit(9_820, (1_500, 3.8), 0.021_7)),
+            Self::Ymmr => (fit(9_390, 3_000, 3.5, 0.002_8), fit(9_820, 1_500, 3.8, 0.021_7)),
         };
         [write, others.clone(), others.clone(), others]
     }
@@ -126,7 +126,7 @@ impl PublishedLatencies {
 }
 
 /// Returns a Pareto body, with its share of 10,000, and an exponential tail, with its rate per millisecond.
-fn fit(body: u32, (min_us, alpha): (u64, f64), lambda: f64) -> Latency {
+fn fit(body: u32, min_us: u64, alpha: f64, lambda: f64) -> Latency {
     let pareto = Latency::Pareto { min: Span::from_us(min_us), alpha, max: Span::from_ms(10_000) };
     let tail = Latency::Exponential { min: Span::default(), mean: Span::from_ns((1e6 / lambda) as u64) };
     let of = vec![Share { weight: body, latency: pareto }, Share { weight: 10_000 - body, latency: tail }];

@@ -81,7 +81,8 @@ impl Sites {
 impl Scenario {
     /// The scenario must be valid.
     pub fn sites(&self) -> Sites {
-        let (network, nodes) = (&self.network, self.cluster.nodes + self.cluster.spares);
+        let network = &self.network;
+        let nodes = self.cluster.nodes + self.cluster.spares;
         let between_zones = network.between_zones.clone().or_else(|| network.published?.between_sites());
         if self.zone.is_empty() {
             // In the wide-area model of PBS, each replica has a site of its own.
@@ -128,7 +129,9 @@ impl Scenario {
                 "there are `[[zone]]` sections too; allowed: one of them".into(),
             ));
         }
-        let (mut names, mut nodes, mut clients) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let mut names = BTreeSet::new();
+        let mut nodes = BTreeSet::new();
+        let mut clients = BTreeSet::new();
         for (index, zone) in self.zone.iter().enumerate() {
             let wrong = |key: &str, message: String| Err((format!("zone[{index}].{key}"), message));
             if zone.name.is_empty() || !names.insert(&zone.name) {

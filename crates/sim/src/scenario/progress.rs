@@ -74,7 +74,8 @@ mod tests {
 
     #[test]
     fn visits_must_take_some_time() {
-        let (instant, slow) = ("sync = { fixed = { value = \"1ns\" } }", "");
+        let instant = "sync = { fixed = { value = \"1ns\" } }";
+        let slow = "";
         let error = parse("registers]", instant).unwrap_err();
         assert!(error.starts_with("a.toml:16: workload.registers.think: below 1us, and so are"), "{error}");
         assert!(parse("registers]", slow).is_ok());

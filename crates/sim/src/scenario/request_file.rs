@@ -73,7 +73,10 @@ impl RequestFile {
         open: impl Fn() -> Result<Rows, String> + Send + Sync + std::panic::RefUnwindSafe + 'static,
     ) -> Result<Self, String> {
         let name = name.into();
-        let (mut numbers, mut sizes, mut rows, mut digest) = (BTreeMap::new(), Vec::new(), 0, 0);
+        let mut numbers = BTreeMap::new();
+        let mut sizes = Vec::new();
+        let mut rows = 0;
+        let mut digest = 0;
         for row in InOrder::new(&name, open()?) {
             let ListedRequest { at, key, kind, size, line } = row?;
             let words =

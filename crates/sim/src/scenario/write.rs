@@ -23,7 +23,8 @@ impl Scenario {
         // A `Table` cannot hold integers from 2^63 on. So write the seed separately, and cap the limits, which no run
         // reaches.
         let mut scenario = Self { seed: None, ..self.clone() };
-        let (cluster, expect) = (&mut scenario.cluster, &mut scenario.expect);
+        let cluster = &mut scenario.cluster;
+        let expect = &mut scenario.expect;
         let limits = [&mut cluster.hint_bytes_max, &mut expect.diverged_keys_max].into_iter();
         let sizes = cluster.siblings_bytes_max.iter_mut().chain(&mut cluster.data_type_bytes_max);
         for limit in limits.chain(sizes).chain(&mut expect.lost_writes_max) {
@@ -91,7 +92,8 @@ fn table(scenario: &Scenario) -> Table {
 }
 
 fn write_section(text: &mut String, name: &str, values: &Table, defaults: &Table) {
-    let (mut lines, mut inner) = (String::new(), String::new());
+    let mut lines = String::new();
+    let mut inner = String::new();
     for (key, value) in values.iter().filter(|(key, value)| defaults.get(*key) != Some(value)) {
         match value {
             Value::Table(values) if name == "workload" || name == "expect" => {

@@ -49,7 +49,8 @@ impl Scenario {
         let (report, mut explicit) = self.run_and_spell_out(seed);
         let failure = Failure::of(&report)?;
         explicit.expect = expectations_of_smaller_runs(&self.expect, failure);
-        let (check, mechanism) = (failure.check(&report), self.chain(&report)?.mechanism);
+        let check = failure.check(&report);
+        let mechanism = self.chain(&report)?.mechanism;
         let needs_bug = self.bug().is_some() && explicit.is_green_without_bug(seed);
         let mut trial = |candidate: &Scenario, seed| {
             let candidate = candidate.clone().into_variant();
@@ -220,14 +221,18 @@ impl<'a> Search<'a> {
         }
         let (events_max, seeds_max) =
             effort.map_or((0, 0), |effort| (EVENTS_MAX << (2 * effort), SEEDS_MAX << (2 * effort)));
-        let (mut tried, mut events) = (0, 0);
+        let mut tried = 0;
+        let mut events = 0;
         while (tried < seeds_min || events < events_max && tried < seeds_max) && (self.may_continue)() {
             let seed = self.seed.wrapping_add(tried);
             self.runs += 1;
             let (fails, report) = (self.trial)(candidate, seed);
-            (tried, events) = (tried + 1, events + report.events);
+            tried += 1;
+            events += report.events;
             if fails && self.fails_with_enough_time(candidate, seed) {
-                (self.best, self.report, self.seed) = (candidate.clone(), report, seed);
+                self.best = candidate.clone();
+                self.report = report;
+                self.seed = seed;
                 return true;
             }
         }

@@ -104,11 +104,10 @@ impl Simulator<'_> {
             .for_each(|status| self.meter.features.on_request(status, &request));
         self.nodes[node].client_requests += 1;
         let is_ledger_get = matches!(request.op, ClientOp::Get(_)) && self.ledger.awaits(request.call);
-        match is_ledger_get
-            || self.host.as_mut().is_some_and(|host| host.gets_for_write.remove(&request.call))
-        {
-            true => self.handle(node, Input::GetForWrite(request)),
-            false => self.handle(node, Input::Client(request)),
+        if is_ledger_get || self.host.as_mut().is_some_and(|host| host.gets_for_write.remove(&request.call)) {
+            self.handle(node, Input::GetForWrite(request))
+        } else {
+            self.handle(node, Input::Client(request))
         }
     }
 

@@ -186,7 +186,8 @@ impl Simulator<'_> {
         self.rest.pace.begin(call);
         // Request ids of clients never get this high.
         let request = RequestId(u128::MAX - u128::from(self.rest.reads));
-        let (key, op) = (self.clients.keys()[key].clone(), ClientOp::Get(options));
+        let key = self.clients.keys()[key].clone();
+        let op = ClientOp::Get(options);
         self.handle(node, Input::Client(ClientRequest { call, request, key, op, timeout: None }));
     }
 

@@ -116,7 +116,8 @@ impl Meter {
 
 impl<'a> Run<'a> {
     fn new(scenario: &'a Scenario, streams: Streams, observers: Observers<'a>) -> Self {
-        let (groups, nodes) = (Groups::of(scenario, streams), scenario.cluster.nodes as usize);
+        let groups = Groups::of(scenario, streams);
+        let nodes = scenario.cluster.nodes as usize;
         let mut clients = observers.clients(scenario, streams);
         clients.expect_no_siblings();
         clients.learn_ring(&groups.ring);

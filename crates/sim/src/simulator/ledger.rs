@@ -174,7 +174,8 @@ impl Simulator<'_> {
 
     fn begin_ledger_task(&mut self, index: usize) {
         let Some(node) = self.draw_ledger_node(index) else { return };
-        let (owner, process) = (&mut self.ledger.owners[index], &self.nodes[node]);
+        let owner = &mut self.ledger.owners[index];
+        let process = &self.nodes[node];
         let Some(status) = process.status() else { return };
         let import = || {
             let target = status.import_target(&owner.key, process.clock.read(self.agenda.now()));
@@ -232,7 +233,8 @@ impl Simulator<'_> {
     }
 
     fn finish_ledger_task(&mut self, index: usize, node: NodeIndex, task: Task, read: &Answer) {
-        let (owner, is_found) = (&mut self.ledger.owners[index], read.siblings.is_found());
+        let owner = &mut self.ledger.owners[index];
+        let is_found = read.siblings.is_found();
         let condition = if is_found { Condition::NotModified(read.context()) } else { Condition::NoneMatch };
         let options = WriteOptions {
             condition: (owner.stream.below(5) == 0).then_some(condition),
@@ -336,10 +338,12 @@ impl Simulator<'_> {
         name: Option<RequestId>,
         op: ClientOp,
     ) {
-        let (owner, call) = (&mut self.ledger.owners[index], self.calls.next_id());
+        let owner = &mut self.ledger.owners[index];
+        let call = self.calls.next_id();
         let request = name.unwrap_or(RequestId(u128::from(FIRST_CLIENT) << 64 | u128::from(call.0)));
         let request = ClientRequest { call, request, key: owner.key.clone(), op, timeout: None };
-        (owner.step, owner.sent) = (step, Some((request.clone(), node, self.nodes[node].starts)));
+        owner.step = step;
+        owner.sent = Some((request.clone(), node, self.nodes[node].starts));
         self.agenda.schedule(0, Event::Request { node, request: Box::new(request) });
     }
 }

@@ -156,7 +156,8 @@ impl Nemesis {
             FaultKind::Restart => Fault::Restart { at, lasts, node },
             FaultKind::RestoreDisk => Fault::RestoreDisk { at, lasts, node, back: self.draw_ms(1, 10_000) },
             FaultKind::StartCopy => {
-                let (back, starts) = (self.draw_ms(1, 10_000), self.draw_number(0, 3));
+                let back = self.draw_ms(1, 10_000);
+                let starts = self.draw_number(0, 3);
                 Fault::StartCopy { at, lasts, node, back, starts }
             }
             FaultKind::CopyBeside => Fault::CopyBeside { at, lasts, node, back: self.draw_ms(1, 10_000) },
@@ -192,7 +193,8 @@ impl Nemesis {
                 self.props(node)
             }
             FaultKind::Reshare => {
-                let (weight, zone) = (self.draw_number(1, 4) as u16, self.draw_number(0, 3));
+                let weight = self.draw_number(1, 4) as u16;
+                let zone = self.draw_number(0, 3);
                 Fault::Reshare { at, node, weight, zone }
             }
             FaultKind::PowerCut => Fault::PowerCut { at, lasts },
@@ -234,8 +236,10 @@ impl Nemesis {
                 Fault::DropAcks { at, lasts, from: vec![node], to: vec![self.draw_peer(node)?] }
             }
             FaultKind::LateLink => {
-                let (from, to) = (vec![node], vec![self.draw_peer(node)?]);
-                let (percent, by) = (self.draw_number(5, 100), self.draw_ms(50, 5_000));
+                let from = vec![node];
+                let to = vec![self.draw_peer(node)?];
+                let percent = self.draw_number(5, 100);
+                let by = self.draw_ms(50, 5_000);
                 Fault::LateLink { at, lasts, from, to, percent, by }
             }
             _ => unreachable!("{kind:?} is no fault of links"),
@@ -261,7 +265,11 @@ impl Nemesis {
     /// Returns a change of properties at `node`. Often another operator makes one elsewhere at almost the same time.
     fn props(&mut self, node: u32) -> Fault {
         let node_confirms = Some(self.stream.between(0, u64::from(self.node_confirms_max)) as u8);
-        let (at, bucket, n_val, allow_mult, last_write_wins) = (Span::default(), 0, None, None, None);
+        let at = Span::default();
+        let bucket = 0;
+        let n_val = None;
+        let allow_mult = None;
+        let last_write_wins = None;
         Fault::SetBucketProps { at, node, bucket, n_val, node_confirms, allow_mult, last_write_wins }
     }
 

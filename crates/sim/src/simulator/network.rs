@@ -133,7 +133,7 @@ impl Network {
     pub fn send(&mut self, now_ns: u64, (from, to): (NodeIndex, NodeIndex), message: &Message) -> Delays {
         let seed = self.seed(now_ns, (from, to), message);
         let is_of_request = matches!(message, Message::Replica(_) | Message::Forward(_));
-        self.carry(now_ns, (from, to), Envelope { seed, leg: Leg::of(message), is_of_request }, || {
+        self.carry(now_ns, from, to, Envelope { seed, leg: Leg::of(message), is_of_request }, || {
             message_size(message)
         })
     }
@@ -142,20 +142,22 @@ impl Network {
     pub fn send_sized(
         &mut self,
         now_ns: u64,
-        (from, to): (NodeIndex, NodeIndex),
+        from: NodeIndex,
+        to: NodeIndex,
         (kind, subject): (u8, Subject),
         leg: Leg,
         bytes: u64,
     ) -> Delays {
         let seed = self.event_seeds.seed(now_ns, EventPlace::Link { from, to, kind }, subject);
-        self.carry(now_ns, (from, to), Envelope { seed, leg, is_of_request: false }, || bytes)
+        self.carry(now_ns, from, to, Envelope { seed, leg, is_of_request: false }, || bytes)
     }
 
     #[inline(always)]
     fn carry(
         &mut self,
         now_ns: u64,
-        (from, to): (NodeIndex, NodeIndex),
+        from: NodeIndex,
+        to: NodeIndex,
         Envelope { seed, leg, is_of_request }: Envelope,
         bytes: impl FnOnce() -> u64,
     ) -> Delays {

@@ -135,7 +135,8 @@ impl Simulator<'_> {
 
     /// Gives `heir` the machine of a node that all serving members know as gone.
     fn pass_name_on(&mut self, heir: NodeIndex) {
-        let (nodes, serving) = (&self.nodes, self.nodes.serving());
+        let nodes = &self.nodes;
+        let serving = self.nodes.serving();
         let is_free = |node: &NodeIndex| {
             let is_known =
                 serving.iter().filter_map(|it| nodes[*it].status()).all(|it| it.cluster().is_gone(node.id()));

@@ -134,7 +134,8 @@ impl<R: Rng> Stream<R> {
 
     /// Draws the index of one of `weights`, in proportion to the weights. It returns `None` if all are 0.
     pub(crate) fn weighted(&mut self, mut weights: impl Iterator<Item = u64> + Clone) -> Option<usize> {
-        let (drawn, mut sum) = (self.below(weights.clone().sum()), 0_u64);
+        let drawn = self.below(weights.clone().sum());
+        let mut sum = 0_u64;
         weights.position(|weight| {
             sum = sum.saturating_add(weight);
             drawn < sum

@@ -61,7 +61,8 @@ fn check_events(name: &str, cause: &Cause, recording: &Recording) {
         let Some(seq) = sentence.event else { panic!("{name}: {}", sentence.text) };
         let event: Value = serde_json::from_str(lines[seq as usize - 1]).unwrap();
         let ms = event["time_ns"].as_u64().unwrap() / 1_000_000;
-        let (time, node) = (format!("{}.{:03} s", ms / 1_000, ms % 1_000), event["node"].as_str().unwrap());
+        let time = format!("{}.{:03} s", ms / 1_000, ms % 1_000);
+        let node = event["node"].as_str().unwrap();
         let is_of_key = event["key"].as_str() == cause.key.as_deref();
         assert!(
             sentence.text.contains(&time) || sentence.text.contains(node) || is_of_key,

@@ -31,7 +31,8 @@ fn each_arrow_has_two_ends_and_both_are_in_slices() {
     assert_eq!(slices.len(), events_of(&events, "X").count(), "one slice to a place and moment");
     let ends =
         |phase| events_of(&events, phase).map(|event| (event["id"].as_u64().unwrap(), event)).collect();
-    let (starts, finishes): (BTreeMap<u64, &Value>, BTreeMap<u64, &Value>) = (ends("s"), ends("f"));
+    let starts: BTreeMap<u64, &Value> = ends("s");
+    let finishes: BTreeMap<u64, &Value> = ends("f");
     assert!(starts.len() > 1_000 && starts.keys().eq(finishes.keys()));
     for (id, start) in starts {
         let finish = finishes[&id];
@@ -51,7 +52,8 @@ fn slices_do_not_overlap() {
     let mut last: BTreeMap<(u64, u64), f64> = BTreeMap::new();
     for slice in events_of(&trace_run(3), "X") {
         let (pid, tid, _) = position_of(slice);
-        let (ts, dur) = (slice["ts"].as_f64().unwrap(), slice["dur"].as_f64().unwrap());
+        let ts = slice["ts"].as_f64().unwrap();
+        let dur = slice["dur"].as_f64().unwrap();
         let free = last.insert((pid, tid), ts + dur).unwrap_or(0.0);
         assert!(free <= ts + 0.000_5, "{slice}");
     }

@@ -66,7 +66,8 @@ fn a_node_that_crashes_while_it_is_down_stays_down_until_the_later_end() {
             [[fault]]\ncrash = {{ at = \"4s\", lasts = \"1s\", node = 3 }}"
         );
         let is_up = |ms| {
-            let (until, node) = (Some(Span::from_ms(ms)), Some("n3".into()));
+            let until = Some(Span::from_ms(ms));
+            let node = Some("n3".into());
             let question = Question { until, node, ..Question::default() };
             scenario(8, &tables).replay(1, &question).expect("the run is longer").0.nodes[0].is_up
         };

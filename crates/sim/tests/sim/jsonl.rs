@@ -24,7 +24,8 @@ fn each_line_is_an_event_and_messages_are_sent_before_they_are_received() {
         String::from_utf8(file).unwrap().lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert!(lines.len() as u64 > report.events / 2, "{} lines", lines.len());
     let mut sent: BTreeMap<u64, &Value> = BTreeMap::new();
-    let (mut last_ns, mut received) = (0, 0);
+    let mut last_ns = 0;
+    let mut received = 0;
     for (line, number) in lines.iter().zip(1..) {
         assert_eq!(line["seq"], number);
         let at = line["time_ns"].as_u64().unwrap();

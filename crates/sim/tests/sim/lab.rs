@@ -68,7 +68,8 @@ fn a_partition_cuts_clients_off_with_their_zone() {
         assert_eq!(served, [(Some("east".into()), false), (Some("west".into()), true)].into());
         report
     };
-    let (sloppy, strict) = (with(""), with("strict = 1"));
+    let sloppy = with("");
+    let strict = with("strict = 1");
     assert_eq!(sloppy.availability, 1.0, "{sloppy}");
     assert!(strict.availability < 0.9 && strict.count_of(Counter::ClientMessagesLost) > 0, "{strict}");
 }
@@ -168,8 +169,10 @@ fn a_trace_in_parts_equals_the_whole_one() {
     let scenario = Scenario { duration: Span::from_ms(3_000), ..swarm::scenario(3) };
     let (_, recording) = scenario.run_recorded(3);
     for format in [Format::JsonLines, Format::Shiviz] {
-        let (mut whole, mut streamed, mut writer, mut parts) =
-            (Vec::new(), Vec::new(), TraceWriter::new(format), 0);
+        let mut whole = Vec::new();
+        let mut streamed = Vec::new();
+        let mut writer = TraceWriter::new(format);
+        let mut parts = 0;
         recording.write(format, &mut whole).unwrap();
         let mut on_recording = |part: Recording| {
             writer.write(&part, &mut streamed).unwrap();

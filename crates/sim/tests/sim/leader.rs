@@ -36,7 +36,9 @@ fn under_faults() -> Scenario {
 #[test]
 #[ignore = "second tier: slow"]
 fn histories_under_random_faults_are_linearizable_and_digests_repeat() {
-    let (scenario, mut digests, mut counters) = (under_faults(), BTreeSet::new(), BTreeSet::new());
+    let scenario = under_faults();
+    let mut digests = BTreeSet::new();
+    let mut counters = BTreeSet::new();
     for seed in 0..40 {
         let report = green(&scenario, seed);
         assert_eq!(scenario.run(seed), report);

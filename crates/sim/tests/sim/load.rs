@@ -31,8 +31,10 @@ fn the_session_guarantees_are_counted_as_the_rows_show_them_also_if_visits_wait(
     let (report, rows) = rows(&scenario(1, &format!("{WEAK}{OVERLOADED}")), |row| {
         ((row.client, row.key.to_owned()), row.write, row.returned.iter().max().copied(), row.staleness)
     });
-    let (mut written, mut read) = (std::collections::BTreeMap::new(), std::collections::BTreeMap::new());
-    let (mut own_misses, mut steps_back) = (0, 0);
+    let mut written = std::collections::BTreeMap::new();
+    let mut read = std::collections::BTreeMap::new();
+    let mut own_misses = 0;
+    let mut steps_back = 0;
     for (session, write, newest, staleness) in rows {
         written.extend(write.map(|write| (session.clone(), write)));
         let Some(staleness) = staleness else { continue };

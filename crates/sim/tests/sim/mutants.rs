@@ -23,8 +23,10 @@ fn a_mutated_scenario_is_valid_and_stays_within_the_fault_budget() {
 #[test]
 fn a_mutant_gets_no_fault_that_its_cluster_cannot_undo() {
     let mut base = Scenario { fault: Vec::new(), nemesis: None, ..swarm::scenario(3) };
-    (base.cluster.anti_entropy, base.cluster.spares) = (false, 1);
-    let (at, node) = (Span::from_ms(1), base.cluster.nodes + 1);
+    base.cluster.anti_entropy = false;
+    base.cluster.spares = 1;
+    let at = Span::from_ms(1);
+    let node = base.cluster.nodes + 1;
     let fewer_homes = Fault::SetBucketProps {
         at,
         node: 1,

@@ -32,7 +32,8 @@ fn all_requests_succeed_again_soon_after_a_stall() {
 fn at_twice_the_capacity_the_cluster_serves_most_of_it_and_refuses_the_rest_quickly() {
     let mut scenario: Scenario =
         STALL.replace("rate = 267", &format!("rate = {}", 2 * CAPACITY)).parse().unwrap();
-    (scenario.duration, scenario.fault) = (Span::from_ms(10_000), Vec::new());
+    scenario.duration = Span::from_ms(10_000);
+    scenario.fault = Vec::new();
     // Otherwise, many requests would wait for their own clients.
     scenario.workload.clients = 10_000;
     let rows = outcomes(&scenario, &(5..10));

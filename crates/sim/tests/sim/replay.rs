@@ -37,7 +37,8 @@ fn the_state_shows_when_a_write_is_lost() {
     let written = state_at(due_us + 500);
     let [n1, n2, _] = &written.nodes[..] else { panic!("three nodes") };
     assert_eq!((writes(n1), writes(n2)), (vec!["w4"], vec!["w3"]));
-    let (ours, theirs) = (&n1.record.as_ref().unwrap().siblings[0], &n2.record.as_ref().unwrap().siblings[0]);
+    let ours = &n1.record.as_ref().unwrap().siblings[0];
+    let theirs = &n2.record.as_ref().unwrap().siblings[0];
     assert!(ours.dot.ends_with(":1") && theirs.dot.ends_with(":3"), "{} {}", ours.dot, theirs.dot);
 
     let (end, _) = amnesia().replay(1, &Question::default()).unwrap();

@@ -22,7 +22,8 @@ fn parse_events(text: &str) -> Vec<(String, BTreeMap<String, u64>, String)> {
 
 /// Returns how the event for a line of the JSON trace begins.
 fn beginning(step: &Value) -> String {
-    let (ns, text) = (step["time_ns"].as_u64().unwrap(), |name: &str| step[name].as_str().unwrap());
+    let ns = step["time_ns"].as_u64().unwrap();
+    let text = |name: &str| step[name].as_str().unwrap();
     let head = format!("{}.{:09} {}", ns / 1_000_000_000, ns % 1_000_000_000, text("kind"));
     match text("kind") {
         "send" => format!("{head} {} to {}", text("says"), text("to")),

@@ -53,7 +53,9 @@ fn shrinking_keeps_a_rare_coincidence() {
     let mut text =
         std::fs::read_to_string(file).expect("the museum has it").replace("carts = 1", "carts = 4");
     for step in 0..20 {
-        let (at, cart, node) = (8_000 + 40 * step, 1 + step % 3, 1 + step % 3);
+        let at = 8_000 + 40 * step;
+        let cart = 1 + step % 3;
+        let node = 1 + step % 3;
         text += &format!(
             "[[visit]]\nat = '{at}ms'\nclient = 1\ncart = {cart}\ndoes = 'add_blindly'\nwrite = {{ node = {node} }}\n\
              [[fault]]\nslow_node = {{ at = '{at}ms', lasts = '10ms', node = {node}, factor = 2 }}\n"
@@ -85,9 +87,11 @@ fn a_shrunk_run_keeps_its_quorums_and_its_kind_of_cause() {
         ("stale-in-partition", ["a sloppy quorum", "cut off"]),
         ("two-homes-down", ["crashes", "is killed"]),
     ] {
-        let ((scenario, report), runs) = (failing(name), Cell::new(0));
+        let (scenario, report) = failing(name);
+        let runs = Cell::new(0);
         let shrunk = scenario.shrink_failure(report.seed, &|| runs.replace(runs.get() + 1) < 150).unwrap();
-        let (before, after) = (&scenario.cluster, &shrunk.scenario.cluster);
+        let before = &scenario.cluster;
+        let after = &shrunk.scenario.cluster;
         assert_eq!((after.n, after.r, after.w), (before.n, before.r, before.w), "{name}");
         assert!(
             shrunk.scenario.visit.len() <= 10 && !shrunk.report.expectations_hold,

@@ -15,9 +15,12 @@ pub fn change(kind: Kind, choice: u8, unique: u64) -> (Action, Op) {
     // Different sets of a few amounts have different sums.
     let amount =
         (unique.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29).wrapping_mul(unique) >> 24) as i64;
-    let set = |removes: bool| match removes {
-        false => (Change::Add(element.into()), SetOp { adds: vec![element.into()], removes: Vec::new() }),
-        true => (Change::Remove(element.into()), SetOp { adds: Vec::new(), removes: vec![element.into()] }),
+    let set = |removes: bool| {
+        if removes {
+            (Change::Remove(element.into()), SetOp { adds: Vec::new(), removes: vec![element.into()] })
+        } else {
+            (Change::Add(element.into()), SetOp { adds: vec![element.into()], removes: Vec::new() })
+        }
     };
     let whole = |change, op| (Action::Change(Vec::new(), change), op);
     match kind {

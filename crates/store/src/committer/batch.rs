@@ -57,7 +57,8 @@ impl<'a> Batch<'a> {
             };
             let encoded = now.as_ref().map(encode).transpose()?;
             self.record_bytes -= bytes(record);
-            (record.encoded, record.now) = (encoded, now);
+            record.encoded = encoded;
+            record.now = now;
             self.record_bytes += bytes(record);
         }
         Ok(Ok(change))

@@ -185,8 +185,8 @@ impl Drop for BackgroundThreads {
 
 impl DatabaseState {
     pub fn limits(&self) -> Limits {
-        let (limits, memory_max) =
-            (Limits::of_disk(self.disk_space.disk_bytes()), self.memory_max.load(Ordering::Relaxed));
+        let limits = Limits::of_disk(self.disk_space.disk_bytes());
+        let memory_max = self.memory_max.load(Ordering::Relaxed);
         Limits {
             memory_bytes: limits.memory_bytes.min(memory_max),
             journal_bytes: limits.journal_bytes.min(memory_max.saturating_mul(4)),
@@ -245,7 +245,8 @@ impl DatabaseState {
             return Err(EngineError::Journal("tables cannot be written".into()));
         }
         let limits = self.limits();
-        let (in_memory, in_journal) = (self.active().read().bytes as u64, lock(&self.journal).bytes());
+        let in_memory = self.active().read().bytes as u64;
+        let in_journal = lock(&self.journal).bytes();
         let has_grown = |times: u64| {
             in_memory >= times * limits.memory_bytes || in_journal >= times * limits.journal_bytes
         };

@@ -85,9 +85,10 @@ impl DatabaseState {
     /// Drops the removals that hide nothing any more. If the log is damaged, the tables show what it has lost.
     pub fn prune_removals(&self) -> Result<(), EngineError> {
         let _pruning = lock(&self.pruning);
-        let lost = match self.removals.is_whole() {
-            true => None,
-            false => Some(self.empty_journal().map(|()| removals_in_tables(&self.trees))?),
+        let lost = if self.removals.is_whole() {
+            None
+        } else {
+            Some(self.empty_journal().map(|()| removals_in_tables(&self.trees))?)
         };
         // The batches up to this one have left the journal. The tables are taken afterwards, so they have all of them.
         let retired = self.retired.load(Ordering::SeqCst);
@@ -114,7 +115,8 @@ mod tests {
     }
 
     fn due_if(room: Room, freed: impl Fn(u64) -> u64) -> Option<u64> {
-        let (mut schedule, start) = (Schedule::default(), Instant::now());
+        let mut schedule = Schedule::default();
+        let start = Instant::now();
         (0..100_000).find(|second| {
             schedule.is_due(start + Duration::from_secs(*second), freed(*second), 1 << 30, room)
         })

@@ -27,9 +27,10 @@ impl Directory {
     }
 
     fn failed<'a>(&'a self, action: &'a str, name: &'a str) -> impl FnOnce(io::Error) -> FileError + 'a {
-        move |error| match is_disk_full(&error) {
-            true => FileError::NoRoom,
-            false => {
+        move |error| {
+            if is_disk_full(&error) {
+                FileError::NoRoom
+            } else {
                 FileError::Failed(format!("cannot {action} {}: {error}", self.path.join(name).display()))
             }
         }

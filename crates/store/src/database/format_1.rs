@@ -101,7 +101,8 @@ fn numbers(files: &Caches, from: &Path, scratch: &Path) -> Result<BTreeMap<u64, 
 
 /// Copies a tree, durably. The two trees share the files of their tables, which are never changed.
 fn link_tree(from: &Path, to: &Path) -> io::Result<()> {
-    let (old_tables, tables) = (from.join("tables"), to.join("tables"));
+    let old_tables = from.join("tables");
+    let tables = to.join("tables");
     fs::create_dir_all(&tables)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
@@ -111,7 +112,8 @@ fn link_tree(from: &Path, to: &Path) -> io::Result<()> {
     }
     for entry in fs::read_dir(old_tables)? {
         let entry = entry?;
-        let (from, to) = (entry.path(), tables.join(entry.file_name()));
+        let from = entry.path();
+        let to = tables.join(entry.file_name());
         // Some file systems do not support hard links.
         fs::hard_link(&from, &to).or_else(|_| copy(&from, &to))?;
     }
@@ -151,7 +153,8 @@ impl JournalChanges {
             tracing::error!(path = %from.display(), "the journal is gone");
             return Ok(false);
         };
-        let (mut is_whole, mut last) = (files.len() as u64 == newest - oldest + 1, None);
+        let mut is_whole = files.len() as u64 == newest - oldest + 1;
+        let mut last = None;
         for file in files {
             let name = format!("{file}.jnl");
             let found =
@@ -179,7 +182,8 @@ impl JournalChanges {
             Entry::Change(..) => {}
             Entry::Clear(_) => {
                 self.is_cleared[place] = true;
-                (self.in_tables[place], self.changes[place]) = (None, BTreeMap::new());
+                self.in_tables[place] = None;
+                self.changes[place] = BTreeMap::new();
             }
         }
     }

@@ -38,7 +38,8 @@ impl Database {
         let removals = opening.open_removals(&trees)?;
         let through = removals.header().through;
         if found.is_loss() || has_lost_base || journal.last_sequence() < through {
-            let (engine, last) = (path.display(), journal.last_sequence());
+            let engine = path.display();
+            let last = journal.last_sequence();
             tracing::error!(%engine, %found, last, synced = through.max(last), "the journal is damaged");
             Gaps::add(path, [ALL_TOKENS])?;
         }
@@ -202,7 +203,9 @@ fn in_tables(trees: &[Tree; KEYSPACES.len()]) -> [u64; KEYSPACES.len()] {
 
 /// Reads the journal into memory, except for the changes that the tables already have. It writes nothing.
 pub fn read_journal(path: &Path, in_tables: [u64; KEYSPACES.len()]) -> Result<Replay, EngineError> {
-    let (recent, mut removals, mut unreadable) = (Generation::default(), Vec::new(), None);
+    let recent = Generation::default();
+    let mut removals = Vec::new();
+    let mut unreadable = None;
     let mut has_lost_base = false;
     let take = |sequence, payload: &[u8]| match Batch::decode(payload) {
         Some(mut batch) => {

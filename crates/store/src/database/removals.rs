@@ -139,8 +139,8 @@ impl Removals {
     /// Reads the whole file.
     pub fn is_whole(&self) -> bool {
         let header = lock(&self.header);
-        let (file_bytes, found) =
-            (header.file_bytes, File::open(&self.path).map(|mut it| Header::read(&mut it)));
+        let file_bytes = header.file_bytes;
+        let found = File::open(&self.path).map(|mut it| Header::read(&mut it));
         let has_header = found.is_ok_and(|found| found == Some(*header));
         drop(header);
         let entries = read_entries(&self.path, file_bytes);
@@ -172,8 +172,8 @@ impl Removals {
         if due.is_empty() && needed <= header.through && fence <= header.fence {
             return Ok(());
         }
-        let (file, bytes) =
-            (open_for_writing(&self.path)?, Vec::from_iter(due.iter().flat_map(Removal::encode)));
+        let file = open_for_writing(&self.path)?;
+        let bytes = Vec::from_iter(due.iter().flat_map(Removal::encode));
         if !bytes.is_empty() {
             file.write_all_at(&bytes, header.file_bytes)?;
             file.sync_data()?;
@@ -213,7 +213,8 @@ impl Removals {
             added.seek(SeekFrom::Start(old_bytes))?;
             io::copy(&mut added.take(header.file_bytes - old_bytes), &mut file)?;
         }
-        let (through, freed_bytes) = (header.through.min(last), self.freed_bytes.load(Ordering::Relaxed));
+        let through = header.through.min(last);
+        let freed_bytes = self.freed_bytes.load(Ordering::Relaxed);
         *header = install(&self.path, &file, Header { through, freed_bytes, ..*header })?;
         self.bytes_after_pruning.store(header.file_bytes, Ordering::Relaxed);
         Ok(())

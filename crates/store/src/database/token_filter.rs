@@ -57,7 +57,8 @@ mod tests {
 
     #[test]
     fn a_complete_filter_excludes_nearly_all_other_keys_and_none_of_its_own() {
-        let (filter, key) = (TokenFilter::default(), |n: u32| xxh3_64(&n.to_be_bytes()).to_be_bytes());
+        let filter = TokenFilter::default();
+        let key = |n: u32| xxh3_64(&n.to_be_bytes()).to_be_bytes();
         let excluded = |keys: std::ops::Range<u32>| keys.filter(|n| filter.excludes(&key(*n))).count();
         (0..100_000).for_each(|n| filter.add(&key(n)));
         assert_eq!(excluded(0..200_000), 0);

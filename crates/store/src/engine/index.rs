@@ -73,7 +73,8 @@ impl Indexing {
         entries.dedup_by(|(entry, own), (first, all)| {
             let is_repeated = entry == first;
             if is_repeated {
-                (all.of_any, all.of_latest) = (all.of_any.max(own.of_any), all.of_latest.or(own.of_latest));
+                all.of_any = all.of_any.max(own.of_any);
+                all.of_latest = all.of_latest.or(own.of_latest);
             }
             is_repeated
         });
@@ -142,9 +143,12 @@ impl Engine {
     }
 
     pub fn complete_index(&self) -> Result<(), OpenError> {
-        self.build_index().map_err(|error| match error.is_damage() {
-            true => OpenError::Blocks { path: self.path().to_owned() },
-            false => OpenError::engine(self.path())(error),
+        self.build_index().map_err(|error| {
+            if error.is_damage() {
+                OpenError::Blocks { path: self.path().to_owned() }
+            } else {
+                OpenError::engine(self.path())(error)
+            }
         })
     }
 
@@ -212,7 +216,8 @@ impl Engine {
         let begins = |parts: &[&[u8]]| index_prefix(&[&of_field[..], parts].concat()).to_vec();
         let is_of_keys = field.is_empty();
         let of_term = |term: &[u8]| if is_of_keys { begins(&[b"", term]) } else { begins(&[term]) };
-        let (first, last) = (of_term(&span.from), span.to.as_deref().map_or_else(|| begins(&[]), of_term));
+        let first = of_term(&span.from);
+        let last = span.to.as_deref().map_or_else(|| begins(&[]), of_term);
         let after = scan.after.as_ref().map(|after| begins(&[&after.term, &after.key]));
         let from = after.filter(|after| *after >= first).map_or(Bound::Included(first), Bound::Excluded);
         let mut page = PageBuilder::new(scan);
@@ -267,9 +272,10 @@ impl Engine {
 
     /// Returns the entries of the versions that a get would return. `range` must lie within `bucket`.
     fn visible_entries(&self, bucket: &[u8], range: KeyRange, scan: &Scan) -> Sweep<'_> {
-        let filter = match scan.one_value.contains(bucket) {
-            true => Visibility::latest_version(scan.now),
-            false => Visibility::any_version(scan.now),
+        let filter = if scan.one_value.contains(bucket) {
+            Visibility::latest_version(scan.now)
+        } else {
+            Visibility::any_version(scan.now)
         };
         self.db.sweep_with(Keyspace::Index, range, filter)
     }

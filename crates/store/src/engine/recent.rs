@@ -169,7 +169,8 @@ mod tests {
 
     #[test]
     fn a_single_value_shares_the_memory_of_the_encoded_record() {
-        let (recent, key) = (RecentRecords::default(), Key::new(b"b", b"k"));
+        let recent = RecentRecords::default();
+        let key = Key::new(b"b", b"k");
         let single = record(1, &Bytes::from(vec![7; 1_000]));
         let last_dot = Some(single.siblings.versions()[0].dot);
         let single = Record { hints: vec![NodeId(2)], last_dot, ..single };
@@ -182,7 +183,8 @@ mod tests {
 
     #[test]
     fn a_new_record_is_cached_by_its_first_read() {
-        let (recent, key) = (RecentRecords::default(), Key::new(b"b", b"k"));
+        let recent = RecentRecords::default();
+        let key = Key::new(b"b", b"k");
         let new = record(1, &Bytes::from_static(b"value"));
         recent.note_commit([change(&key, None, Some(new.clone()))].iter());
         assert_eq!(recent.get(&key), None);
@@ -192,7 +194,8 @@ mod tests {
 
     #[test]
     fn a_read_from_before_a_commit_is_not_cached() {
-        let (recent, key) = (RecentRecords::default(), Key::new(b"b", b"k"));
+        let recent = RecentRecords::default();
+        let key = Key::new(b"b", b"k");
         let [old, new] = [1, 2].map(|counter| record(counter, &Bytes::from_static(b"value")));
         let before = recent.moment();
         note_replaced(&recent, &key, Some(&new));
@@ -207,7 +210,8 @@ mod tests {
 
     #[test]
     fn a_cached_value_does_not_hold_its_network_buffer() {
-        let (recent, key) = (RecentRecords::default(), Key::new(b"b", b"k"));
+        let recent = RecentRecords::default();
+        let key = Key::new(b"b", b"k");
         let buffer = Bytes::from(vec![7; 1 << 16]);
         note_replaced(&recent, &key, Some(&record(1, &buffer.slice(..10))));
         assert!(buffer.is_unique() && recent.get(&key).is_some());

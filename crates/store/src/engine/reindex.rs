@@ -14,7 +14,8 @@ use crate::database::{Batch, BatchWriter, EngineError, Keyspace, Tokens, contain
 impl Engine {
     /// Removes the records within `tokens` that were deleted before, and returns their number. Their indexes must be built next.
     pub fn remove_uncovered(&self, tokens: &[Tokens]) -> Result<usize, EngineError> {
-        let (mut removed, mut writer) = (BTreeSet::new(), BatchWriter::new(&self.db, Batch::default()));
+        let mut removed = BTreeSet::new();
+        let mut writer = BatchWriter::new(&self.db, Batch::default());
         for disk_key in self.db.uncovered(tokens) {
             let disk_key = disk_key?;
             if removed.insert(xxh3_128(&disk_key)) {
@@ -26,7 +27,8 @@ impl Engine {
 
     /// Makes the entries of all indexes anew for the keys within `tokens`. It reads all indexes, but only these records.
     pub fn rebuild_indexes(&self, tokens: &[Tokens]) -> Result<(), EngineError> {
-        let (snapshot, mut writer) = (self.db.snapshot(), BatchWriter::new(&self.db, Batch::default()));
+        let snapshot = self.db.snapshot();
+        let mut writer = BatchWriter::new(&self.db, Batch::default());
         writer.add(|batch| batch.remove(Keyspace::Meta, HINT_TOTALS))?;
         for keyspace in [Keyspace::Hints, Keyspace::Tombstones, Keyspace::Index] {
             for entry in snapshot.iter(keyspace) {

@@ -92,7 +92,8 @@ impl Engine {
         };
         // The index and the records come from one snapshot, so that each hint has its record.
         let (snapshot, entries) = self.db.sweep(Keyspace::Hints, (from, end_of_prefix(&prefix)));
-        let (mut hints, mut bytes) = (Vec::new(), 0);
+        let mut hints = Vec::new();
+        let mut bytes = 0;
         for entry in yielding(entries) {
             let (hint, _) = entry.map_err(|error| self.read_failed(&error))?;
             let has_room = hints.len() < limit as usize && bytes < HINT_PAGE_BYTES_MAX;
@@ -144,7 +145,8 @@ impl Engine {
         limit: u32,
         is_wanted: impl Fn(&Record) -> bool,
     ) -> Result<Page, StorageError> {
-        let (mut page, mut bytes) = (Page { records: Vec::new(), next: None }, 0);
+        let mut page = Page { records: Vec::new(), next: None };
+        let mut bytes = 0;
         for found in yielding(records) {
             let Some((key, record)) = found?.filter(|(_, record)| is_wanted(record)) else { continue };
             if page.records.len() >= limit.max(1) as usize || bytes >= PAGE_BYTES_MAX {

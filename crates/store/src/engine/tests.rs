@@ -96,7 +96,8 @@ fn create_damaged_directory(
 ) -> (TempDir, StoreId) {
     let (dir, opened) = new_store(testing::directory());
     fill(&opened.engine, record);
-    let (store, files) = (opened.store, opened.engine.path().join(keyspace));
+    let store = opened.store;
+    let files = opened.engine.path().join(keyspace);
     drop(opened);
     let (size, table) = largest_file(files).expect("a table");
     let mut bytes = fs::read(&table).expect("readable");
@@ -146,7 +147,8 @@ fn damaged_blocks_are_found_soon_after_the_start_and_only_their_records_are_lost
 /// The values are in one table, and their removals in the journal or in a later table, which `damage` takes away.
 fn check_that_deleted_values_stay_deleted(is_flushed: bool, damage: impl Fn(&Path)) {
     let (dir, opened) = new_store(testing::directory());
-    let (engine, path) = (&opened.engine, opened.engine.path().to_owned());
+    let engine = &opened.engine;
+    let path = opened.engine.path().to_owned();
     (0..40).for_each(|n| commit(engine, &key(n), Some(&record(n))));
     engine.db.flush();
     (0..10).for_each(|n| commit(engine, &key(n), None));
@@ -193,7 +195,8 @@ fn a_compaction_frees_the_space_of_deleted_values_and_of_their_removals() {
     let engine = &opened.engine;
     fill(engine, record);
     commit_together(engine, (1..KEYS).map(|n| (key(n), None)));
-    let (before, number) = (engine.db.usage(), engine.db.request_compaction());
+    let before = engine.db.usage();
+    let number = engine.db.request_compaction();
     while engine.db.usage().compaction_ended < number {
         std::thread::yield_now();
     }
@@ -300,7 +303,8 @@ fn a_failed_rebuild_leaves_no_part_of_a_copy() {
 fn a_crash_while_a_loss_is_handled_does_not_hide_the_loss() {
     let (dir, opened) = new_store(testing::directory());
     (0..20).for_each(|n| commit(&opened.engine, &key(n), Some(&hint_or_tombstone(n))));
-    let (store, path) = (opened.store, opened.engine.path().to_owned());
+    let store = opened.store;
+    let path = opened.engine.path().to_owned();
     drop(opened);
     let (_, journal) = largest_file(path.clone()).expect("a journal");
     let mut bytes = fs::read(&journal).expect("readable");

@@ -38,7 +38,8 @@ impl Engine {
         if self.db.get(Keyspace::Meta, INDEXED.as_bytes())?.is_some() {
             return Ok(0);
         }
-        let (mut found, mut writer) = (0, BatchWriter::new(&self.db, Batch::default()));
+        let mut found = 0;
+        let mut writer = BatchWriter::new(&self.db, Batch::default());
         for entry in self.db.snapshot().iter(Keyspace::Records) {
             let (disk_key, encoded) = entry?;
             if decode_stored(&disk_key, encoded.clone()).is_some_and(|(_, record)| record.is_reapable()) {

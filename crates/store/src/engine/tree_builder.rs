@@ -69,7 +69,8 @@ impl TreeBuilder {
         if self.records > 0 {
             tracing::info!(records = self.records, took = ?self.took, "built the hash trees");
         }
-        (self.records, self.took) = (0, Duration::ZERO);
+        self.records = 0;
+        self.took = Duration::ZERO;
     }
 }
 

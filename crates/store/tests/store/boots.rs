@@ -56,7 +56,8 @@ fn a_store_that_failed_leaves_no_marker() {
 
 #[test]
 fn two_stores_have_two_ids() {
-    let (one, two) = (TempDir::new().expect("a directory"), TempDir::new().expect("a directory"));
+    let one = TempDir::new().expect("a directory");
+    let two = TempDir::new().expect("a directory");
     assert_ne!(boot(one.path()).0, boot(two.path()).0);
 }
 

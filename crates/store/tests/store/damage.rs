@@ -36,7 +36,8 @@ fn create_filled_directory() -> (TempDir, u64, BTreeMap<Key, Siblings>) {
         opened.set_memory_max(if part == 0 { 1 << 10 } else { 1 << 20 });
         let store = TestStore::start(opened);
         for n in part * KEYS / 3..(part + 1) * KEYS / 3 {
-            let (key, value) = (key(&n.to_string()), format!("{n}").repeat(50));
+            let key = key(&n.to_string());
+            let value = format!("{n}").repeat(50);
             let update = match n % 5 {
                 0 => delete(n, &Siblings::default(), None),
                 1 => put_with_hint(n, &value, Some(HOME)),

@@ -61,7 +61,8 @@ fn a_refusal_consumes_no_boot_number() {
 
 #[test]
 fn the_engine_of_another_node_is_refused() {
-    let (dir, other) = (create_store(), TempDir::new().expect("a directory"));
+    let dir = create_store();
+    let other = TempDir::new().expect("a directory");
     let beta = Identity { node: "beta".into(), ..identity() };
     drop(Store::open(other.path(), &beta).expect("a fresh directory"));
     fs::remove_dir_all(dir.path().join("engine")).expect("removed");
@@ -93,7 +94,8 @@ fn a_foreign_directory_is_refused_and_not_changed() {
 #[test]
 fn a_lost_or_edited_identity_is_taken_from_the_engine() {
     let dir = create_store();
-    let (path, before) = (dir.path().join("identity"), open(dir.path()).store);
+    let path = dir.path().join("identity");
+    let before = open(dir.path()).store;
     let text = fs::read_to_string(&path).expect("text");
     fs::remove_file(&path).expect("removed");
     let other = cartwheel_store::Identity { node: "beta".into(), ..identity() };
@@ -127,7 +129,8 @@ fn a_later_format_is_refused() {
 #[test]
 fn an_edited_boot_file_gives_the_store_a_new_id() {
     let dir = create_store();
-    let (path, before) = (dir.path().join("boot"), open(dir.path()).store);
+    let path = dir.path().join("boot");
+    let before = open(dir.path()).store;
     let text = fs::read_to_string(&path).expect("text");
     fs::write(&path, text.replace("number = ", "number = 1")).expect("written");
     assert_ne!(open(dir.path()).store, before);
@@ -166,7 +169,8 @@ fn a_journal_that_cannot_be_written_counts_as_an_error_of_the_disk() {
 
 #[test]
 fn a_backup_can_be_restored_to_a_path_with_a_slash_at_its_end() {
-    let (dir, parent) = (TempDir::new().expect("a directory"), TempDir::new().expect("a directory"));
+    let dir = TempDir::new().expect("a directory");
+    let parent = TempDir::new().expect("a directory");
     let backup = parent.path().join("monday");
     start(dir.path()).into_handle().inspector().back_up(&backup).expect("copied");
     let restored = parent.path().join("data/");
@@ -200,7 +204,8 @@ fn a_name_that_is_not_a_line_of_text_is_refused() {
 
 #[test]
 fn a_linked_directory_stays_on_its_disk_when_it_is_set_aside_and_restored() {
-    let (disk, parent) = (TempDir::new().expect("a directory"), TempDir::new().expect("a directory"));
+    let disk = TempDir::new().expect("a directory");
+    let parent = TempDir::new().expect("a directory");
     fs::create_dir(disk.path().join("lost+found")).expect("created");
     let dir = parent.path().join("data");
     std::os::unix::fs::symlink(disk.path(), &dir).expect("linked");

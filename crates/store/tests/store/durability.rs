@@ -29,13 +29,15 @@ fn a_write_survives_clean_and_unclean_stops() {
 fn a_read_sees_every_completed_update() {
     let (_dir, store) = new_store();
     for n in 1..=200 {
-        let (cart, before) = (key("alice"), usize::try_from(n).expect("the number fits"));
+        let cart = key("alice");
+        let before = usize::try_from(n).expect("the number fits");
         let ticket = store.submit(StorageOp::Apply { key: cart.clone(), update: put(n, &n.to_string()) });
         // The `Applied` completion comes first. The test does not wait for the sync.
         let applied = store.receive();
         assert!(matches!(applied[..], [StorageCompletion::Applied { ticket: of, .. }] if of == ticket));
         let read = store.submit(StorageOp::Read { key: cart });
-        let (mut synced, mut seen) = (false, None);
+        let mut synced = false;
+        let mut seen = None;
         while !synced || seen.is_none() {
             for completion in store.receive() {
                 match completion {
@@ -56,7 +58,8 @@ fn each_update_completes_once_and_synced_tickets_rise_to_the_last() {
     let last = (1..=2_000)
         .map(|n| store.submit(StorageOp::Apply { key: key(&(n % 300).to_string()), update: put(n, "milk") }))
         .last();
-    let (mut applied, mut through): (Vec<Ticket>, _) = (Vec::new(), Ticket(0));
+    let mut applied: Vec<Ticket> = Vec::new();
+    let mut through = Ticket(0);
     while Some(through) != last {
         for completion in store.receive() {
             match completion {
@@ -108,7 +111,9 @@ fn siblings_of(node: u64) -> Siblings {
 fn the_siblings_of_many_coordinators_fit_into_one_record() {
     let (dir, store) = new_store();
     for node in 1..=10 {
-        let (siblings, owed, policy) = (siblings_of(node), None, Policy::KeepSiblings);
+        let siblings = siblings_of(node);
+        let owed = None;
+        let policy = Policy::KeepSiblings;
         store
             .apply(&key("alice"), Update::Merge { siblings, owed, policy })
             .expect("stored")

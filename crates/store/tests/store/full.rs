@@ -79,10 +79,8 @@ fn the_last_write_before_a_start_on_a_full_disk_does_not_count_as_durable() {
     let store = TestStore::start(opened);
     let written = store.write(&key("alice"), put(1, "milk")).siblings;
     drop(store);
-    let (engine, merge) = (
-        dir.path().join("engine"),
-        Update::Merge { siblings: written, owed: None, policy: Policy::KeepSiblings },
-    );
+    let engine = dir.path().join("engine");
+    let merge = Update::Merge { siblings: written, owed: None, policy: Policy::KeepSiblings };
     // The journal writes each new segment under this name first.
     symlink("/dev/full", engine.join("next")).expect("created");
     let (sender, completions) = mpsc::channel();

@@ -98,7 +98,8 @@ fn a_scan_ends_when_it_has_read_enough_bytes() {
     for n in 1..=5 {
         store.write(&key(&n.to_string()), put_with_hint(n, &value, Some(HOME)));
     }
-    let (mut last, mut pages) = (None, Vec::new());
+    let mut last = None;
+    let mut pages = Vec::new();
     loop {
         let page = store.hints_for(HOME, last.as_ref(), 64);
         let Some((key, _)) = page.last() else { break };

@@ -83,7 +83,8 @@ fn read_page(store: &TestStore, scan: Scan) -> EntryPage {
 }
 
 fn read_all_pages(store: &TestStore, query: &Query, partitions: &[Partition], limit: u32) -> Vec<Entry> {
-    let (mut all, mut after) = (Vec::new(), None);
+    let mut all = Vec::new();
+    let mut after = None;
     loop {
         let scan = scan(query, partitions, after, limit);
         let EntryPage { entries, next } = read_page(store, scan);
@@ -207,7 +208,8 @@ fn writes_of_a_release_without_the_index_are_indexed() {
     apply_changes(&store, &mut records, 1, 50);
     store.close();
     // Restore the index and its marker as they were 50 commits ago.
-    let (mut marker, mut entries) = (Vec::new(), BTreeMap::new());
+    let mut marker = Vec::new();
+    let mut entries = BTreeMap::new();
     let opened = open_with(dir.path(), indexing(1));
     opened.tamper("meta", |meta| marker.clone_from(&meta[&b"index"[..]]));
     opened.tamper("index", |index| entries.clone_from(index));

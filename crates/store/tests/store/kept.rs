@@ -122,7 +122,8 @@ fn a_store_that_lost_data_keeps_the_cluster_state_and_reports_the_loss_until_tha
 #[test]
 fn a_directory_with_files_of_two_stores_gets_a_new_id() {
     for name in ["identity", "boot"] {
-        let (one, other) = (TempDir::new().expect("a directory"), TempDir::new().expect("a directory"));
+        let one = TempDir::new().expect("a directory");
+        let other = TempDir::new().expect("a directory");
         let known = [&one, &other].map(|dir| {
             start(dir.path()).close();
             let opened = open(dir.path());

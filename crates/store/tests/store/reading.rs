@@ -19,7 +19,8 @@ fn store_with(names: &[&str]) -> TempDir {
 
 #[test]
 fn a_check_and_a_comparison_change_no_file() {
-    let (dir, old) = (store_with(&["a", "b", "c"]), store_with(&["b", "d"]));
+    let dir = store_with(&["a", "b", "c"]);
+    let old = store_with(&["b", "d"]);
     // A flush writes its table and its list before `current` names them.
     for name in ["tables/77", "v77", "tables/notes"] {
         fs::write(dir.path().join("engine/records").join(name), "new").expect("written");

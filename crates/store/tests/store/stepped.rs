@@ -17,8 +17,10 @@ struct SteppedStore {
 
 impl SteppedStore {
     fn start(dir: &TempDir) -> Self {
-        let (completions, wakes) = (Arc::new(Mutex::new(Vec::new())), Arc::new(AtomicU64::new(0)));
-        let (sink, wake_count) = (Arc::clone(&completions), Arc::clone(&wakes));
+        let completions = Arc::new(Mutex::new(Vec::new()));
+        let wakes = Arc::new(AtomicU64::new(0));
+        let sink = Arc::clone(&completions);
+        let wake_count = Arc::clone(&wakes);
         let (handle, workers) = open(dir.path()).start_stepped(
             PARTITIONS,
             move |done| sink.lock().expect("no panic").extend(without_holds(done)),

@@ -98,7 +98,8 @@ pub fn delete(request: u64, seen: &Siblings, hint_home: Option<NodeId>) -> Updat
     let mut update = put_with_hint(request, "", hint_home);
     if let Update::Coordinate { write, .. } = &mut update {
         let write = Arc::make_mut(write);
-        (write.context, write.value) = (seen.context(), Value::Tombstone.into());
+        write.context = seen.context();
+        write.value = Value::Tombstone.into();
     }
     update
 }
@@ -245,7 +246,9 @@ impl TestStore {
 
     /// Reads all pages, with at most `limit` records each. It returns their keys, and the number of pages.
     pub fn read_pages(&self, limit: u32, scan: impl Fn(Option<Key>, u32) -> StorageOp) -> (Vec<Key>, usize) {
-        let (mut keys, mut pages, mut after) = (Vec::new(), 0, None);
+        let mut keys = Vec::new();
+        let mut pages = 0;
+        let mut after = None;
         loop {
             let page = self.page(scan(after, limit));
             assert!(page.records.len() <= limit as usize, "{} records", page.records.len());
@@ -254,7 +257,8 @@ impl TestStore {
                 "a page that is not the last one is never empty"
             );
             keys.extend(page.records.into_iter().map(|(key, _)| key));
-            (after, pages) = (page.next, pages + 1);
+            after = page.next;
+            pages += 1;
             if after.is_none() {
                 return (keys, pages);
             }

@@ -144,7 +144,8 @@ fn a_leaf_lists_its_keys_and_no_others() {
     let dir = TempDir::new().expect("a directory");
     let store = start_with_records(&dir);
     for key in keys() {
-        let (partition, leaf) = (key.token().partition(PARTITIONS), Leaf::of(key.token(), PARTITIONS));
+        let partition = key.token().partition(PARTITIONS);
+        let leaf = Leaf::of(key.token(), PARTITIONS);
         let mut same: Vec<(Key, Digest)> = keys()
             .into_iter()
             .filter(|other| {

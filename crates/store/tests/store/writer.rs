@@ -171,7 +171,10 @@ fn write(dir: &Path, last: u64) -> ! {
     // Begin a new line, because the test harness has written to this one.
     report(&format!("\n{STORE}{}\n{BOOT}{boot}", opened.store.0));
     let store = TestStore::start(opened);
-    let (mut submitted, mut completed, mut states, mut saved) = (0, 0, 0, 0);
+    let mut submitted = 0;
+    let mut completed = 0;
+    let mut states = 0;
+    let mut saved = 0;
     while completed < last {
         while submitted < completed + IN_FLIGHT {
             submitted += 1;

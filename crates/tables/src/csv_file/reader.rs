@@ -89,7 +89,8 @@ impl Reader {
             if cells > self.names.len()
                 && self.fields().skip(self.names.len()).any(|it| !it.trim().is_empty())
             {
-                let (columns, separator) = (self.names.len(), char::from(self.separator));
+                let columns = self.names.len();
+                let separator = char::from(self.separator);
                 return Err(format!(
                     "the row has {cells} cells, and the header {columns} names; a cell that contains {separator:?} needs quotes"
                 ));

@@ -126,7 +126,8 @@ impl Cursor {
 
     pub fn advance(&mut self) -> Result<(), ParquetError> {
         if self.next == self.batch.len() {
-            (self.batch, self.next) = (self.read_batch()?, 0);
+            self.batch = self.read_batch()?;
+            self.next = 0;
         }
         if self.batch.is_empty() {
             return Err(ParquetError::EOF("a column has fewer values than its row group has rows".into()));
@@ -178,7 +179,8 @@ fn read<T: DataType>(
     reader: &mut ColumnReaderImpl<T>,
     store: impl Fn(T::T) -> Stored,
 ) -> Result<Vec<Stored>, ParquetError> {
-    let (mut levels, mut values) = (Vec::new(), Vec::new());
+    let mut levels = Vec::new();
+    let mut values = Vec::new();
     let (rows, ..) = reader.read_records(BATCH_ROWS, Some(&mut levels), None, &mut values)?;
     let mut values = values.into_iter().map(store);
     // A column that cannot contain nulls has no levels.

@@ -128,8 +128,9 @@ impl Reader {
         let index =
             serde_json::from_str::<serde_json::Value>(pandas).ok()?.pointer_mut("/index_columns/0")?.take();
         let name = index["name"].as_str().filter(|name| self.names.iter().all(|other| other != name))?;
-        let (start, stop, step) =
-            (index["start"].as_i64()?, index["stop"].as_i64()?, index["step"].as_i64()?);
+        let start = index["start"].as_i64()?;
+        let stop = index["stop"].as_i64()?;
+        let step = index["step"].as_i64()?;
         let rows = stop.abs_diff(start).div_ceil(step.unsigned_abs().max(1));
         let is_whole = i64::try_from(rows) == Ok(self.file.metadata().file_metadata().num_rows());
         is_whole.then(|| RangeIndex { name: name.to_owned(), start, step })

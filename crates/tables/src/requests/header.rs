@@ -94,7 +94,8 @@ impl Header {
     pub fn find(names: &[String]) -> Result<Self, String> {
         let required = |role: &Role| {
             role.find(names)?.ok_or_else(|| {
-                let (header, allowed) = (excerpt(&names.join(", ")), role.names.join(", "));
+                let header = excerpt(&names.join(", "));
+                let allowed = role.names.join(", ");
                 format!(
                     "no column has the {}: the header is `{header}`; allowed names: {allowed}",
                     role.names[0]
@@ -120,7 +121,9 @@ impl Role {
             found.retain(|(rank, _)| *rank == 0);
         }
         if let [(_, one), (_, other), ..] = found[..] {
-            let (one, other, role) = (&names[one.column], &names[other.column], self.names[0]);
+            let one = &names[one.column];
+            let other = &names[other.column];
+            let role = self.names[0];
             return Err(format!(
                 "both `{one}` and `{other}` can be the {role}; rename or remove one of these columns"
             ));

@@ -52,8 +52,8 @@ impl Clock {
     pub fn starting_with(first: Time) -> Result<Self, String> {
         let is_epoch = |unit_ns| first.in_ns(unit_ns).is_some_and(|ns| EPOCH_NS.contains(&ns));
         let epoch_unit = EPOCH_UNITS.into_iter().find(|(_, unit_ns)| is_epoch(*unit_ns));
-        let (unit, is_absolute) =
-            (epoch_unit.unwrap_or(EPOCH_UNITS[0]), epoch_unit.is_some() || first.has_offset().is_some());
+        let unit = epoch_unit.unwrap_or(EPOCH_UNITS[0]);
+        let is_absolute = epoch_unit.is_some() || first.has_offset().is_some();
         let allowed_ns = match first.in_ns(unit.1) {
             // A much earlier time, such as a 0 that stands for an unknown one, must not become the start of the run.
             Some(ns) if is_absolute => ns - START_NS_MAX..ns + RUN_NS_MAX,
@@ -146,7 +146,8 @@ fn stopwatch(text: &str) -> Option<Time> {
 /// Reads ISO 8601 with seconds. A date that begins with the day or the month can be either, and a spreadsheet that leaves out the
 /// seconds has lost them.
 fn date(text: &str) -> Option<Time> {
-    let (day, time) = (text.get(..10)?, text.get(11..)?);
+    let day = text.get(..10)?;
+    let time = text.get(11..)?;
     if !matches!(text.as_bytes(), [_, _, _, _, b'-' | b'/', _, _, _, _, _, b'T' | b't' | b' ', ..]) {
         return None;
     }

@@ -145,7 +145,8 @@ impl AmendmentWriter {
         let mut rest =
             matches!(input, input_with!(state) if has_large_value(state)).then(|| input.clone())?;
         let input_with!(state) = &mut rest else { return None };
-        let (values, mut bytes) = (self.take_values(state, |_| false), Vec::new());
+        let values = self.take_values(state, |_| false);
+        let mut bytes = Vec::new();
         put_amendment(&mut bytes, encode_input(&rest).into(), values);
         Some(bytes)
     }
@@ -231,7 +232,8 @@ impl AmendmentReader {
     fn decode(&mut self, bytes: &Bytes) -> Result<(Bytes, Values), DecodeError> {
         let (rest, values) = decode_amendment(bytes)?;
         let read = |mut encoded: proto::LargeValue| {
-            let (slot, free_slots) = (encoded.slot, std::mem::take(&mut encoded.free_slots));
+            let slot = encoded.slot;
+            let free_slots = std::mem::take(&mut encoded.free_slots);
             let (dot, value) = decode_value(encoded, &self.slots.remove(&slot))?;
             free_slots.iter().for_each(|slot| _ = self.slots.remove(slot));
             self.slots.insert(slot, Arc::clone(&value), value.memory_bytes());

@@ -56,7 +56,8 @@ pub fn decode(body: &[u8]) -> Result<VersionVector, DecodeError> {
     let latest = WallTime(bits.fixed(64)?);
     let mut dots = Vec::new();
     while !bits.is_at_end() {
-        let (node, store) = (bits.fixed(64)?, bits.fixed(64)?);
+        let node = bits.fixed(64)?;
+        let store = bits.fixed(64)?;
         let count = bits.variable(USUAL_COUNT_WIDTH)?;
         let mut widths = WIDTHS_MIN;
         for width in &mut widths {
@@ -68,7 +69,8 @@ pub fn decode(body: &[u8]) -> Result<VersionVector, DecodeError> {
             boot = boot
                 .checked_add(step)
                 .ok_or(DecodeError::OutOfRange { field: "boot of a dot", got: step })?;
-            let (sequence, counter) = (bits.variable(widths[1])?, bits.variable(widths[2])?);
+            let sequence = bits.variable(widths[1])?;
+            let counter = bits.variable(widths[2])?;
             dots.push(Dot::try_from(proto::Dot { node, store, boot, sequence, counter })?);
         }
     }

@@ -38,7 +38,8 @@ impl TryFrom<proto::Cluster> for Cluster {
     type Error = DecodeError;
     fn try_from(cluster: proto::Cluster) -> Result<Self> {
         let proto::Cluster { members, ring, staged, n, founding, fence, props, types, metadata } = cluster;
-        let (ring, staged) = (required("cluster.ring", ring)?, required("cluster.staged", staged)?);
+        let ring = required("cluster.ring", ring)?;
+        let staged = required("cluster.staged", staged)?;
         let members = decode_list("members", present("cluster.members", members)?, decode_member)?;
         let n = narrow("cluster.n", n)?;
         let ring = Ring::with_founding_n(&ring, n);
@@ -198,7 +199,8 @@ impl TryFrom<proto::Ring> for Ring {
             Ok::<_, DecodeError>((from_code("phase", PHASES, phase)?, decode_owners(&nodes, &owners)?))
         };
         let refused = |_| out_of_range("ring.owners", positions.len());
-        let (epoch, next) = (RingEpoch(epoch), next.map(decode_next).transpose()?);
+        let epoch = RingEpoch(epoch);
+        let next = next.map(decode_next).transpose()?;
         match partitions {
             0 => Self::from_parts(epoch, owners, next),
             partitions => Self::from_homes(epoch, partitions, owners, next),

@@ -100,7 +100,8 @@ fn decode_put(op: OpId, put: proto::ForwardedPut) -> Result<ForwardMessage> {
         is_offer,
     } = put;
     let request = RequestId(from_halves(request_high, request_low));
-    let (key, context) = (required("request.key", key)?, required("request.context", context)?);
+    let key = required("request.key", key)?;
+    let context = required("request.context", context)?;
     let value = choice("request.value", value)?.try_into()?;
     let needs = Needs {
         n: narrow("request.n", n)?,
@@ -108,7 +109,8 @@ fn decode_put(op: OpId, put: proto::ForwardedPut) -> Result<ForwardMessage> {
         homes: narrow("request.pw", pw)?,
         sloppy: !strict,
     };
-    let (time_left, expiry) = (Duration::from_nanos(time_left_ns), decode_expiry(expiry));
+    let time_left = Duration::from_nanos(time_left_ns);
+    let expiry = decode_expiry(expiry);
     Ok(if is_offer {
         ForwardMessage::Offer { op, request, key, context, value, needs, time_left, expiry }
     } else {

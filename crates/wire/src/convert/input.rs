@@ -65,7 +65,8 @@ impl TryFrom<proto::Input> for Input {
 impl From<&ClientRequest> for proto::ClientRequest {
     fn from(ClientRequest { call, request, key, op, timeout }: &ClientRequest) -> Self {
         let (request_high, request_low) = to_halves(request.0);
-        let (key, op) = (Some(key.into()), Some(op.into()));
+        let key = Some(key.into());
+        let op = Some(op.into());
         Self { call: call.0, request_high, request_low, key, op, timeout_ns: timeout.map(to_nanos) }
     }
 }

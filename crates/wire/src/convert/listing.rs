@@ -53,7 +53,8 @@ impl TryFrom<proto::Listing> for ListingMessage {
         let refused = |refusal| Self::Answer { op, result: Err(refusal) };
         Ok(match choice("listing.body", body)? {
             Body::Ask(proto::ScanRequest { n, query, partitions, after, limit }) => {
-                let (n, query) = (narrow("listing.n", n)?, required("listing.query", query)?);
+                let n = narrow("listing.n", n)?;
+                let query = required("listing.query", query)?;
                 let partitions = decode_partitions(&partitions.unwrap_or_default())?.into();
                 Self::Ask { op, n, scan: Box::new(Scan::new(query, partitions, optional(after)?, limit)) }
             }
@@ -66,7 +67,8 @@ impl TryFrom<proto::Listing> for ListingMessage {
 }
 
 fn encode_partitions(partitions: &[Partition]) -> proto::PartitionSet {
-    let (mut varints, mut next) = (BytesMut::new(), 0);
+    let mut varints = BytesMut::new();
+    let mut next = 0;
     for Partition(partition) in partitions {
         encode_varint(u64::from(partition.saturating_sub(next)), &mut varints);
         next = partition.saturating_add(1);
@@ -75,7 +77,9 @@ fn encode_partitions(partitions: &[Partition]) -> proto::PartitionSet {
 }
 
 fn decode_partitions(partitions: &proto::PartitionSet) -> Result<Vec<Partition>> {
-    let (mut varints, mut next, mut all) = (partitions.varints.clone(), 0, Vec::new());
+    let mut varints = partitions.varints.clone();
+    let mut next = 0;
+    let mut all = Vec::new();
     while varints.has_remaining() {
         check_limit("partitions", all.len() + 1, PARTITIONS_MAX)?;
         let gap = decode_varint(&mut varints)?;

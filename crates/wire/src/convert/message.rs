@@ -134,7 +134,8 @@ impl From<&ReplicaMessage> for proto::Replica {
                 (op, Body::DigestReply(proto::Digest { high, low }))
             }
             ReplicaMessage::Write { op, key, siblings, owed: hint, fence } => {
-                let (key, siblings) = (Some(key.into()), Some(siblings.into()));
+                let key = Some(key.into());
+                let siblings = Some(siblings.into());
                 (
                     op,
                     Body::Write(proto::Write { key, siblings, hint: hint.map(|home| home.0), fence: *fence }),
@@ -346,12 +347,15 @@ impl From<&MembershipMessage> for proto::Membership {
         let body = match message {
             &MembershipMessage::Digest { digest, ready } => {
                 let (digest_high, digest_low) = to_halves(digest.0);
-                let (whole, mine, yours) = (false, None, None);
+                let whole = false;
+                let mine = None;
+                let yours = None;
                 Body::Digest(proto::ClusterDigest { digest_high, digest_low, ready, whole, mine, yours })
             }
             &MembershipMessage::Greeting { digest, ready, whole, ref mine, ref yours } => {
                 let (digest_high, digest_low) = to_halves(digest.0);
-                let (mine, yours) = (Some(mine.into()), yours.as_ref().map(Into::into));
+                let mine = Some(mine.into());
+                let yours = yours.as_ref().map(Into::into);
                 Body::Digest(proto::ClusterDigest { digest_high, digest_low, ready, whole, mine, yours })
             }
             &MembershipMessage::Occupied(BootConflict { by: BootId { store, life }, is_proven }) => {
@@ -416,7 +420,8 @@ impl TryFrom<proto::Reap> for ReapMessage {
     type Error = DecodeError;
     fn try_from(proto::Reap { op, fence, body }: proto::Reap) -> Result<Self> {
         use proto::reap::Body;
-        let (op, what) = (OpId(op), "keys to reap");
+        let op = OpId(op);
+        let what = "keys to reap";
         Ok(match choice("reap.body", body)? {
             Body::Ask(keys) => Self::Ask { op, keys: decode_list(what, keys, TryInto::try_into)?, fence },
             Body::Agree(keys) => Self::Agree { op, keys: decode_list(what, keys, TryInto::try_into)?, fence },

@@ -47,7 +47,8 @@ fn large_set(node: u64) -> Record {
 }
 
 fn message(record: &Record) -> Message {
-    let (key, siblings) = (Key::new(b"b", b"k"), record.siblings.clone());
+    let key = Key::new(b"b", b"k");
+    let siblings = record.siblings.clone();
     Message::Replica(ReplicaMessage::Write { op: OpId(1), key, siblings, owed: None, fence: 0 })
 }
 
@@ -88,7 +89,8 @@ fn a_value_whose_base_had_to_make_room_travels_whole() {
 
 #[test]
 fn a_reader_refuses_a_difference_from_another_base() {
-    let (mut writer, mut reader) = (AmendmentWriter::default(), AmendmentReader::default());
+    let mut writer = AmendmentWriter::default();
+    let mut reader = AmendmentReader::default();
     let first = large_set(1);
     let second = with_elements(&first, 1, 1_000..1_001);
     let third = with_elements(&second, 1, 1_001..1_002);

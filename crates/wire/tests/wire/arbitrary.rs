@@ -89,7 +89,8 @@ fn option<T>(g: &mut Gen, make: fn(&mut Gen) -> T) -> Option<T> {
 }
 
 fn key(g: &mut Gen) -> Key {
-    let (bucket, key) = (any::<Vec<u8>>(g), any::<Vec<u8>>(g));
+    let bucket = any::<Vec<u8>>(g);
+    let key = any::<Vec<u8>>(g);
     if any(g) { Key::new(&bucket, &key) } else { Key::typed(&any::<Vec<u8>>(g), &bucket, &key) }
 }
 
@@ -211,7 +212,8 @@ fn answer(g: &mut Gen) -> Answer {
 }
 
 fn client_error(g: &mut Gen) -> ClientError {
-    let (a, b) = (any(g), any(g));
+    let a = any(g);
+    let b = any(g);
     match below(g, 12) {
         10 => ClientError::SiblingsTooLarge { key: key(g), bytes: any(g), limit: any(g) },
         9 => ClientError::NoType,

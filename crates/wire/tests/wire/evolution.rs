@@ -93,7 +93,8 @@ struct OlderKey {
 
 #[test]
 fn older_nodes_read_a_request_for_a_digest_as_a_read() {
-    let (op, key) = (OpId(5), Key::new(b"carts", b"alice"));
+    let op = OpId(5);
+    let key = Key::new(b"carts", b"alice");
     let read = ReplicaMessage::Read { op, key: key.clone() };
     let read_digest = ReplicaMessage::ReadDigest { op, key, digest_reply_bytes_min: 1 };
     let [read, read_digest] = [read, read_digest]

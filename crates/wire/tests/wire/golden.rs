@@ -196,7 +196,9 @@ const CLOCK: &str = "0a1a0a1809010000000000000011bc0a000000000000180320012802";
 /// An offer is a request with one more field, which earlier releases skip.
 #[test]
 fn handshake_of_a_forward() {
-    let (op, ticket, request) = (OpId(5), OpId(6), RequestId(0x0102));
+    let op = OpId(5);
+    let ticket = OpId(6);
+    let request = RequestId(0x0102);
     let offer = ForwardMessage::Offer {
         op,
         request,
@@ -261,7 +263,8 @@ fn forward_messages() {
 
 #[test]
 fn anti_entropy_messages() {
-    let (op, partition) = (OpId(5), Partition(7));
+    let op = OpId(5);
+    let partition = Partition(7);
     let node = TreeNode::new(1, 2).expect("the index exists on its level");
     let compare =
         AntiEntropyMessage::Compare { op, partition, nodes: vec![(node, TreeHash(0x0102 << 64 | 0x0304))] };
@@ -318,7 +321,8 @@ fn listing_messages() {
 
 /// Returns a cluster state in which every field is set, except for the properties of buckets, which were added later.
 pub fn cluster() -> Cluster {
-    let (a, b) = (NodeId(0xa), NodeId(0xb));
+    let a = NodeId(0xa);
+    let b = NodeId(0xb);
     let member = Member {
         status: MemberStatus::Leaving,
         contact: Register {
@@ -371,7 +375,8 @@ fn a_cluster_state() {
 /// The ring lists two homes per partition before the change, and one after it.
 #[test]
 fn a_ring_that_lists_all_homes() {
-    let (a, b) = (NodeId(0xa), NodeId(0xb));
+    let a = NodeId(0xa);
+    let b = NodeId(0xb);
     let next = Some((Phase::Switching, vec![b; 8]));
     let ring = Ring::from_homes(RingEpoch(4), 8, [a, b].repeat(8), next).expect("a ring");
     let state = Cluster { members: [].into(), ring, staged: Register::default(), ..cluster() };

@@ -36,7 +36,8 @@ fn vector(entries: usize) -> VersionVector {
 }
 
 fn version(dot: Dot, past: VersionVector) -> Version {
-    let (request, written_at) = (RequestId(0), WallTime(0));
+    let request = RequestId(0);
+    let written_at = WallTime(0);
     Version { dot, past, request, written_at, value: Value::Tombstone, expiry: Expiry::NEVER }
 }
 
@@ -191,9 +192,12 @@ fn ring(owners: usize) -> Ring {
 }
 
 fn state() -> Cluster {
-    let (members, props) = ([].into(), [].into());
-    let (types, metadata) = ([].into(), [].into());
-    let (ring, staged) = (ring(3), Register::default());
+    let members = [].into();
+    let props = [].into();
+    let types = [].into();
+    let metadata = [].into();
+    let ring = ring(3);
+    let staged = Register::default();
     Cluster { members, ring, staged, n: 3, founding: None, fence: 0, props, types, metadata }
 }
 

@@ -40,7 +40,8 @@ fn the_large_values_of_frequent_inputs_are_not_copied() {
         value: value.clone(),
         expiry: Expiry::NEVER,
     };
-    let (siblings, ticket) = (Siblings::from_versions(vec![version]), Ticket(1));
+    let siblings = Siblings::from_versions(vec![version]);
+    let ticket = Ticket(1);
     let reply = ReplicaMessage::ReadReply { op: OpId(1), result: Ok(siblings.clone()) };
     let reply = Message::Replica(reply);
     let bytes = encode_message(&reply);

@@ -271,7 +271,8 @@ fn inherited_groups<'a>(report: &'a SecurityReport, name: &str) -> BTreeSet<&'a 
         let role = report.users.iter().chain(&report.groups).find(|role| role.name == name);
         role.into_iter().flat_map(|role| role.groups.iter().map(String::as_str))
     };
-    let (mut groups, mut unvisited) = (BTreeSet::new(), of(name).collect::<Vec<&str>>());
+    let mut groups = BTreeSet::new();
+    let mut unvisited = of(name).collect::<Vec<&str>>();
     while let Some(group) = unvisited.pop() {
         if groups.insert(group) {
             unvisited.extend(of(group));

@@ -100,7 +100,8 @@ fn new_params(common_name: &str, days: u32) -> CertificateParams {
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, common_name);
     let now = SystemTime::now();
-    (params.not_before, params.not_after) = ((now - CLOCK_SKEW_MAX).into(), (now + days * DAY).into());
+    params.not_before = (now - CLOCK_SKEW_MAX).into();
+    params.not_after = (now + days * DAY).into();
     params
 }
 
@@ -174,7 +175,8 @@ mod tests {
 
     /// Writes an authority as another tool might.
     fn foreign_authority(change: fn(&mut CertificateParams)) -> tempfile::TempDir {
-        let (dir, key) = (tempfile::tempdir().expect("a directory"), KeyPair::generate().expect("a key"));
+        let dir = tempfile::tempdir().expect("a directory");
+        let key = KeyPair::generate().expect("a key");
         let mut params = new_params("other", 5);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         change(&mut params);
@@ -220,7 +222,8 @@ mod tests {
 
     #[test]
     fn a_certificate_expires_with_its_authority_which_need_not_be_the_first_in_its_file() {
-        let (old, new) = (foreign_authority(|_| {}), foreign_authority(|it| it.not_after += DAY));
+        let old = foreign_authority(|_| {});
+        let new = foreign_authority(|it| it.not_after += DAY);
         let [old_pem, new_pem] =
             [&old, &new].map(|dir| read(&dir.path().join("ca.pem")).expect("the path exists"));
         fs::write(new.path().join("ca.pem"), old_pem + &new_pem).expect("written");

@@ -38,7 +38,8 @@ impl Verifier {
                 all.iter().filter(|it| it.subject() == below.issuer() && below.subject() != below.issuer());
             issuers.max_by_key(|it| rank(it))
         });
-        let (authority, expires) = (encoded[own].clone(), time(all[own].validity().not_after));
+        let authority = encoded[own].clone();
+        let expires = time(all[own].validity().not_after);
         let mut verifier = Self { authority, expires, certifies_servers: true, certifies_clients: true };
         for certificate in chain.take(all.len()) {
             check_authority(certificate)
@@ -80,7 +81,9 @@ impl Verifier {
     ) -> Result<(), Box<dyn std::error::Error>> {
         let mut roots = RootCertStore::empty();
         roots.add(self.authority.clone())?;
-        let (roots, provider, now) = (Arc::new(roots), Arc::new(default_provider()), UnixTime::now());
+        let roots = Arc::new(roots);
+        let provider = Arc::new(default_provider());
+        let now = UnixTime::now();
         let server = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone()).build()?;
         server.verify_client_cert(certificate, &[], now)?;
         let Some(hosts) = hosts else { return Ok(()) };
@@ -107,7 +110,8 @@ fn time(at: ASN1Time) -> SystemTime {
 }
 
 fn check_authority(certificate: &X509Certificate<'_>) -> Result<(), String> {
-    let (validity, now) = (certificate.validity(), ASN1Time::now());
+    let validity = certificate.validity();
+    let now = ASN1Time::now();
     let may_sign = certificate.key_usage().is_ok_and(|usage| usage.is_none_or(|it| it.value.key_cert_sign()));
     // A certificate of version 1 has no extensions that could make it an authority, and OpenSSL accepts it as a root.
     let is_old_root = certificate.version().0 == 0 && certificate.subject() == certificate.issuer();

@@ -38,7 +38,8 @@ pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode
             }
         });
     }
-    let (bar, mut all) = (spinner("{pos} of {len} members have finished"), Vec::new());
+    let bar = spinner("{pos} of {len} members have finished");
+    let mut all = Vec::new();
     bar.set_length(running.len() as u64);
     while let Some(ended) = running.join_next().await {
         all.push(ended.map_err(|error| error.to_string())?);

@@ -41,7 +41,8 @@ pub async fn run(
     Args { name, wait, give_up_after, allow_few_homes }: Args,
     json: bool,
 ) -> Result<ExitCode, String> {
-    let (mut last, mut all_ran_at) = (Vec::new(), Instant::now());
+    let mut last = Vec::new();
+    let mut all_ran_at = Instant::now();
     let (name, member, check, waits_for) = loop {
         let survey = survey(&client.patient()).await?;
         let member = stopping_member(&survey, name.as_deref())?;
@@ -73,9 +74,12 @@ pub async fn run(
         ));
     }
     let verdict = Verdict { node: name.clone(), ok: waits_for.is_empty(), waits_for };
-    print_result(json, &verdict, |verdict| match verdict.ok {
-        true => format!("{name} can be stopped"),
-        false => format!("do not stop {name} yet (--wait waits):\n  {}", verdict.waits_for.join("\n  ")),
+    print_result(json, &verdict, |verdict| {
+        if verdict.ok {
+            format!("{name} can be stopped")
+        } else {
+            format!("do not stop {name} yet (--wait waits):\n  {}", verdict.waits_for.join("\n  "))
+        }
     })?;
     Ok(if verdict.ok { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

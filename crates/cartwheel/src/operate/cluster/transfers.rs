@@ -121,7 +121,8 @@ fn waits_for(survey: &Survey, nodes: &[NodeTransfers]) -> Vec<String> {
     let members =
         survey.cluster.members.iter().filter(|it| ["member", "leaving"].contains(&it.status.as_str()));
     let wait = |member: &MemberReport| {
-        let (name, node) = (&member.name, nodes.iter().find(|node| node.node == member.name)?);
+        let name = &member.name;
+        let node = nodes.iter().find(|node| node.node == member.name)?;
         // A member that this command cannot reach may still be running, which the other members then know.
         let is_missing = node.silent.is_some() && !["alive", "self"].contains(&member.seen.as_str());
         let way_out = if ring.phase == "copying" { ", or `cancel` the change" } else { "" };
@@ -237,7 +238,8 @@ fn table(transfers: &Transfers) -> Table {
 
 async fn wait_until_finished(client: &Client) -> Result<Transfers, String> {
     let bars = ProgressBars::new();
-    let (mut last_printed, mut doubtful_polls) = (None, 0);
+    let mut last_printed = None;
+    let mut doubtful_polls = 0;
     let mut rates = Rates::default();
     loop {
         let survey = sample(client, &mut rates).await?;

@@ -57,7 +57,8 @@ async fn run(
     let before = disk.ok_or_else(|| {
         format!("{} reports nothing of its disk: that hangs, or its release is too old", about.node)
     })?;
-    let (mut opening, mut heard_at) = ((about.store, about.boot), Instant::now());
+    let mut opening = (about.store, about.boot);
+    let mut heard_at = Instant::now();
     let mut round = begin().await?;
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -74,7 +75,8 @@ async fn run(
         bar.set_length(disk.scrub_bytes);
         bar.set_position(disk.scrub_bytes_read);
         if (&about.store, about.boot) != (&opening.0, opening.1) {
-            (opening, round) = ((about.store, about.boot), begin().await?);
+            round = begin().await?;
+            opening = (about.store, about.boot);
         } else if rounds(&disk).ended >= round.number {
             bar.finish_and_clear();
             return Ok((about.node, before, disk));

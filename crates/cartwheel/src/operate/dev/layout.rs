@@ -22,7 +22,8 @@ pub fn prepare(
     http_port: Option<u16>,
     with_tls: bool,
 ) -> Result<Vec<Node>, String> {
-    let (existing, with_tls) = (count_nodes(dir), with_tls || tls::has_tls(dir));
+    let existing = count_nodes(dir);
+    let with_tls = with_tls || tls::has_tls(dir);
     if let Some(nodes) = nodes.filter(|nodes| existing != 0 && existing != *nodes) {
         let advice = "leave out --nodes, add nodes with `cartwheel dev add`, or use another directory";
         return Err(refusal(dir, &format!("holds {existing} nodes, not {nodes}; {advice}")));
@@ -99,7 +100,8 @@ pub fn add(dir: &Path) -> Result<(Node, SocketAddr), String> {
     node.write_config(added)?;
     // The path is relative if the file is in the directory of the first node. The new node then needs a copy.
     if let Some(name) = security.filter(|name| name.is_relative()) {
-        let (from, to) = (first.with_file_name(&name), node.dir().join(&name));
+        let from = first.with_file_name(&name);
+        let to = node.dir().join(&name);
         fs::copy(&from, to).map_err(|error| format!("{}: {error}", from.display()))?;
     }
     Ok((node, http))

@@ -43,14 +43,16 @@ pub fn apply(original: &Scenario, changes: &[Change]) -> Result<(Scenario, Vec<S
                 (None, format!("without “{}” at {}", fault_name(&fault), seconds(fault.at())))
             }
             Change::Move { fault, at_us } => {
-                let (fault, at) = (take(fault)?, time(at_us)?);
+                let fault = take(fault)?;
+                let at = time(at_us)?;
                 let line =
                     format!("“{}” at {} instead of {}", fault_name(&fault), seconds(at), seconds(fault.at()));
                 (Some(fault.struck_at(at)), line)
             }
             Change::Crash(strike) | Change::Pause(strike) | Change::Cut(strike) => {
-                let (at, lasts, node) =
-                    (time(strike.at_us)?, Span::from_ns(u64::from(strike.lasts_ms) * 1_000_000), strike.node);
+                let at = time(strike.at_us)?;
+                let lasts = Span::from_ns(u64::from(strike.lasts_ms) * 1_000_000);
+                let node = strike.node;
                 let fault = match change {
                     Change::Crash(_) => Fault::Crash { at, lasts, node },
                     Change::Pause(_) => Fault::Pause { at, lasts, node },

@@ -103,7 +103,8 @@ impl Explorer {
         let comment = format!("{}\nReplay: {replay}", Origin::comment(&report));
         let comment: String =
             comment.lines().map(|line| format!("# {}\n", line.replace(char::is_control, " "))).collect();
-        (changed.name, changed.about) = (name, about);
+        changed.name = name;
+        changed.about = about;
         let text = format!("{comment}\n{}", changed.to_file());
         file.and_then(|mut file| file.write_all(text.as_bytes()))
             .map_err(|error| cannot_write(&path, &error))?;

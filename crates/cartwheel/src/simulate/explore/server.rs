@@ -49,7 +49,8 @@ pub fn serve(listener: TcpListener, explorer: Explorer) -> CommandResult {
         .build()?;
     listener.set_nonblocking(true)?;
     let result = runtime.block_on(async {
-        let (listener, mut stop) = (tokio::net::TcpListener::from_std(listener)?, Box::pin(stop_signal()?));
+        let listener = tokio::net::TcpListener::from_std(listener)?;
+        let mut stop = Box::pin(stop_signal()?);
         print_line(&format!("open          http://{}{}", listener.local_addr()?, server.prefix));
         print_line(&"              Ctrl-C ends the server.");
         loop {

@@ -117,7 +117,8 @@ impl RecordedKey {
                     let is_deleted = self.deletes_record(&update);
                     self.siblings =
                         Some(if is_deleted { Siblings::default() } else { change.siblings.clone() });
-                    (self.unsynced, self.is_doubtful) = (Some(*ticket), false);
+                    self.unsynced = Some(*ticket);
+                    self.is_doubtful = false;
                 }
             }
             StorageCompletion::Hints { result: Ok(records), .. } => self.on_records(records),
@@ -136,7 +137,8 @@ impl RecordedKey {
     }
 
     fn on_read(&mut self, siblings: &Siblings) {
-        (self.siblings, self.is_doubtful) = (Some(siblings.clone()), false);
+        self.siblings = Some(siblings.clone());
+        self.is_doubtful = false;
     }
 
     fn deletes_record(&self, update: &Update) -> bool {
@@ -193,7 +195,8 @@ mod tests {
     /// Tickets start again with each boot, so the sync of a later update must not prove that this one has survived.
     #[test]
     fn an_update_that_was_not_durable_before_a_start_is_doubtful_until_it_is_read() {
-        let (key, store) = (Key::new(b"carts", b"cart-1"), StoreId(1));
+        let key = Key::new(b"carts", b"cart-1");
+        let store = StoreId(1);
         let request = |ticket, op| Output::Storage(StorageRequest { ticket: Ticket(ticket), op });
         let mut recorded = RecordedKey::new(key.clone());
         recorded.on_start(store);

@@ -12,7 +12,8 @@ pub(super) fn head(
     recordings: &Recordings,
     all: &[ReplayedBoot],
     merged: &MergedTrace,
-    (since, until): (Option<u64>, Option<u64>),
+    since: Option<u64>,
+    until: Option<u64>,
 ) -> PageHead {
     let mut nodes: Vec<String> = recordings.recorded_nodes().into_values().collect();
     nodes.sort();
@@ -29,7 +30,8 @@ pub(super) fn head(
     let differences =
         all.iter().filter_map(|replayed| Some((replayed, replayed.outcome.difference.as_ref()?)));
     let differences = differences.map(|(replayed, difference)| {
-        let (name, boot) = (&replayed.boot.origin.name, replayed.boot.origin.boot);
+        let name = &replayed.boot.origin.name;
+        let boot = replayed.boot.origin.boot;
         let index = difference.index.map_or_else(|| "its start".into(), |index| format!("input {index}"));
         recordings.with_node_names(&format!("{name} boot {boot}, {index}: {}", difference.input))
     });
@@ -71,7 +73,8 @@ fn clocks(nodes: &[String], merged: &MergedTrace) -> Vec<String> {
     }
     let shifted = nodes.iter().zip(&merged.offsets_ns).filter(|(_, offset)| **offset > 0);
     let line = |(name, offset): (&String, &u64)| {
-        let (us, ns) = (offset / 1_000, offset % 1_000);
+        let us = offset / 1_000;
+        let ns = offset % 1_000;
         format!(
             "{name} is shown {us}.{ns:03} µs later than by its clock: it received messages before they were sent"
         )

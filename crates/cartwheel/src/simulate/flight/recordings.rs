@@ -62,13 +62,16 @@ impl PlacedBoot {
         names: &mut BTreeMap<NodeId, String>,
         mut merger: Option<&mut TraceMerger>,
     ) -> (ReplayedBoot, Option<Node>) {
-        let (boot, origin, begins_ns) = (&self.boot, &self.boot.origin, self.begins_ns);
+        let boot = &self.boot;
+        let origin = &self.boot.origin;
+        let begins_ns = self.begins_ns;
         let node = origin.node;
         recorded_keys.iter_mut().for_each(|key| key.on_start(origin.store));
         if let Some(merger) = merger.as_deref_mut() {
             merger.add_start(begins_ns, node, format!("starts, boot {} of its disk", origin.boot));
         }
-        let (mut ends_ns, mut sampled_ns) = (begins_ns, None);
+        let mut ends_ns = begins_ns;
+        let mut sampled_ns = None;
         let (outcome, core) = re_execute(boot, until, &mut |step| {
             let at_ns = self.at_ns(step.now);
             ends_ns = at_ns;

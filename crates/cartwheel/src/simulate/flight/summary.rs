@@ -27,7 +27,8 @@ pub(super) fn summary(recordings: &Recordings, all: &[ReplayedBoot]) -> String {
             describe_boot(&mut lines, replayed, all.len() <= BOOTS_LISTED_MAX);
         }
     }
-    let (boots, nodes) = (counted(all.len(), "boot"), counted(by_node.len(), "node"));
+    let boots = counted(all.len(), "boot");
+    let nodes = counted(by_node.len(), "node");
     lines.push(format!("in all        {boots} of {nodes}, {}", totals(all.iter())));
     lines.join("\n")
 }
@@ -52,7 +53,8 @@ fn describe_boot(lines: &mut Vec<String>, replayed: &ReplayedBoot, is_listed: bo
     let ReplayedBoot { boot, begins_ns, ends_ns, outcome } = replayed;
     let has_problems = replayed.differs() || outcome.panicked.is_some() || !outcome.notes.is_empty();
     if is_listed || has_problems {
-        let (from, to) = (seconds(*begins_ns), seconds(*ends_ns));
+        let from = seconds(*begins_ns);
+        let to = seconds(*ends_ns);
         let label = format!("{} boot {}", boot.origin.name, boot.origin.boot);
         lines.push(format!("{label:<13} {from} to {to}, {}", totals(std::iter::once(replayed))));
     }

@@ -58,8 +58,8 @@ impl ComparisonArgs {
             let difference = |runs: &[Vec<Cell>], it: &Quantity<'_>| {
                 Some(format!("{:+}", it.difference(runs, first, combinations.settings.end)?))
             };
-            let (table, first) =
-                (combinations.table(1, &quantities, difference), combinations.name(&first[0]));
+            let table = combinations.table(1, &quantities, difference);
+            let first = combinations.name(&first[0]);
             print_line(&format!(
                 "\ndifferences from {first}, paired by seed, with confidence intervals of 95 %:\n{table}"
             ));

@@ -139,14 +139,18 @@ impl Label {
     }
 
     fn of_ratio(column: &str, divisor: &str, largest: f64) -> Self {
-        let ((words, unit), (divisor, divisor_unit)) = (translate(column), translate(divisor));
+        let (words, unit) = translate(column);
+        let (divisor, divisor_unit) = translate(divisor);
         let per = |name: &str, divisor_factor: f64| {
             let (unit, factor) = unit.suiting(largest / divisor_factor);
             (format!("{unit} per {name}").trim_start().to_owned(), factor / divisor_factor)
         };
-        let multiple = |factor: f64| match largest * factor <= 1.0 {
-            true => (format!("% of {divisor}"), factor * 100.0),
-            false => (format!("times the {divisor}"), factor),
+        let multiple = |factor: f64| {
+            if largest * factor <= 1.0 {
+                (format!("% of {divisor}"), factor * 100.0)
+            } else {
+                (format!("times the {divisor}"), factor)
+            }
         };
         let (unit, factor) = match (unit, divisor_unit) {
             (Time(seconds), Time(divisor_seconds)) => multiple(seconds / divisor_seconds),
@@ -206,7 +210,8 @@ fn translate(name: &str) -> (String, Unit) {
     if let Some((index, rest)) = name.strip_prefix("fault_").and_then(|rest| rest.split_once('_'))
         && let Ok(index) = index.parse::<u16>()
     {
-        let ((words, unit), number) = (translate(rest), u32::from(index) + 1);
+        let (words, unit) = translate(rest);
+        let number = u32::from(index) + 1;
         return (if index == 0 { words } else { format!("{words} in fault no. {number}") }, unit);
     }
     let apply = |&(pattern, words, unit): &(&str, &str, Unit)| {

@@ -129,7 +129,8 @@ fn common_metadata(inputs: &[Input]) -> Result<Metadata, String> {
             Some(if here.contains('\n') { name.clone() } else { format!("{name} ({here}; {there})") })
         };
         if let Some(how) = first.metadata.iter().find_map(differs) {
-            let (first, other) = (first.path.display(), other.path.display());
+            let first = first.path.display();
+            let other = other.path.display();
             return Err(format!("{first} and {other} come from different sweeps: {how}"));
         }
     }

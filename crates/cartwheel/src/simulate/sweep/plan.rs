@@ -90,7 +90,8 @@ impl Plan {
     /// Returns `None` if the sweep was stopped.
     pub fn run(&self, run: u64, watch: &Watch, samples: &Samples) -> Option<Vec<Cell>> {
         let seeds = self.runs_per_combination();
-        let (combination, seed) = ((run / seeds) as usize, self.seeds.start + run % seeds);
+        let combination = (run / seeds) as usize;
+        let seed = self.seeds.start + run % seeds;
         let scenario = &self.scenarios[combination];
         let name = format!("run {run} (seed {seed})");
         let report = samples

@@ -16,7 +16,8 @@ impl Estimate {
     /// Returns `None` without values.
     pub fn of(values: impl Iterator<Item = f64>) -> Option<Self> {
         let values: Vec<f64> = values.collect();
-        let (freedom, count) = (values.len().checked_sub(1)?, values.len() as f64);
+        let freedom = values.len().checked_sub(1)?;
+        let count = values.len() as f64;
         let mean = values.iter().sum::<f64>() / count;
         let squares: f64 = values.iter().map(|value| (value - mean).powi(2)).sum();
         let margin = (freedom > 0).then(|| student(freedom) * (squares / freedom as f64 / count).sqrt());

@@ -7,7 +7,8 @@ use crate::simulate::data_file::frame::{Cell, Frame, RUN, text};
 /// Summarizes consecutive rows with the same settings in one line. The settings are the columns between the run number
 /// and the seed. It returns `None` if there are no rows, or if a column is missing.
 pub fn summary(frame: &Frame) -> Option<Table> {
-    let (run, seed) = (frame.position(RUN)?, frame.position("seed")?);
+    let run = frame.position(RUN)?;
+    let seed = frame.position("seed")?;
     let settings = run + 1..seed;
     let mut header: Vec<&str> = frame.columns[settings.clone()].iter().map(|it| it.name.as_str()).collect();
     header.extend(["runs", "green", "availability", "lost writes", "stale reads", "stale"]);

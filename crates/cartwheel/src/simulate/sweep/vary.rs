@@ -208,7 +208,8 @@ fn steps(path: &str) -> Result<Vec<Step>, String> {
 fn range(text: &str) -> Result<Option<Vec<Value>>, String> {
     let Some((from, to)) = text.split_once("..") else { return Ok(None) };
     let (to, is_inclusive) = to.strip_prefix('=').map_or((to, false), |to| (to, true));
-    let (Ok(from), Ok(to)) = (from.parse::<i64>(), to.parse::<i64>()) else { return Ok(None) };
+    let Ok(from) = from.parse::<i64>() else { return Ok(None) };
+    let Ok(to) = to.parse::<i64>() else { return Ok(None) };
     let end = to.saturating_add(i64::from(is_inclusive));
     if !(1..=RANGE_MAX).contains(&end.saturating_sub(from)) {
         return Err(format!(
@@ -265,7 +266,10 @@ fn value(text: &str) -> Result<Value, String> {
 
 /// Splits the text at commas that are not inside quotes or brackets.
 fn split(text: &str) -> Vec<&str> {
-    let (mut parts, mut begin, mut depth, mut quote) = (Vec::new(), 0, 0_i32, None);
+    let mut parts = Vec::new();
+    let mut begin = 0;
+    let mut depth = 0_i32;
+    let mut quote = None;
     for (at, letter) in text.char_indices() {
         match (quote, letter) {
             (Some(open), letter) if letter == open => quote = None,

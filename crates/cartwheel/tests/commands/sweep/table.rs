@@ -67,7 +67,8 @@ fn the_number_of_threads_does_not_affect_the_table() {
     let directory = directory();
     let here = directory.path();
     for name in ["parquet", "csv"] {
-        let (one, two) = (format!("one.{name}"), format!("two.{name}"));
+        let one = format!("one.{name}");
+        let two = format!("two.{name}");
         run_six(here, &["--threads", "1", "-o", &one]);
         run_six(here, &["--threads", "2", "-o", &two]);
         assert_eq!(read_file(here, &one), read_file(here, &two));

@@ -18,7 +18,8 @@ struct Story {
 
 impl Story {
     fn new() -> Self {
-        let (members, homes) = (vec![1, 2, 3, 4, 5], vec![vec![2, 3, 4]]);
+        let members = vec![1, 2, 3, 4, 5];
+        let homes = vec![vec![2, 3, 4]];
         let failure = Failure { timeout_ns: 200 * MS, w: 2, members, homes, ..Failure::default() };
         Self { failure, outcome: Outcome::Unknown, outages: Vec::new(), internals: Internals::default() }
     }
@@ -26,7 +27,8 @@ impl Story {
     fn parts(&self) -> (Observations, Attempt) {
         let delays =
             Delays { write_ns: 600 * MS, try_ns: 20 * MS, detection_ns: 3_000 * MS, recovery_ns: 1_000 * MS };
-        let (outages, internals) = (self.outages.clone(), Some(self.internals.clone()));
+        let outages = self.outages.clone();
+        let internals = Some(self.internals.clone());
         let failure = Some(Box::new(self.failure.clone()));
         let attempt =
             Attempt { node: 1, began_ns: 5_000 * MS, ended_ns: 5_200 * MS, outcome: self.outcome, failure };

@@ -152,7 +152,8 @@ fn a_repair_that_gets_nowhere_has_twice_the_time_at_the_next_attempt() {
     let mut node = TestNode::with(|config| config.background_latency_target = None);
     let mut exchanges = Exchanges::default();
     node.run(|cx| exchanges.on_ring_changed(cx));
-    let (mut first, mut timeouts_taken) = (None, Vec::new());
+    let mut first = None;
+    let mut timeouts_taken = Vec::new();
     while timeouts_taken.len() < 3 {
         node.run(|cx| exchanges.on_timer(cx));
         let pair = exchanges.running.as_ref().map(|exchange| (exchange.partition, exchange.peer));

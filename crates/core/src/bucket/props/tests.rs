@@ -53,7 +53,8 @@ fn bucket(name: u8) -> Bucket {
 fn two_sides(steps: &[(bool, u8, Option<Props>)]) -> [Cluster; 2] {
     let mut sides = [cluster(), cluster()];
     for (side, name, props) in steps {
-        let (by, side) = (NodeId(1 + u64::from(*side)), &mut sides[usize::from(*side)]);
+        let by = NodeId(1 + u64::from(*side));
+        let side = &mut sides[usize::from(*side)];
         match props {
             // Invalid properties are refused, and change nothing.
             Some(props) => drop(side.set_props(by, bucket(*name), props.clone())),

@@ -173,7 +173,8 @@ fn unfit_property(result: &Result<(), TypeError>) -> Option<&'static str> {
 #[test]
 fn a_type_is_created_then_activated_and_then_can_only_be_changed() {
     let mut cluster = cluster();
-    let (me, name) = (NodeId(1), b"t".to_vec());
+    let me = NodeId(1);
+    let name = b"t".to_vec();
     let one = Props { n_val: Some(1), ..Props::default() };
     assert_eq!(cluster.activate_type(&name), Err(TypeError::Undefined));
     assert_eq!(cluster.set_type_props(me, &name, one.clone()), Err(TypeError::NotActive));
@@ -277,8 +278,8 @@ fn uninterpreted_properties_are_limited() {
         Props { others, r: Some(Quorum::One), ..Props::default() }
     };
     let mut cluster = cluster();
-    let (me, name) =
-        (NodeId(1), |number: usize| Bucket { name: number.to_le_bytes().to_vec(), ..bucket(b"default") });
+    let me = NodeId(1);
+    let name = |number: usize| Bucket { name: number.to_le_bytes().to_vec(), ..bucket(b"default") };
     let beyond = cluster.set_props(me, name(0), of(OTHERS_BYTES_MAX + 1));
     assert!(matches!(beyond, Err(PropsError::Others { limit: OTHERS_BYTES_MAX, .. })), "{beyond:?}");
     for number in 0..OTHERS_BYTES_OF_ALL_MAX / OTHERS_BYTES_MAX {

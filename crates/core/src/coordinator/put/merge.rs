@@ -29,7 +29,8 @@ impl Puts {
         }
         cx.env.lone_writes.on_put(cx.env.boot.number, needs.total);
         // This write only names the put. A put that begins with its state never applies it.
-        let (context, value) = (Context::EMPTY, Value::Tombstone.into());
+        let context = Context::EMPTY;
+        let value = Value::Tombstone.into();
         let write =
             Arc::new(Write { request, context, value, written_at: cx.now.wall, expiry: Expiry::NEVER });
         let callers = vec![WaitingCaller { caller: Caller::Client(call), expires_at, needs }];

@@ -84,13 +84,15 @@ impl Put {
         earlier_dot: Option<Dot>,
         silent_nodes: &[NodeId],
     ) -> (Self, Option<NodeId>) {
-        let (needs, now) = (request.needs, cx.time());
+        let needs = request.needs;
+        let now = cx.time();
         let mut placement = cx.placement(&request.key, needs.n);
         let mut n_of_sets = cx.env.cluster.ring.n_of_read_and_joint();
         // After a cancelled raise of N, a put can need more copies than its key has homes. The next nodes of the list then
         // complete a second set, and hand their copies over later. They are fallbacks, so the put must not need them as homes.
         if needs.total > cx.n() && needs.homes_min() <= cx.n() && placement.joint.is_none() {
-            (placement.joint, n_of_sets) = (Some(placement.list.with_homes(needs.n)), [cx.n(), needs.n]);
+            placement.joint = Some(placement.list.with_homes(needs.n));
+            n_of_sets = [cx.n(), needs.n];
         }
         let (slots, hint_home) = Slots::choose(cx.me(), &placement, needs.sloppy, |node| {
             cx.env.is_unavailable(node) || silent_nodes.contains(&node)
@@ -131,8 +133,9 @@ impl Put {
 
     pub fn send_state(&mut self, cx: &mut Cx, op: OpId, state: (Siblings, Option<Dot>)) {
         let pause = 2 * cx.env.config.replica_timeout + transfer_time(state.0.value_bytes());
-        (self.new_state, self.sent_at, self.repetition) =
-            (Some(state), cx.time(), (cx.time() + pause, pause));
+        self.new_state = Some(state);
+        self.sent_at = cx.time();
+        self.repetition = (cx.time() + pause, pause);
         for (node, hint_home) in self.slots.writes_to_send(cx.me()) {
             if cx.has(Flaw::ForwardRawPut) && self.slots.is_in_second_set_only(node) {
                 self.forward_write(cx, op, node);
@@ -276,7 +279,8 @@ impl Put {
     /// Returns the quorums with which the put must begin anew: those of the next caller, if no caller waits for the present ones any
     /// more. Weaker quorums go first, because the stronger ones may never be met.
     pub fn next_needs(&self) -> Option<Needs> {
-        let (present, asked) = (self.request.needs, || self.callers.iter().map(|waiting| waiting.needs));
+        let present = self.request.needs;
+        let asked = || self.callers.iter().map(|waiting| waiting.needs);
         let first = asked().find(|needs| *needs == present).or_else(|| asked().next())?;
         let next = asked().fold(first, |next, needs| if needs.is_weaker_than(next) { needs } else { next });
         (next != present).then_some(next)

@@ -58,7 +58,8 @@ impl Slots {
         let fallbacks = if sloppy { placement.list.fallbacks() } else { &[] };
         let fallbacks =
             fallbacks.iter().copied().filter(|node| *node != me && !homes.contains(node)).collect();
-        let (slots, nodes_asked) = (Vec::with_capacity(homes.len()), Vec::with_capacity(homes.len()));
+        let slots = Vec::with_capacity(homes.len());
+        let nodes_asked = Vec::with_capacity(homes.len());
         let mut chosen = Self { slots, fallbacks, nodes_asked, ..Self::default() };
         let mut hint_home = (!homes.contains(&me)).then(|| homes[0]);
         let mut coordinator_has_slot = hint_home.is_none() || !sloppy;
@@ -258,7 +259,8 @@ impl Slots {
     /// one set either remains a home after the ring change, or hands its record over.
     pub fn votes_from_other_set(&self, set: HomeSet) -> u8 {
         let other_set = if set == HomeSet::First { HomeSet::Second } else { HomeSet::First };
-        let (mut missing, mut replacements) = (0, 0);
+        let mut missing = 0;
+        let mut replacements = 0;
         for slot in &self.slots {
             missing += u8::from(slot.sets != other_set && slot.is_settled && slot.voter.is_none());
             replacements += u8::from(slot.sets == other_set && slot.voter.is_some());
@@ -322,7 +324,10 @@ impl Slots {
         }
         while let Some(node) = self.hint_refusals.pop() {
             if let Some(slot) = self.slot_of(node).filter(|slot| slot.voter.is_none()) {
-                (slot.node, slot.omits_hint, slot.is_settled, slot.has_replied) = (node, true, false, false);
+                slot.node = node;
+                slot.omits_hint = true;
+                slot.is_settled = false;
+                slot.has_replied = false;
                 return Some(node);
             }
         }

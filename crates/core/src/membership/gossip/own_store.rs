@@ -76,7 +76,10 @@ impl Gossip {
     /// Checks whether the cluster has relied on something that this node had saved, and that its disk lacks: a ring, or
     /// the fence of a reaping. A node that was joining when it saved its state may not have been asked for the fence.
     fn has_forgotten_its_consent(&self, cx: &Cx, theirs: &Cluster) -> bool {
-        let (Some(saved), Some(own)) = (&cx.env.boot.cluster, theirs.members.get(&cx.me())) else {
+        let Some(saved) = &cx.env.boot.cluster else {
+            return false;
+        };
+        let Some(own) = theirs.members.get(&cx.me()) else {
             return false;
         };
         let was_asked = own.status.is_active() && saved.is_active(cx.me()) && saved.ring.phase().is_none();
@@ -94,7 +97,8 @@ impl Gossip {
     /// had another store, or the ring has taken steps without it, as after a restore from backups of different times.
     pub(super) fn lacks_data(&self, cx: &Cx, theirs: &Cluster) -> bool {
         let Some(_) = cx.env.boot.cluster else { return self.has_lost_disk(cx, theirs) };
-        let (me, own) = (cx.me(), &cx.env.cluster);
+        let me = cx.me();
+        let own = &cx.env.cluster;
         // Only a restore counts, because a cancel or a series of changes skips epochs too. Earlier releases leave no other trace of
         // a restore than the forgotten boots.
         let is_forgotten = theirs
@@ -205,7 +209,8 @@ impl Gossip {
 
     /// Returns `None` if there is nothing to rescue.
     pub fn rescue_order(&self, cx: &Cx) -> Option<RescueOrder> {
-        let (env, now) = (&*cx.env, cx.time());
+        let env = &*cx.env;
+        let now = cx.time();
         if self.startup_state() != StartupState::Yielding
             || env.config.flaw == Some(Flaw::OldCopyDropsNewWrites)
         {
@@ -263,7 +268,8 @@ impl Gossip {
     /// Keeps this boot valid after a copy of its disk was started elsewhere. The members then know a later boot of this
     /// store. This boot takes the same number, and adds its own random ID.
     fn keep_boot_valid(&mut self, cx: &mut Cx, theirs: &Cluster) {
-        let (me, store) = (cx.me(), cx.env.boot.store);
+        let me = cx.me();
+        let store = cx.env.boot.store;
         let Some(seen) = theirs.members.get(&me).and_then(|member| member.boots.get(&store)) else { return };
         if seen.number < self.boot.number {
             return;
@@ -283,7 +289,8 @@ impl Gossip {
     /// Peers that an earlier release has restored know no stores. But a member has had one if it finds a cluster whose
     /// identity was settled without it.
     fn has_lost_disk(&self, cx: &Cx, theirs: &Cluster) -> bool {
-        let (me, own) = (cx.me(), &cx.env.cluster);
+        let me = cx.me();
+        let own = &cx.env.cluster;
         let has_reported = own.members.get(&me).is_some_and(|own| own.progress.seen > RingVersion::default());
         let has_missed_founding = theirs.is_active(me)
             && theirs.id().is_some()

@@ -31,7 +31,8 @@ enum Step {
 impl Arbitrary for Step {
     fn arbitrary(g: &mut Gen) -> Self {
         let mut node = || u8::arbitrary(g) % NODES as u8;
-        let (at, other) = (node(), node());
+        let at = node();
+        let other = node();
         match u8::arbitrary(g) % 12 {
             0..=4 => Self::Gossip { from: at, to: other },
             5..=7 => Self::Save(at),
@@ -88,7 +89,8 @@ fn run_step(nodes: &mut [Node], proposing: u8, step: &Step) {
 }
 
 fn report_ring(node: &mut Node, at: u8, proposing: u8) {
-    let (me, seen) = (node_id(at), node.known.ring.version());
+    let me = node_id(at);
+    let seen = node.known.ring.version();
     let is_active = node.known.active().any(|active| active == me);
     if !is_active || node.on_disk.ring.version() != seen {
         return;

@@ -155,7 +155,8 @@ fn a_node_that_starts_with_an_old_boot_number_is_still_found_alive() {
         world.run_until("all hold it down", INTERVAL * 40, |world| world.is_down_for_all(victim));
         world.start(victim, old_boot);
         world.run_until("it is alive everywhere", INTERVAL * 12, |world| !world.is_down_for_any(victim));
-        let (down_count, alive_count) = (world.down_count(), world.alive_count());
+        let down_count = world.down_count();
+        let alive_count = world.alive_count();
         world.run_intervals(50);
         assert_eq!(
             (world.down_count(), world.alive_count()),
@@ -215,7 +216,8 @@ fn a_removed_member_is_forgotten_and_does_not_return_through_late_news() {
 #[test]
 fn a_member_that_is_added_or_comes_back_under_its_name_is_probed() {
     let mut world = settled_world(4, 7);
-    let (all, old) = ([0, 1, 2, 3].map(NodeId), [0, 1, 2].map(NodeId));
+    let all = [0, 1, 2, 3].map(NodeId);
+    let old = [0, 1, 2].map(NodeId);
     for node in old {
         world.set_members(node, &old);
     }
@@ -281,7 +283,8 @@ fn malformed_messages_are_counted_and_ignored() {
         // A few random bytes can be a packet.
         payloads.retain(|payload| Packet::decode(payload).is_err());
         let (mut swim, mut out) = single_node(3);
-        let (effects, count) = (out.len(), payloads.len() as u64);
+        let effects = out.len();
+        let count = payloads.len() as u64;
         for payload in payloads {
             swim.handle(Instant(1), NodeId(1), &payload, &mut out);
         }
@@ -313,7 +316,8 @@ impl Arbitrary for AnyPacket {
     fn arbitrary(g: &mut Gen) -> Self {
         let src = Identity { node: NodeId(1 + u64::arbitrary(g) % 4), ..any_identity(g) };
         let dst = Identity { node: NodeId(0), ..any_identity(g) };
-        let (about, probe_number) = (any_identity(g), u8::arbitrary(g) % 4);
+        let about = any_identity(g);
+        let probe_number = u8::arbitrary(g) % 4;
         let message = match u8::arbitrary(g) % 10 {
             0 => Message::Ping(probe_number),
             1 => Message::Ack(probe_number),

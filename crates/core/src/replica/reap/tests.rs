@@ -439,7 +439,8 @@ fn a_disputed_tombstone_starts_from_the_beginning() {
     node.advance(REAP_AFTER);
     receive_tombstones(&mut node, &mut reaper, &[]);
     let second_question = take_question(&mut node).expect("the tombstones are due again");
-    let (both, one) = (keys(&tombstones), keys(&tombstones[..1]));
+    let both = keys(&tombstones);
+    let one = keys(&tombstones[..1]);
     agree(&mut node, &mut reaper, &[OTHERS[0]], &second_question, &one);
     agree(&mut node, &mut reaper, &[ME, OTHERS[1], OTHERS[2], OTHERS[3]], &second_question, &both);
     release_drops(&mut node, &mut reaper);
@@ -460,8 +461,10 @@ fn a_disputed_tombstone_starts_from_the_beginning() {
 #[test]
 fn a_node_agrees_only_if_it_has_no_older_version() {
     let mut node = TestNode::new();
-    let (here, elsewhere) = (node.key([1, 2, 3]), node.key([2, 3, 4]));
-    let (tombstone, other) = (state(1, Value::Tombstone).digest(), state(2, Value::Tombstone).digest());
+    let here = node.key([1, 2, 3]);
+    let elsewhere = node.key([2, 3, 4]);
+    let tombstone = state(1, Value::Tombstone).digest();
+    let other = state(2, Value::Tombstone).digest();
     let mut agrees = |key: &Key, digest, is_owed| {
         let asked = [(key.clone(), tombstone)];
         node.run(|cx| Reaper::agreed(cx, &asked, &[RecordSummary { digest, is_owed }])) == [key.clone()]

@@ -24,7 +24,8 @@ pub(super) fn check_growth(
         let before = &before.expired(write.expired_until());
         return check_data_type(mutation.op.kind(), before, after, bytes_max).map_err(UpdateError::Mutation);
     }
-    let (count, bytes) = (before.versions().len(), before.value_bytes());
+    let count = before.versions().len();
+    let bytes = before.value_bytes();
     // The past of a write that replaces all siblings has their entries, and their dots.
     let has_long_pasts = past_entries(after) > PAST_ENTRIES_MAX.max(past_entries(before) + count);
     let has_too_many =

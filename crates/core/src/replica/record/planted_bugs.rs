@@ -16,7 +16,8 @@ impl Record {
         &mut self,
         write: &'a Write,
         mint: Actor,
-        (past_entries_max, policy): (usize, Policy),
+        past_entries_max: usize,
+        policy: Policy,
         flaw: Option<Flaw>,
     ) -> Cow<'a, Write> {
         if flaw == Some(Flaw::PruneNewestActor) {

@@ -72,7 +72,9 @@ impl Store {
     }
 
     fn merge(&mut self, siblings: &Siblings) {
-        let (siblings, owed, policy) = (siblings.clone(), None, Policy::KeepSiblings);
+        let siblings = siblings.clone();
+        let owed = None;
+        let policy = Policy::KeepSiblings;
         let merged = Update::Merge { siblings, owed, policy }.apply(Some(&self.record));
         self.record = merged.expect("a merge is never refused").0.expect("a record");
     }

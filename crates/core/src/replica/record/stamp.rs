@@ -28,7 +28,8 @@ impl Stamp {
 
     /// Returns this stamp under the retention of `new`, at the time of `new`. A wait whose beginning is not known begins then.
     fn continued(self, new: Self) -> Self {
-        let (Some(now), Some(new_due)) = (new.since, new.due) else { return self };
+        let Some(now) = new.since else { return self };
+        let Some(new_due) = new.due else { return self };
         let since = self.since.unwrap_or(now);
         let due = WallTime(since.0.saturating_add(new_due.0.saturating_sub(now.0)));
         Self { since: Some(since), due: Some(due).filter(|due| *due > now), ..self }
@@ -99,7 +100,9 @@ mod tests {
 
     fn tombstone(counter: u64) -> Siblings {
         let dot = Dot { actor: Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 1 }, counter };
-        let (past, request, written_at) = (VersionVector::EMPTY, RequestId(1), WallTime(1));
+        let past = VersionVector::EMPTY;
+        let request = RequestId(1);
+        let written_at = WallTime(1);
         Siblings::from_versions(vec![Version {
             dot,
             past,

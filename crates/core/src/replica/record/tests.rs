@@ -196,7 +196,8 @@ fn a_pruned_past_can_cause_one_false_sibling() {
             expiry: Expiry::NEVER,
         };
         let mint = actor(turn as u64);
-        let (policy, owed) = (Policy::KeepSiblings, None);
+        let policy = Policy::KeepSiblings;
+        let owed = None;
         let put = Update::Coordinate {
             write: Arc::new(write),
             made: None,
@@ -275,9 +276,11 @@ fn check_that_elements_stay_deleted_after(last: Value) {
 /// Each write has a new actor, as after a restart. The second record only merges.
 #[test]
 fn pasts_stay_short_under_last_write_wins() {
-    let (mut coordinator, mut replica) = (None, None);
+    let mut coordinator = None;
+    let mut replica = None;
     for number in 1..=300 {
-        let (request, written_at) = (RequestId(number.into()), WallTime(number));
+        let request = RequestId(number.into());
+        let written_at = WallTime(number);
         let write = Write {
             request,
             context: Context::EMPTY,
@@ -285,7 +288,8 @@ fn pasts_stay_short_under_last_write_wins() {
             written_at,
             expiry: Expiry::NEVER,
         };
-        let (policy, owed) = (Policy::LastWriteWins, None);
+        let policy = Policy::LastWriteWins;
+        let owed = None;
         let put = Update::Coordinate {
             write: Arc::new(write),
             made: None,

@@ -206,7 +206,7 @@ impl Update {
                     policy: *policy,
                     limits,
                 };
-                let write = &*record.apply_planted_bugs(write, *mint, (how.past_entries_max, *policy), *flaw);
+                let write = &*record.apply_planted_bugs(write, *mint, how.past_entries_max, *policy, *flaw);
                 let known = write.dot_in(&record.siblings, *made);
                 dot = Some(known.map_or_else(|| record.coordinate(write, how), Ok)?);
                 homes_added = record.add_hints(*hint_home);

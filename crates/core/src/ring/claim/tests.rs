@@ -28,9 +28,13 @@ enum Change {
 impl Arbitrary for History {
     fn arbitrary(g: &mut Gen) -> Self {
         let mut below = |bound: u64| u64::arbitrary(g) % bound;
-        let (partitions, n, zones) = (8 << below(4), 1 + below(5) as u8, 1 + below(6));
+        let partitions = 8 << below(4);
+        let n = 1 + below(5) as u8;
+        let zones = 1 + below(6);
         let change = |_| {
-            let (node, weight, zone) = (below(100) as usize, below(5) as u16, below(zones));
+            let node = below(100) as usize;
+            let weight = below(5) as u16;
+            let zone = below(zones);
             match below(5) {
                 0 => Change::Leave(node),
                 1 => Change::Reshare { node, weight, zone },
@@ -53,7 +57,8 @@ impl Arbitrary for History {
 impl History {
     /// Calls `check` after each change with the nodes and the homes before and after it.
     fn all(&self, check: impl Fn(&[Claimant], &[NodeId], &[NodeId]) -> bool) -> bool {
-        let (mut nodes, mut before) = (Vec::new(), Vec::new());
+        let mut nodes = Vec::new();
+        let mut before = Vec::new();
         (0..).zip(&self.changes).all(|(id, change)| {
             match *change {
                 Change::Leave(node) if nodes.len() > 1 => _ = nodes.remove(node % nodes.len()),
@@ -76,7 +81,8 @@ impl History {
         let mut history = self.clone();
         for change in &mut history.changes {
             if let Change::Join { weight, zone } | Change::Reshare { weight, zone, .. } = change {
-                (*weight, *zone) = (1, 0);
+                *weight = 1;
+                *zone = 0;
             }
         }
         history
@@ -148,12 +154,15 @@ cartwheel_laws::laws! {
     }
 
     fn a_node_that_joins_equal_nodes_takes_its_share_and_nothing_else_moves(nodes: u8, bits: u8, n: u8) -> bool {
-        let (nodes, partitions, n) = (u64::from(nodes % 12) + 1, 8 << (bits % 5), n % 4 + 1);
+        let nodes = u64::from(nodes % 12) + 1;
+let partitions = 8 << (bits % 5);
+let n = n % 4 + 1;
         let before = claim_homes(&[], &equal_nodes(0..nodes), partitions, n);
         let after = claim_homes(&before, &equal_nodes(0..=nodes), partitions, n);
         let has_share = counts(&equal_nodes([nodes]), &after)[0].abs_diff(after.len() / (nodes as usize + 1)) <= 1;
         let homes_each = |homes: &[NodeId]| homes.len() / partitions as usize;
-        let (before, after) = (before.chunks(homes_each(&before)), after.chunks(homes_each(&after)));
+        let before = before.chunks(homes_each(&before));
+let after = after.chunks(homes_each(&after));
         let mut homes = before.zip(after);
         has_share && homes.all(|(before, after)| after.iter().all(|home| *home == NodeId(nodes) || before.contains(home)))
     }

@@ -11,7 +11,8 @@ use crate::time::WallTime;
 use crate::version::{Expiry, Policy};
 
 fn coordinate(record: &mut Record, node: u64, request: usize, context: Context, policy: Policy) {
-    let (value, written_at) = (Value::Data(vec![request as u8].into()).into(), WallTime(node));
+    let value = Value::Data(vec![request as u8].into()).into();
+    let written_at = WallTime(node);
     let write = Arc::new(Write {
         request: RequestId(request as u128),
         context,
@@ -41,9 +42,11 @@ fn requests_in(state: &Siblings) -> Vec<usize> {
 /// Returns the final states of three replicas, and the requests that the client of each request had seen, with its own.
 fn play(steps: Vec<(u8, u8, u8)>) -> ([Siblings; 3], Vec<BTreeSet<usize>>) {
     let mut records: [Record; 3] = Default::default();
-    let (mut requests, mut known) = (Vec::<(Context, u32)>::new(), Vec::<BTreeSet<usize>>::new());
+    let mut requests = Vec::<(Context, u32)>::new();
+    let mut known = Vec::<BTreeSet<usize>>::new();
     for (action, at, choice) in steps {
-        let (at, read) = (usize::from(at % 3), records[usize::from(choice % 3)].siblings.clone());
+        let at = usize::from(at % 3);
+        let read = records[usize::from(choice % 3)].siblings.clone();
         let request = match action % 3 {
             0 => {
                 records[at].siblings = records[at].siblings.merge(&read, Policy::KeepSiblings);
@@ -86,7 +89,8 @@ cartwheel_laws::laws! {
 #[test]
 fn a_late_first_attempt_does_not_undo_a_later_write_under_any_policy() {
     for policy in [Policy::KeepSiblings, Policy::OneValue, Policy::LastWriteWins] {
-        let (mut current, mut away) = (Record::default(), Record::default());
+        let mut current = Record::default();
+        let mut away = Record::default();
         coordinate(&mut current, 1, 7, Context::EMPTY.with_attempt(RequestId(7), 1), policy);
         let context = current.siblings.context();
         coordinate(&mut current, 1, 8, context, policy);

@@ -32,7 +32,8 @@ impl History {
     fn play(steps: Steps, policy: Policy, write: impl Fn(u64, u8) -> (WriteContent, Expiry)) -> Self {
         let mut history = Self::default();
         for (step, (choice, at, random)) in (1..).zip(steps.into_iter().take(STEPS_MAX)) {
-            let (at, now) = (usize::from(at % 3), WallTime(step));
+            let at = usize::from(at % 3);
+            let now = WallTime(step);
             let other = history.records[usize::from(random % 3)].siblings.clone();
             let update = match choice % 5 {
                 0 => Update::Expire { now, policy },
@@ -86,7 +87,9 @@ impl History {
 
 fn coordinate(write: Write, node: u64, policy: Policy) -> Update {
     let mint = Actor { node: NodeId(node + 1), store: StoreId(node), boot: 1, sequence: write.written_at.0 };
-    let (write, continuous_since, past_entries_max) = (Arc::new(write), 1, u32::MAX);
+    let write = Arc::new(write);
+    let continuous_since = 1;
+    let past_entries_max = u32::MAX;
     Update::Coordinate {
         write,
         made: None,
@@ -107,10 +110,11 @@ cartwheel_laws::laws! {
     fn only_values_whose_time_is_up_change_and_they_keep_their_dots_and_pasts(steps: Steps, now: u8) -> bool {
         let now = WallTime(u64::from(now % 40));
         let state = History::of_plain_values(steps, Policy::KeepSiblings).read(WallTime(0));
-        let expected = state.versions().iter().cloned().map(|version| match version.expiry.0 <= now {
-            true => Version { value: Value::Tombstone, ..version },
-            false => version,
-        });
+        let expected = state.versions().iter().cloned().map(|version| if version.expiry.0 <= now {
+Version { value: Value::Tombstone, ..version }
+} else {
+version
+});
         expected.eq(state.expired(now).versions().iter().cloned()) && !state.expired(now).next_expiry().is_due(now)
     }
 

@@ -43,8 +43,10 @@ fn received_versions_are_sorted_and_superseded_ones_are_dropped() {
 
 #[test]
 fn the_policy_selects_the_versions_for_the_client_but_the_context_covers_all() {
-    let (early, late) = (write(B, 1, 5, &[]), write(A, 1, 9, &[]));
-    let (both, three) = (state([&early, &late]), state([&early, &late, &write(B, 2, 7, &[])]));
+    let early = write(B, 1, 5, &[]);
+    let late = write(A, 1, 9, &[]);
+    let both = state([&early, &late]);
+    let three = state([&early, &late, &write(B, 2, 7, &[])]);
     assert_eq!(dots(&both.visible(Policy::KeepSiblings)), [(1, 1), (2, 1)]);
     for policy in [Policy::OneValue, Policy::LastWriteWins, Policy::LastWriteWinsFirstOfEquals] {
         assert_eq!(dots(&both.visible(policy)), [(1, 1)], "{policy:?}");
@@ -70,7 +72,8 @@ fn a_delete_is_a_version_without_a_value() {
 
 #[test]
 fn the_highest_count_of_an_actor_is_found_in_dots_and_in_pasts() {
-    let (first, other) = (write(A, 3, 0, &[]), write(B, 2, 0, &[]));
+    let first = write(A, 3, 0, &[]);
+    let other = write(B, 2, 0, &[]);
     let after = write(B, 3, 0, &[first.dot, other.dot]);
     assert_eq!(state([&first, &other]).counter(A), 3);
     assert_eq!((state([&after]).counter(A), state([&after]).counter(B)), (3, 3));
@@ -95,7 +98,8 @@ fn a_digest_depends_on_the_dots_and_nothing_else() {
 /// It takes less time to compare two states directly than to compute their digests.
 #[test]
 fn states_are_the_same_set_exactly_if_their_digests_are_equal() {
-    let (first, other) = (write(A, 1, 0, &[]), write(B, 1, 0, &[]));
+    let first = write(A, 1, 0, &[]);
+    let other = write(B, 1, 0, &[]);
     let delete = Version { value: Value::Tombstone, ..first.clone() };
     let states =
         [&[][..], &[&first], &[&other], &[&first, &other], &[&delete]].map(|of| state(of.iter().copied()));
@@ -110,7 +114,8 @@ fn states_are_the_same_set_exactly_if_their_digests_are_equal() {
 
 #[test]
 fn a_write_replaces_the_versions_in_its_past_and_becomes_a_sibling_of_the_others() {
-    let (seen, unseen) = (write(A, 1, 0, &[]), write(B, 1, 0, &[]));
+    let seen = write(A, 1, 0, &[]);
+    let unseen = write(B, 1, 0, &[]);
     let before = state([&seen, &unseen]);
     let after = before.with(write(A, 2, 0, &[seen.dot]), Policy::KeepSiblings);
     assert_eq!(dots(&after), [(1, 2), (2, 1)]);
@@ -119,7 +124,8 @@ fn a_write_replaces_the_versions_in_its_past_and_becomes_a_sibling_of_the_others
 /// States can be large, so a merge copies them only if something changes.
 #[test]
 fn a_merge_does_not_copy_a_state_that_it_does_not_change() {
-    let (first, other) = (write(A, 1, 0, &[]), write(B, 1, 0, &[]));
+    let first = write(A, 1, 0, &[]);
+    let other = write(B, 1, 0, &[]);
     let both = state([&first, &other]);
     for known in [both.clone(), state([&first]), Siblings::default()] {
         assert!(Arc::ptr_eq(&both.merge(&known, Policy::KeepSiblings).0, &both.0));
@@ -134,14 +140,16 @@ fn a_merge_does_not_copy_a_state_that_it_does_not_change() {
 
 #[test]
 fn the_later_time_wins_in_any_order_and_the_higher_dot_breaks_ties() {
-    let (early, late) = (write(B, 1, 5, &[]), write(A, 1, 9, &[]));
+    let early = write(B, 1, 5, &[]);
+    let late = write(A, 1, 9, &[]);
     for policy in LAST_WRITE_WINS {
         for (mine, theirs) in [(&early, &late), (&late, &early)] {
             let merged = state([mine]).merge(&state([theirs]), policy);
             assert_eq!(dots(&merged), [(1, 1)], "{policy:?}");
         }
     }
-    let (low, high) = (write(A, 1, 5, &[]), write(B, 1, 5, &[]));
+    let low = write(A, 1, 5, &[]);
+    let high = write(B, 1, 5, &[]);
     let merged =
         |mine: &Version, theirs: &Version, policy| dots(&state([mine]).merge(&state([theirs]), policy));
     assert_eq!(merged(&low, &high, Policy::LastWriteWins), [(2, 1)]);

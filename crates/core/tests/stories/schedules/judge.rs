@@ -74,9 +74,10 @@ pub fn judge(world: &World, faults: usize) -> Option<(Verdict, String)> {
                 (2.., _) => (Verdict::Broken(Guarantee::Once), "is there twice"),
                 _ if writer.attempts_run == 0 => (Verdict::Broken(Guarantee::Once), "was refused"),
                 _ if has_expired(writer, writer.ended_at, reader.began_at) => {
-                    match writer.has_met_clock_doubt || reader.has_met_clock_doubt {
-                        true => (Verdict::Exempt(Exemption::ClockInDoubt), "should have expired"),
-                        false => (Verdict::Broken(Guarantee::StaysDeleted), "should have expired"),
+                    if writer.has_met_clock_doubt || reader.has_met_clock_doubt {
+                        (Verdict::Exempt(Exemption::ClockInDoubt), "should have expired")
+                    } else {
+                        (Verdict::Broken(Guarantee::StaysDeleted), "should have expired")
                     }
                 }
                 (1, Some(remover)) => {

@@ -28,7 +28,8 @@ impl ClientConnection {
         let mut outcomes = Vec::new();
         for some in incoming.chunks(CALLS_MAX) {
             let keys: Vec<Key> = some.iter().map(|it| it.key.clone()).collect();
-            let (mut merges, mut is_refused) = (Vec::new(), false);
+            let mut merges = Vec::new();
+            let mut is_refused = false;
             let targets =
                 self.api.send_request(|answer| NodeRequest::ImportTargets(keys.clone(), answer)).await?;
             let reads = self.read_targets(&keys, &targets).await?;

@@ -210,7 +210,8 @@ mod tests {
 
     #[test]
     fn a_request_gets_its_own_waits_and_leaves_nothing_behind() {
-        let (mut traces, key) = (Traces::default(), Key::new(b"b", b"k"));
+        let mut traces = Traces::default();
+        let key = Key::new(b"b", b"k");
         let read = |op| Message::Replica(ReplicaMessage::Read { op: OpId(op), key: key.clone() });
         let from_n2 = |message| Input::Peer { from: NodeId(2), message };
         for call in [1, 2] {

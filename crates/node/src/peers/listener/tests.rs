@@ -136,7 +136,8 @@ async fn accepted_connections_use_keepalive() {
     let (stream, _, _permit) = ConnectionLimiter::new(1, 1).accept(&listener).await;
     let socket = socket2::SockRef::from(&stream);
     assert!(socket.keepalive().expect("an option"));
-    let (silence, interval) = (socket.tcp_keepalive_time(), socket.tcp_keepalive_interval());
+    let silence = socket.tcp_keepalive_time();
+    let interval = socket.tcp_keepalive_interval();
     let retries = socket.tcp_keepalive_retries().expect("an option");
     let noticed = silence.expect("an option") + interval.expect("an option") * retries;
     assert_eq!(noticed, Duration::from_secs(60));

@@ -35,7 +35,8 @@ fn role(name: &str, groups: &[&str]) -> Role {
 
 fn grant(permissions: &[&str], place: &[&str], roles: &[&str]) -> Grant {
     let list = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
-    let (bucket_type, bucket) = (place.first(), place.get(1));
+    let bucket_type = place.first();
+    let bucket = place.get(1);
     Grant {
         permissions: list(permissions),
         bucket_type: bucket_type.map(|name| (*name).to_owned()),

@@ -77,11 +77,14 @@ const CALLS: &[(&str, RequiredAccess)] = &[
 /// Returns all messages that clients can send, except those for starting TLS and logging in.
 #[expect(clippy::too_many_lines, reason = "a table")]
 fn messages() -> Vec<(u8, Vec<u8>, RequiredAccess)> {
-    let (maps, carts, key) = (Some("maps".into()), "carts".into(), "k".into());
+    let maps = Some("maps".into());
+    let carts = "carts".into();
+    let key = "k".into();
     let message = |code, message: &dyn EncodableMessage, required| (code, message.bytes(), required);
     let put = RpbPutReq { bucket: carts, key: Some(key), ..RpbPutReq::default() };
     let typed_put = RpbPutReq { bucket_type: maps, ..put.clone() };
-    let (bucket, key) = (put.bucket.clone(), "k".into());
+    let bucket = put.bucket.clone();
+    let key = "k".into();
     let index = RpbIndexReq { bucket: bucket.clone(), index: "$key".into(), ..RpbIndexReq::default() };
     let update = DtUpdateReq {
         bucket_type: "maps".into(),
@@ -90,7 +93,8 @@ fn messages() -> Vec<(u8, Vec<u8>, RequiredAccess)> {
         ..DtUpdateReq::default()
     };
     let count = RpbCounterUpdateReq { bucket: bucket.clone(), key, ..RpbCounterUpdateReq::default() };
-    let (in_default, in_maps) = ("default/carts", "maps/carts");
+    let in_default = "default/carts";
+    let in_maps = "maps/carts";
     vec![
         (code::PING_REQ, Vec::new(), ANY_USER),
         (code::GET_CLIENT_ID_REQ, Vec::new(), ANY_USER),
@@ -284,7 +288,8 @@ async fn every_route_needs_the_right_permissions() {
             // The response to HEAD has no body with an error message.
             let outcome =
                 if line.starts_with("HEAD") && answer.contains(" 403 ") { Outcome::Denied } else { outcome };
-            let (user, grants) = (client.user, &client.grants);
+            let user = client.user;
+            let grants = &client.grants;
             assert_eq!(
                 outcome,
                 client.expected_outcome(*required),
@@ -332,7 +337,8 @@ async fn every_message_needs_the_right_permissions() {
         let mut connection = node.pb(client.user).await;
         for (code, body, required) in &messages {
             let outcome = Outcome::over_pb(&connection.send(*code, body).await);
-            let (user, grants) = (client.user, &client.grants);
+            let user = client.user;
+            let grants = &client.grants;
             assert_eq!(
                 outcome,
                 client.expected_outcome(*required),

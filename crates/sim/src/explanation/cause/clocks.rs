@@ -30,7 +30,8 @@ struct Stamping<'a> {
 
 /// Explains that `kept` has the later stamp although it came first. It adds nothing if it did not.
 pub fn wrong_order(trail: &Trail, kept: Stamp, lost: Stamp, cause: &mut Cause) -> Option<()> {
-    let (early, late) = (stamping(trail, kept)?, stamping(trail, lost)?);
+    let early = stamping(trail, kept)?;
+    let late = stamping(trail, lost)?;
     let origin = origin(trail, kept)?;
     let skew_us = origin.clock.lead_us - late.clock.lead_us;
     let gap_us = (late.event.at_ns.saturating_sub(origin.event.at_ns) / 1_000) as i64;
@@ -54,14 +55,13 @@ pub fn wrong_order(trail: &Trail, kept: Stamp, lost: Stamp, cause: &mut Cause) -
     let reading = |it: Stamping<'_>| {
         format!("the clock of {} was {} when {} reached it", it.event.lane, lead(it.clock.lead_us), it.write)
     };
-    let inherited = match origin.write == early.write {
-        true => "The stamps have the wrong order because".into(),
-        false => {
-            format!("{} took its stamp from {}, which its client had seen, and", early.write, origin.write)
-        }
+    let inherited = if origin.write == early.write {
+        "The stamps have the wrong order because".into()
+    } else {
+        format!("{} took its stamp from {}, which its client had seen, and", early.write, origin.write)
     };
     cause.tell(origin.event, format!("{inherited} {}, while {}", reading(origin), reading(late)));
-    match &decisive_jumps(trail, (origin, late), skew_us, gap_us)[..] {
+    match &decisive_jumps(trail, origin, late, skew_us, gap_us)[..] {
         [] => {
             cause.note("offset or drift");
             cause.tell(origin.event, "It takes no jump for that: the scenario lets the clocks differ (`clock.offset_max`, `clock.drift_max_ppm`)");
@@ -100,7 +100,8 @@ fn origin(trail: &Trail, mut stamp: Stamp) -> Option<Stamping<'_>> {
 /// Returns the fewest jumps that make the first clock lead the second one by `gap_us`. It leads by `skew_us` in all.
 fn decisive_jumps<'a>(
     trail: &'a Trail,
-    (early, late): (Stamping<'_>, Stamping<'_>),
+    early: Stamping<'_>,
+    late: Stamping<'_>,
     skew_us: i64,
     gap_us: i64,
 ) -> Vec<&'a Event> {
@@ -140,7 +141,8 @@ fn jumps<'a>(trail: &'a Trail, node: Lane, now: &Event) -> Vec<(&'a Event, i64)>
 }
 
 pub fn wrong_expiry(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
-    let (node, now) = (lane(violation.node?), trail.moment(violation));
+    let node = lane(violation.node?);
+    let now = trail.moment(violation);
     cause.tell(
         trail.nearest(violation)?,
         format!("A value of {} expired at the wrong time: {}", trail.key(), violation.sentence),
@@ -148,7 +150,9 @@ pub fn wrong_expiry(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
     let stamped = trail
         .coordination(violation.write?)
         .and_then(|(_, it)| stamping(trail, (it.write, it.written_at)))?;
-    let (name, first, at) = (stamped.write, stamped.event.lane, stamped.event.at());
+    let name = stamped.write;
+    let first = stamped.event.lane;
+    let at = stamped.event.at();
     cause.tell(
         stamped.event,
         format!("{name} had reached {first} at {at}, whose clock was {} then", lead(stamped.clock.lead_us)),
@@ -156,8 +160,8 @@ pub fn wrong_expiry(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
     let mut jumps = [jumps(trail, first, stamped.event), jumps(trail, node, now)].concat();
     jumps.sort_by_key(|(jump, _)| jump.index);
     jumps.dedup_by_key(|(jump, _)| jump.index);
-    let (last, names) =
-        (jumps.last()?.0, and(jumps.iter().map(|(it, _)| cause.blame(it)).collect::<Vec<_>>()));
+    let last = jumps.last()?.0;
+    let names = and(jumps.iter().map(|(it, _)| cause.blame(it)).collect::<Vec<_>>());
     cause.tell(last, format!("The clocks that set and checked its expiry had met {names}"));
     Some(())
 }

@@ -20,7 +20,10 @@ pub fn dropped(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Optio
     if change.before.is_deleted() && reaped_early(trail, (event, change), violation.write, cause).is_some() {
         return Some(());
     }
-    let (key, at, state, problem) = (trail.key(), event.at(), change.before.names(), &violation.detail);
+    let key = trail.key();
+    let at = event.at();
+    let state = change.before.names();
+    let problem = &violation.detail;
     let what = match (event.update() == Some(UpdateKind::Drop), change.after.is_empty()) {
         (true, _) => "its copy".into(),
         (false, true) => format!("a {HINT} together with its copy"),
@@ -38,9 +41,10 @@ pub fn dropped(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Optio
     confirmed.sort();
     confirmed.dedup();
     let confirmed = if confirmed.is_empty() { "none".into() } else { format!("only {}", and(&confirmed)) };
-    let hints = match event.update() == Some(UpdateKind::Drop) || !change.hints.is_empty() {
-        true => "",
-        false => ", and it stored no hint for any of them instead",
+    let hints = if event.update() == Some(UpdateKind::Drop) || !change.hints.is_empty() {
+        ""
+    } else {
+        ", and it stored no hint for any of them instead"
     };
     cause.tell(
         changed,

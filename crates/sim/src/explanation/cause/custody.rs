@@ -52,8 +52,8 @@ impl<'a> Subject<'a> {
     pub fn of_change(trail: &'a Trail, request: RequestId) -> Option<Self> {
         let stores =
             || trail.stores().filter(move |(it, change)| it.request == Some(request) && change.dot.is_some());
-        let (coordination, dots) =
-            (stores().next()?.0, stores().filter_map(|(_, change)| change.dot).collect());
+        let coordination = stores().next()?.0;
+        let dots = stores().filter_map(|(_, change)| change.dot).collect();
         Some(Self { name: request_name(request), write: None, coordination, place: None, dots, entry: 0 })
     }
 
@@ -118,9 +118,10 @@ impl Custody<'_> {
     pub fn end(&self, trail: &Trail, subject: &Subject<'_>, cause: &mut Cause) -> Option<String> {
         let event = self.removal?;
         if let Some(change) = event.disk_change() {
-            return Some(self.loss(trail, (event, change), cause));
+            return Some(self.loss(trail, event, change, cause));
         }
-        let ((_, change), at) = (event.store()?, event.at());
+        let (_, change) = event.store()?;
+        let at = event.at();
         let (kind, how) = match event.update() {
             Some(UpdateKind::Expire) => ("expiry", format!("deleted it at {at} because it had expired")),
             Some(UpdateKind::DeleteHint) => {
@@ -138,8 +139,9 @@ impl Custody<'_> {
         Some(how)
     }
 
-    fn loss(&self, trail: &Trail, (event, change): (&Event, &DiskChange), cause: &mut Cause) -> String {
-        let (node, at) = (event.lane, event.at());
+    fn loss(&self, trail: &Trail, event: &Event, change: &DiskChange, cause: &mut Cause) -> String {
+        let node = event.lane;
+        let at = event.at();
         let last = |is_wanted: fn(&Fault) -> bool| {
             trail
                 .before(event)

@@ -16,12 +16,15 @@ pub fn returned(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opti
         return versions::kept_beside(trail, violation, cause)
             .or_else(|| cause.sentences.is_empty().then(|| outlived(trail, violation, cause))?);
     }
-    let (write, node) = (violation.write?, lane(violation.node?));
+    let write = violation.write?;
+    let node = lane(violation.node?);
     let arrival = trail
         .stores_of(violation)
         .find(|(_, change)| change.after.has(write) || change.incoming.has(write))?;
     let verb = if arrival.1.after.has(write) { "stored" } else { "received" };
-    let (event, key, source) = (arrival.0, trail.key(), trail.source(arrival));
+    let event = arrival.0;
+    let key = trail.key();
+    let source = trail.source(arrival);
     let how =
         source.filter(|_| arrival.1.incoming.has(write)).map_or_else(String::new, |(arrived, message)| {
             format!(" from {} ({})", message.from, purpose(arrived))
@@ -66,16 +69,15 @@ pub fn returned(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opti
     }
     let (_, message) = source.filter(|_| arrival.1.before.is_empty() && arrival.1.after.has(write))?;
     let (own, _) = reapings.iter().rfind(|(it, _)| it.lane == node)?;
-    accepted_late(trail, (event, message), own, cause)
+    accepted_late(trail, event, message, own, cause)
 }
 
 /// A version is there again, because the write that had replaced it is gone.
 fn outlived(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
-    let (old, successor) = (
-        violation.write.filter(|_| violation.at_ns.is_none())?,
-        Subject::of_write(trail, violation.successor?)?,
-    );
-    let (key, new) = (trail.key(), &successor.name);
+    let old = violation.write.filter(|_| violation.at_ns.is_none())?;
+    let successor = Subject::of_write(trail, violation.successor?)?;
+    let key = trail.key();
+    let new = &successor.name;
     cause.tell(
         successor.coordination,
         format!(
@@ -89,7 +91,8 @@ fn outlived(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<(
 /// The node has stored a version at `event`, although it had reaped the key at `own`.
 fn accepted_late(
     trail: &Trail,
-    (event, message): (&Event, &MessageTrace),
+    event: &Event,
+    message: &MessageTrace,
     own: &Event,
     cause: &mut Cause,
 ) -> Option<()> {
@@ -105,7 +108,9 @@ fn accepted_late(
     let is_it =
         |it: &&Event| it.lane == message.from && it.sends(MessageKind::Write) && it.peer() == Some(node);
     let sent = trail.during(message.sent_ns..=message.sent_ns).find(is_it).filter(|it| it.seq < own.seq)?;
-    let (from, at, took) = (message.from, sent.at(), seconds(event.at_ns - sent.at_ns));
+    let from = message.from;
+    let at = sent.at();
+    let took = seconds(event.at_ns - sent.at_ns);
     cause.tell(
         sent,
         format!(
@@ -146,13 +151,16 @@ pub fn reaped_early(
         Some(write) => change.after.has(write),
         None => !change.after.is_empty() && !change.after.is_deleted(),
     })?;
-    let (holder, is_home) = (held.lane, change.homes.iter().any(|home| Lane::of(*home) == held.lane));
+    let holder = held.lane;
+    let is_home = change.homes.iter().any(|home| Lane::of(*home) == held.lane);
     let role = match &change.hints[..] {
         _ if is_home => "a home of the key".into(),
         [] => "no home of the key".into(),
         hints => format!("a fallback with a {HINT} for {}", and(hints)),
     };
-    let (node, at, names) = (event.lane, event.at(), change.after.names());
+    let node = event.lane;
+    let at = event.at();
+    let names = change.after.names();
     cause.tell(
         event,
         format!("{node} {} at {at}, while {holder}, {role}, had last stored {names}", reaped(event)?),
@@ -169,7 +177,8 @@ fn agreement(trail: &Trail, reaping: &Event, holder: Lane, cause: &mut Cause) ->
         .before(reaping)
         .take_while(|it| it.seq > ask.seq)
         .filter(|it| it.has_key && it.sends(MessageKind::ReapDrop));
-    let (leader, decision) = (ask.lane, orders.last().unwrap_or(reaping));
+    let leader = ask.lane;
+    let decision = orders.last().unwrap_or(reaping);
     let round = || trail.before(decision).filter(|it| it.lane == leader && it.op() == ask.op());
     let peers = |is_wanted: fn(&Event) -> bool| {
         let mut peers: Vec<Lane> = round().filter(|it| is_wanted(it)).filter_map(Event::peer).collect();
@@ -177,10 +186,8 @@ fn agreement(trail: &Trail, reaping: &Event, holder: Lane, cause: &mut Cause) ->
         peers.dedup();
         peers
     };
-    let (asked, agreed) = (
-        peers(|it| it.sends(MessageKind::ReapAsk)),
-        peers(|it| it.has_key && it.receives(MessageKind::ReapAgree)),
-    );
+    let asked = peers(|it| it.sends(MessageKind::ReapAsk));
+    let agreed = peers(|it| it.has_key && it.receives(MessageKind::ReapAgree));
     let opening = format!(
         "All members must agree to a reaping, and {leader} had asked {} at {}",
         and(&asked),

@@ -20,7 +20,10 @@ pub fn issued_twice(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
 pub fn miscounted(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let (store, issued) =
         trail.stores_of(violation).find_map(|store| Some((store, store.1.issued.as_ref()?)))?;
-    let (node, key, at, problem) = (store.0.lane, trail.key(), store.0.at(), &violation.detail);
+    let node = store.0.lane;
+    let key = trail.key();
+    let at = store.0.at();
+    let problem = &violation.detail;
     cause.tell(
         store.0,
         format!("{node} gave {} of {key} the {DOT} {} at {at}, but {problem}", issued.write, issued.dot),
@@ -33,7 +36,8 @@ pub fn reused_dot(trail: &Trail, dot: Dot, subject: &str, cause: &mut Cause) -> 
     let mut uses = trail.coordinations().filter(|(_, issued)| issued.dot == dot);
     let ((first, _), one) = uses.next()?;
     let (second, other) = uses.find(|(_, issued)| issued.write != one.write)?;
-    let (node, at) = (second.0.lane, second.0.at());
+    let node = second.0.lane;
+    let at = second.0.at();
     cause.tell(
         second.0,
         format!(

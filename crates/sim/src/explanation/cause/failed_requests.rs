@@ -32,7 +32,8 @@ pub fn failed(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option
     cause.tell(end, if is_whole { availability(trail, violation) } else { trail.summary.clone() });
     cause.note(attempts.first()?.message.as_ref()?.kind.name());
     cause.note(end.error().map_or("no error".into(), ToString::to_string));
-    let (mut met, first) = (Vec::new(), *attempts.last()?);
+    let mut met = Vec::new();
+    let first = *attempts.last()?;
     for sent in attempts.into_iter().rev() {
         let end = trail.after(sent).find(|it| it.lane == sent.lane && ends_attempt(it))?;
         let result = match end.message.as_ref().map(|it| it.kind) {
@@ -50,7 +51,8 @@ pub fn failed(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option
                 reasons if reasons.is_empty() => "; the recording shows no fault in its way".into(),
                 reasons => format!(": {reasons}"),
             };
-        let (client, node) = (sent.lane, sent.peer()?);
+        let client = sent.lane;
+        let node = sent.peer()?;
         cause.tell(
             end,
             format!(
@@ -61,7 +63,7 @@ pub fn failed(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option
             ),
         );
     }
-    name_setting(trail, (first, end), &met, cause);
+    name_setting(trail, first, end, &met, cause);
     settings::quorums(trail, Some(end).filter(|it| it.receives(MessageKind::Refusal)), cause);
     if violation.check == Service::Recovers.to_string() {
         overload(trail, end, cause);
@@ -70,7 +72,7 @@ pub fn failed(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option
 }
 
 /// Names the setting behind a request that began with `first`, and has `met` these obstacles without a fault.
-fn name_setting(trail: &Trail, (first, end): (&Event, &Event), met: &[Kind<'_>], cause: &mut Cause) {
+fn name_setting(trail: &Trail, first: &Event, end: &Event, met: &[Kind<'_>], cause: &mut Cause) {
     let is_overloaded = met
         .iter()
         .any(|it| *it == Kind::Overloaded || matches!(it, Kind::Error(error) if error.is_overload()));
@@ -116,8 +118,8 @@ fn ends_attempt(event: &Event) -> bool {
 
 fn availability(trail: &Trail, Violation { sentence, detail, .. }: &Violation) -> String {
     let report = &trail.report;
-    let (share, failed) =
-        (percent(report.availability), report.gets.failed.total() + report.puts.failed.total());
+    let share = percent(report.availability);
+    let failed = report.gets.failed.total() + report.puts.failed.total();
     let missed = match report.count_of(Counter::MissedVisits) {
         0 => String::new(),
         missed => format!(" and {} never began because clients were busy", counted(missed as usize, "visit")),
@@ -136,7 +138,8 @@ fn overload(trail: &Trail, end: &Event, cause: &mut Cause) {
     else {
         return;
     };
-    let (name, over) = (cause.blame(fault), seconds(fault.ends_ns()));
+    let name = cause.blame(fault);
+    let over = seconds(fault.ends_ns());
     cause.tell(fault, format!("The last fault to end was {name}, at {over}, so only the load of clients and repairs kept the nodes busy then"));
 }
 
@@ -166,22 +169,22 @@ fn obstacles_of<'a>(trail: &'a Trail, sent: &'a Event, end: &'a Event) -> Obstac
             fault: obstacles::cut(trail, event, |(from, _)| from == node),
         }));
     }
-    if let Some(stop) = obstacles::interruption(trail, node, (arrival, end)).filter(|_| response.is_none()) {
+    if let Some(stop) = obstacles::interruption(trail, node, arrival, end).filter(|_| response.is_none()) {
         return only(Some(stop));
     }
     let end = response.unwrap_or(end);
     let mut found = match requests::reads(trail, end).filter(|_| sent.sends(MessageKind::Get)) {
-        Some((_, reads)) => of_peers(trail, (arrival, end), &reads),
-        None => of_put(trail, sent, (arrival, end)),
+        Some((_, reads)) => of_peers(trail, arrival, end, &reads),
+        None => of_put(trail, sent, arrival, end),
     };
-    found.extend(of_own(trail, sent, (arrival, end)).map(|it| (node, it)));
+    found.extend(of_own(trail, sent, arrival, end).map(|it| (node, it)));
     found.sort_by_key(|(node, _)| *node);
     found.dedup_by_key(|(node, _)| *node);
     found
 }
 
 /// Returns the obstacles of the homes, and of the other nodes that got one of the messages `sent`.
-fn of_peers<'a>(trail: &'a Trail, (start, end): (&'a Event, &'a Event), sent: &[&'a Event]) -> Obstacles<'a> {
+fn of_peers<'a>(trail: &'a Trail, start: &'a Event, end: &'a Event, sent: &[&'a Event]) -> Obstacles<'a> {
     let mut peers: Vec<Lane> = sent.iter().filter_map(|it| it.peer()).chain(start.homes()).collect();
     peers.retain(|peer| *peer != start.lane);
     let obstacle = |peer: Lane| {
@@ -194,7 +197,7 @@ fn of_peers<'a>(trail: &'a Trail, (start, end): (&'a Event, &'a Event), sent: &[
     peers.into_iter().filter_map(obstacle).collect()
 }
 
-fn of_put<'a>(trail: &'a Trail, sent: &'a Event, (arrival, end): (&'a Event, &'a Event)) -> Obstacles<'a> {
+fn of_put<'a>(trail: &'a Trail, sent: &'a Event, arrival: &'a Event, end: &'a Event) -> Obstacles<'a> {
     let node = arrival.lane;
     let offers = trail
         .between(arrival, end)
@@ -205,10 +208,10 @@ fn of_put<'a>(trail: &'a Trail, sent: &'a Event, (arrival, end): (&'a Event, &'a
         .before(end)
         .find(|it| it.store().is_some() && it.request == sent.request && is_candidate(it.lane));
     let Some(stored) = stored else {
-        let mut found = of_peers(trail, (arrival, end), &offers);
+        let mut found = of_peers(trail, arrival, end, &offers);
         // A node that has given up by itself has not missed its peers, unless it could have asked none of them.
         let others = arrival.homes().into_iter().filter(|home| *home != node).count();
-        if offers.is_empty() && found.len() < others && of_own(trail, sent, (arrival, end)).is_some() {
+        if offers.is_empty() && found.len() < others && of_own(trail, sent, arrival, end).is_some() {
             return Vec::new();
         }
         found.extend(offers.iter().filter_map(|it| Some((it.peer()?, of_coordinator(trail, it, end)?))));
@@ -224,16 +227,16 @@ fn of_put<'a>(trail: &'a Trail, sent: &'a Event, (arrival, end): (&'a Event, &'a
     let offer = offers.iter().find(|it| it.peer() == Some(stored.lane));
     match offer.and_then(|offer| of_coordinator(trail, offer, end)) {
         Some(obstacle) if obstacle.kind != Kind::Busy => vec![(stored.lane, obstacle)],
-        own => of_peers(trail, (stored, end), &writes)
-            .into_iter()
-            .chain(own.map(|it| (stored.lane, it)))
-            .collect(),
+        own => {
+            of_peers(trail, stored, end, &writes).into_iter().chain(own.map(|it| (stored.lane, it))).collect()
+        }
     }
 }
 
 /// Returns what has hindered a node after it got `offer`, the offer to coordinate a put.
 fn of_coordinator<'a>(trail: &'a Trail, offer: &'a Event, end: &'a Event) -> Option<Obstacle<'a>> {
-    let (node, peer) = (offer.lane, offer.peer()?);
+    let node = offer.lane;
+    let peer = offer.peer()?;
     let arrival = trail.arrival(offer, end).filter(|it| it.what == StepKind::Receive)?;
     let of_offer =
         || trail.between(arrival, end).filter(|it| it.what == StepKind::Send && it.op() == offer.op());
@@ -263,20 +266,13 @@ fn of_coordinator<'a>(trail: &'a Trail, offer: &'a Event, end: &'a Event) -> Opt
             fault: Some(obstacles::stall(trail, peer, offer, end)?),
         })
     };
-    declined
-        .or(failed)
-        .or_else(|| obstacles::interruption(trail, peer, (arrival, end)))
-        .or(lost)
-        .or_else(busy)
+    declined.or(failed).or_else(|| obstacles::interruption(trail, peer, arrival, end)).or(lost).or_else(busy)
 }
 
 /// Returns what has hindered the node that the client has asked.
-fn of_own<'a>(
-    trail: &'a Trail,
-    sent: &Event,
-    (arrival, end): (&'a Event, &'a Event),
-) -> Option<Obstacle<'a>> {
-    let (node, error) = (arrival.lane, end.error());
+fn of_own<'a>(trail: &'a Trail, sent: &Event, arrival: &'a Event, end: &'a Event) -> Option<Obstacle<'a>> {
+    let node = arrival.lane;
+    let error = end.error();
     let found = |kind, fault| Some(Obstacle { kind, event: end, fault });
     if error == Some(&Error::Client(ClientError::NotAMember)) {
         let change =
@@ -292,7 +288,7 @@ fn of_own<'a>(
     let is_stored = trail.before(end).any(is_own);
     let uses_disk = is_stored || arrival.homes().contains(&node) || error.is_some_and(Error::is_of_storage);
     let of_error = obstacles::disk_error(trail, node, sent, end).filter(|_| uses_disk && !is_stored);
-    let busy = Some(obstacles::busy(trail, sent, (arrival, end)))
+    let busy = Some(obstacles::busy(trail, sent, arrival, end))
         .filter(|it| uses_disk && (it.fault.is_some() || it.kind != Kind::Busy));
     match (of_error, busy) {
         (Some(_), _) => found(Kind::DiskErrors, of_error),

@@ -34,7 +34,8 @@ pub fn sets_props(fault: &Fault) -> bool {
 }
 
 pub fn misplaced(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
-    let (node, problem) = (lane(violation.node?), &violation.detail);
+    let node = lane(violation.node?);
+    let problem = &violation.detail;
     let event = trail.at(violation.at_ns?).find(|it| it.lane == node && it.ring_change().is_some())?;
     let partitions = trail.partitions;
     let ring = format!(
@@ -48,7 +49,8 @@ pub fn misplaced(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opt
 }
 
 pub fn disagreement(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
-    let (one, other) = (lane(violation.node?), lane(violation.peer?));
+    let one = lane(violation.node?);
+    let other = lane(violation.peer?);
     let peace = trail.events.iter().find(|it| it.what == StepKind::FaultsEnd)?;
     let is_exchange = |it: &&Event| {
         it.receives(MessageKind::GossipState)
@@ -65,7 +67,8 @@ pub fn disagreement(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
     let changes: Vec<&Event> =
         trail.events.iter().filter(|it| it.fault().is_some_and(sets_props)).rev().take(2).collect();
     let [second, first] = changes[..] else { return None };
-    let (from, to) = (first.fault()?.nodes(), second.fault()?.nodes());
+    let from = first.fault()?.nodes();
+    let to = second.fault()?.nodes();
     let names = and([first, second].map(|it| cause.blame(it)));
     let hears = |it: &Event| {
         it.receives(MessageKind::GossipState) && second.fault().is_some_and(|fault| strikes(fault, it.lane))

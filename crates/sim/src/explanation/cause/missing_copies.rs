@@ -14,8 +14,11 @@ use crate::explanation::words::{and, join};
 const HEIRS: &str = " or a later version that contains it";
 
 pub fn lost(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
-    let (subject, end) = (Subject::of(trail, violation)?, trail.moment(violation));
-    let (answer, name, key) = (subject.acknowledgement(trail)?, &subject.name, trail.key());
+    let subject = Subject::of(trail, violation)?;
+    let end = trail.moment(violation);
+    let answer = subject.acknowledgement(trail)?;
+    let name = &subject.name;
+    let key = trail.key();
     let version = subject.write.and_then(|write| subject.coordination.state()?.version(write));
     let is_delete = version.is_some_and(|version| version.value == Value::Tombstone);
     let what = match subject.write {
@@ -28,7 +31,9 @@ pub fn lost(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<(
         (false, true) => "it is undone",
         (false, false) => "no node has it",
     };
-    let (client, at, by) = (answer.lane, answer.at(), answer.by());
+    let client = answer.lane;
+    let at = answer.at();
+    let by = answer.by();
     cause.note(format!("W = {}", by.len()));
     if answer.by().iter().any(|node| !subject.coordination.homes().contains(node)) {
         cause.note("sloppy quorum");
@@ -123,7 +128,8 @@ pub fn lacking<'a>(
     end: &'a Event,
     cause: &mut Cause,
 ) {
-    let (copies, mut events) = (subject.copies(trail, end), Vec::new());
+    let copies = subject.copies(trail, end);
+    let mut events = Vec::new();
     let mut reason = |node: &Lane| {
         if let Some(copy) = copies.get(node) {
             events.extend(copy.removal);
@@ -138,8 +144,9 @@ pub fn lacking<'a>(
         BTreeSet::from_iter(nodes).into_iter().filter_map(&mut reason).collect();
     let homes = if reasons.len() == 1 { "home" } else { "homes" };
     let Some(event) = events.first() else { return };
-    let (name, nodes, off) =
-        (&subject.name, and(reasons.iter().map(|(node, _)| node)), settings::repairs_off(trail));
+    let name = &subject.name;
+    let nodes = and(reasons.iter().map(|(node, _)| node));
+    let off = settings::repairs_off(trail);
     cause.tell(
         event,
         format!("{name} was not on the {homes} {nodes} at {}{off}: {}", end.at(), clauses(reasons)),

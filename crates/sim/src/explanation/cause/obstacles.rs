@@ -105,7 +105,8 @@ impl Obstacle<'_> {
 
 /// Follows the request `sent` to another node until `end`. It returns `None` if a reply without an error has come back.
 pub fn of_message<'a>(trail: &'a Trail, sent: &'a Event, end: &'a Event) -> Option<Obstacle<'a>> {
-    let (from, to) = (sent.lane, sent.peer()?);
+    let from = sent.lane;
+    let to = sent.peer()?;
     let found = |kind, event, fault| Some(Obstacle { kind, event, fault });
     if sent.is_lost() {
         return found(Kind::Lost, sent, cut(trail, sent, |ends| ends == (from, to)));
@@ -129,11 +130,9 @@ pub fn of_message<'a>(trail: &'a Trail, sent: &'a Event, end: &'a Event) -> Opti
             standstill(trail, to, trail.before(arrival).find(|it| it.at_ns < arrival.at_ns)?)
                 .filter(is_held_up)
         };
-        return interruption(trail, to, (arrival, end)).or_else(held_up).or(Some(busy(
-            trail,
-            sent,
-            (arrival, end),
-        )));
+        return interruption(trail, to, arrival, end)
+            .or_else(held_up)
+            .or(Some(busy(trail, sent, arrival, end)));
     };
     if let Some(error) = reply.error() {
         return Some(of_error(trail, error, sent, reply));
@@ -187,13 +186,16 @@ pub fn of_write<'a>(
         .and_then(|sent| of_message(trail, sent, end))
         .or_else(|| between_nodes(trail, (start.lane, node), start).filter(|_| was_home))
         .or_else(|| of_message(trail, sent?, end))
-        .unwrap_or_else(|| match was_home {
-            true => Obstacle { kind: Kind::NotAsked, event: start, fault: None },
-            false => Obstacle {
-                kind: Kind::NewHome,
-                event: start,
-                fault: trail.fault(..end.at_ns, members::changes_members),
-            },
+        .unwrap_or_else(|| {
+            if was_home {
+                Obstacle { kind: Kind::NotAsked, event: start, fault: None }
+            } else {
+                Obstacle {
+                    kind: Kind::NewHome,
+                    event: start,
+                    fault: trail.fault(..end.at_ns, members::changes_members),
+                }
+            }
         });
     let is_over = first.fault.is_none_or(|fault| !fault.lasts_at(end.at_ns))
         && !matches!(first.kind, Kind::UnderWay | Kind::Busy);
@@ -241,11 +243,7 @@ pub fn standstill<'a>(trail: &'a Trail, node: Lane, now: &'a Event) -> Option<Ob
 }
 
 /// Returns the obstacle if `node` has stopped between two events, or stands still at the second one.
-pub fn interruption<'a>(
-    trail: &'a Trail,
-    node: Lane,
-    (start, end): (&Event, &'a Event),
-) -> Option<Obstacle<'a>> {
+pub fn interruption<'a>(trail: &'a Trail, node: Lane, start: &Event, end: &'a Event) -> Option<Obstacle<'a>> {
     let down = trail.between(start, end).find(|it| it.lane == node && it.what == StepKind::Down);
     let stop =
         down.map(|down| Obstacle { kind: Kind::Down, event: down, fault: behind_stop(trail, down, down) });
@@ -294,7 +292,8 @@ pub fn cut<'a>(trail: &'a Trail, now: &Event, is_wanted: impl Fn((Lane, Lane)) -
 
 /// Returns the fault that slows the message `sent` down.
 fn delay<'a>(trail: &'a Trail, sent: &Event) -> Option<&'a Event> {
-    let (Lane::Node(one), Some(Lane::Node(other))) = (sent.lane, sent.peer()) else { return None };
+    let Lane::Node(one) = sent.lane else { return None };
+    let Some(Lane::Node(other)) = sent.peer() else { return None };
     trail.lasting_fault(sent, |fault| match fault {
         Fault::SlowNode { node, .. } => [one + 1, other + 1].contains(node),
         Fault::LateLink { from, to, .. } => from.contains(&(one + 1)) && to.contains(&(other + 1)),
@@ -307,7 +306,7 @@ fn is_read(request: &Event) -> bool {
 }
 
 /// The node has got `request` at `arrival`, and its disk has not done the work by `now`.
-pub fn busy<'a>(trail: &'a Trail, request: &Event, (arrival, now): (&'a Event, &Event)) -> Obstacle<'a> {
+pub fn busy<'a>(trail: &'a Trail, request: &Event, arrival: &'a Event, now: &Event) -> Obstacle<'a> {
     let fault = stall(trail, arrival.lane, request, now);
     let kind = slowness(trail, arrival).filter(|_| fault.is_none()).map_or(Kind::Busy, Kind::SlowDisk);
     Obstacle { kind, event: arrival, fault }

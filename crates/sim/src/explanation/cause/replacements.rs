@@ -22,8 +22,8 @@ pub fn replaced(trail: &Trail, write: WriteId, cause: &mut Cause) -> Option<()> 
     };
     let opening = format!("{} threw {victim} away at {}", store.0.lane, store.0.at());
     match drop.reason {
-        Reason::Time => by_clock(trail, store, (&opening, drop), cause),
-        _ => by_vector_clock(trail, store, (&opening, drop), cause),
+        Reason::Time => by_clock(trail, store, &opening, drop, cause),
+        _ => by_vector_clock(trail, store, &opening, drop, cause),
     }
 }
 
@@ -43,7 +43,8 @@ pub fn wrong_drop(trail: &Trail, mut write: WriteId) -> Option<(Store<'_>, Repla
 fn by_vector_clock(
     trail: &Trail,
     (event, _): Store<'_>,
-    (opening, drop): (&str, Replacement),
+    opening: &str,
+    drop: Replacement,
     cause: &mut Cause,
 ) -> Option<()> {
     let Replacement { old, new, .. } = drop;
@@ -72,20 +73,23 @@ fn by_vector_clock(
         );
         return concurrency(trail, drop, cause);
     }
-    let (put, node, at) = (trail.put(new)?, coordinator.lane, coordinator.at());
-    match issued.context.contains(dot) {
-        true => cause.tell(
+    let put = trail.put(new)?;
+    let node = coordinator.lane;
+    let at = coordinator.at();
+    if issued.context.contains(dot) {
+        cause.tell(
             put,
             format!(
                 "Client {} sent {new} at {} with a context that already covered {old}",
                 put.lane,
                 put.at()
             ),
-        ),
-        false => cause.tell(
+        )
+    } else {
+        cause.tell(
             coordinator,
             format!("{node} coordinated {new} at {at}, and the context of its client did not cover {old}"),
-        ),
+        )
     }
     None
 }
@@ -93,7 +97,8 @@ fn by_vector_clock(
 fn by_clock(
     trail: &Trail,
     (event, change): Store<'_>,
-    (opening, drop): (&str, Replacement),
+    opening: &str,
+    drop: Replacement,
     cause: &mut Cause,
 ) -> Option<()> {
     let Replacement { old, new, .. } = drop;
@@ -102,7 +107,8 @@ fn by_clock(
         let stored = states.iter().find_map(|state| state.version(write)).map(|version| version.written_at);
         stored.or_else(|| Some(change.issued.as_ref().filter(|it| it.write == write)?.written_at))
     };
-    let (kept, lost) = ((new, stamp(new)?), (old, stamp(old)?));
+    let kept = (new, stamp(new)?);
+    let lost = (old, stamp(old)?);
     let stamps = match [kept.1, lost.1].map(since_epoch) {
         [kept, lost] if kept == lost => format!("both are stamped {kept}, so their dots decided"),
         [kept, lost] => format!("{new} is stamped {kept}, and {old} {lost}"),
@@ -118,7 +124,9 @@ fn by_clock(
 
 /// Tells why the writer of the winner had not read the other write.
 fn concurrency(trail: &Trail, Replacement { old, new, .. }: Replacement, cause: &mut Cause) -> Option<()> {
-    let (first, second, subject) = (trail.put(old)?, trail.put(new)?, Subject::of_write(trail, old)?);
+    let first = trail.put(old)?;
+    let second = trail.put(new)?;
+    let subject = Subject::of_write(trail, old)?;
     let opening = format!(
         "{} sent {old} at {}, and {} sent {new} at {}",
         first.lane,

@@ -20,7 +20,8 @@ pub fn unknown_request(trail: &Trail, violation: &Violation, cause: &mut Cause) 
     let node = lane(violation.node?);
     let (event, _) =
         trail.stores_of(violation).find(|(it, _)| it.update() == Some(UpdateKind::Coordinate))?;
-    let (key, at) = (trail.key(), event.at());
+    let key = trail.key();
+    let at = event.at();
     cause.tell(event, format!("{node} stored a put to {key} at {at} under a request id that no client had sent, so it could take effect twice"));
     let forward = trail
         .before(event)
@@ -32,8 +33,11 @@ pub fn unknown_request(trail: &Trail, violation: &Violation, cause: &mut Cause) 
 pub fn done_twice(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let (second, issued) =
         trail.stores_of(violation).find_map(|(event, it)| Some((event, it.issued.as_ref()?)))?;
-    let (write, node, key) = (issued.write, second.lane, trail.key());
-    let (put, ((first, _), earlier)) = (trail.put(write)?, trail.coordination(write)?);
+    let write = issued.write;
+    let node = second.lane;
+    let key = trail.key();
+    let put = trail.put(write)?;
+    let ((first, _), earlier) = trail.coordination(write)?;
     let what = match first.lane {
         _ if earlier.dot == issued.dot => {
             format!("could become two writes: {node} did not know it as that request, and gave it a {DOT}")
@@ -48,7 +52,8 @@ pub fn done_twice(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Op
     let request = |event: &Event| event.message.as_ref()?.request;
     let id =
         if request(forward) == request(put) { "" } else { ", under another request id than the client's" };
-    let (from, at) = (forward.lane, forward.at());
+    let from = forward.lane;
+    let at = forward.at();
     if from == first.lane && forward.seq > first.seq {
         let what = "the client's put itself, and not only the version that it had made of it";
         cause.tell(
@@ -99,9 +104,12 @@ pub fn read_quorum(trail: &Trail, answer: &Event, cause: &mut Cause) -> Option<(
     let replies = own()
         .filter(|it| it.receives(MessageKind::ReadReply) && it.op() == op && it.peer().is_some_and(is_named));
     let replies: Vec<&Event> = replies.collect();
-    let said = |reply: &&Event| match reply.error().is_none() {
-        true => Some(format!("{} had replied {}", reply.peer()?, reply.text)),
-        false => Some(format!("{} had replied with an error, {}", reply.peer()?, reply.text)),
+    let said = |reply: &&Event| {
+        if reply.error().is_none() {
+            Some(format!("{} had replied {}", reply.peer()?, reply.text))
+        } else {
+            Some(format!("{} had replied with an error, {}", reply.peer()?, reply.text))
+        }
     };
     let error = replies.iter().find(|it| it.error().is_some());
     let word = if error.is_some() { "although" } else { "where" };
@@ -117,7 +125,8 @@ pub fn read_quorum(trail: &Trail, answer: &Event, cause: &mut Cause) -> Option<(
                 .collect::<Vec<_>>())
         ),
     );
-    let (peer, error) = (error?.peer()?, error?);
+    let peer = error?.peer()?;
+    let error = error?;
     let fault = obstacles::disk_error(trail, peer, reads[0], error)
         .filter(|_| error.error().is_some_and(Error::is_of_storage));
     let Some(fault) = fault else { return Some(()) };
@@ -128,10 +137,13 @@ pub fn read_quorum(trail: &Trail, answer: &Event, cause: &mut Cause) -> Option<(
 
 /// A node learns of its loss from its peers. So the chain tells why none of them has told it.
 pub fn empty_after_loss(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
-    let (node, peer) = (lane(violation.node?), lane(violation.peer?));
+    let node = lane(violation.node?);
+    let peer = lane(violation.peer?);
     let reply = trail.at(violation.at_ns?).find(|it| it.lane == node && it.sends(MessageKind::ReadReply))?;
     let fault = obstacles::behind_recovery(trail, node, reply)?;
-    let (loss, key, at) = (cause.blame(fault), trail.key(), reply.at());
+    let loss = cause.blame(fault);
+    let key = trail.key();
+    let at = reply.at();
     cause.tell(reply, format!("{node} told {peer} at {at} that there is nothing of {key}, although it had not fetched its data again since {loss}"));
     let start = trail.before(reply).find(|it| it.lane == node && it.what == StepKind::Up)?;
     let mut silence = |other: Lane| match obstacles::between_nodes(trail, (node, other), start) {
@@ -158,7 +170,8 @@ pub fn empty_after_loss(trail: &Trail, violation: &Violation, cause: &mut Cause)
 }
 
 pub fn short_quorum(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
-    let (node, problem) = (lane(violation.node?), &violation.detail);
+    let node = lane(violation.node?);
+    let problem = &violation.detail;
     let is_read = violation.kind == ViolationKind::ShortReadQuorum;
     let is_it = |it: &&Event| {
         it.lane == node
@@ -168,7 +181,8 @@ pub fn short_quorum(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
     let of_write = |it: &&Event| violation.write.is_none_or(|write| it.has_write(write));
     let answers = || trail.at(violation.at_ns.unwrap_or(u64::MAX)).filter(is_it);
     let answer = answers().find(of_write).or_else(|| answers().next())?;
-    let (what, by) = (if is_read { "answered a read" } else { "acknowledged a write" }, and(answer.by()));
+    let what = if is_read { "answered a read" } else { "acknowledged a write" };
+    let by = and(answer.by());
     cause.tell(
         answer,
         format!("{node} {what} of {} at {} in the name of {by}, but {problem}", trail.key(), answer.at()),

@@ -12,7 +12,8 @@ use crate::explanation::trace::{Lane, MessageKind};
 use crate::explanation::words::{and, counted, seconds};
 
 pub fn diverged(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
-    let (end, key) = (trail.moment(violation), trail.key());
+    let end = trail.moment(violation);
+    let key = trail.key();
     let (last, _) = trail.before(end).find_map(Event::store)?;
     let listed = trail.report.diverged.iter().find(|it| it.key == key).filter(|_| violation.at_ns.is_none());
     let copies = listed.map(|it| format!(", with these writes: {}", describe_copies(it))).unwrap_or_default();
@@ -54,7 +55,9 @@ pub fn diverged(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opti
 }
 
 pub fn hint_left(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
-    let (node, home, end) = (lane(violation.node?), lane(violation.peer?), trail.moment(violation));
+    let node = lane(violation.node?);
+    let home = lane(violation.peer?);
+    let end = trail.moment(violation);
     let has_hint = |it: &Event| {
         it.store().is_some_and(|(_, change)| change.hints.iter().any(|it| Lane::of(*it) == home))
     };
@@ -98,7 +101,8 @@ pub fn hint_left(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opt
 
 /// Tells what was still under way at the end. It adds nothing to a run that has converged.
 pub fn out_of_time(trail: &Trail, cause: &mut Cause) -> Option<()> {
-    let (report, end) = (&trail.report, trail.events.last()?);
+    let report = &trail.report;
+    let end = trail.events.last()?;
     if report.oracles.get(CONVERGE)?.violations() == 0 {
         return None;
     }
@@ -120,12 +124,14 @@ pub fn out_of_time(trail: &Trail, cause: &mut Cause) -> Option<()> {
         all => format!(", when this was unfinished: {}", and(all.iter().take(8))),
     };
     let pace = trail.cluster.as_ref().filter(|it| it.anti_entropy && report.diverged_keys > 0).map(|it| {
-        let (interval, partitions) = (it.anti_entropy_interval, trail.partitions);
+        let interval = it.anti_entropy_interval;
+        let partitions = trail.partitions;
         format!(
             "; a node compares one of the {partitions} partitions every {interval} (`anti_entropy_interval`)"
         )
     });
-    let (pace, settle) = (pace.unwrap_or_default(), seconds(end.at_ns - peace.at_ns));
+    let pace = pace.unwrap_or_default();
+    let settle = seconds(end.at_ns - peace.at_ns);
     let hints = trail.cluster.as_ref().filter(|_| report.hints_left > 0);
     let hints = hints
         .map(|it| format!("; hints are delivered every {} (`hint_interval`)", it.hint_interval))

@@ -12,13 +12,17 @@ use crate::explanation::words::{and, counted};
 use crate::internal::Counter;
 
 pub fn stale(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
-    let (subject, node) = (Subject::of(trail, violation)?, lane(violation.node?));
+    let subject = Subject::of(trail, violation)?;
+    let node = lane(violation.node?);
     let is_it = |it: &&Event| match violation.client {
         Some(client) => it.lane == Lane::Client(client - 1) && it.receives(MessageKind::Answer),
         None => it.lane == node && it.sends(MessageKind::Answer) && it.dot().is_none(),
     };
     let answer = trail.at(violation.at_ns?).find(is_it)?;
-    let (name, key, at, by) = (&subject.name, trail.key(), answer.at(), and(answer.by()));
+    let name = &subject.name;
+    let key = trail.key();
+    let at = answer.at();
+    let by = and(answer.by());
     let earlier = match subject.acknowledgement(trail).filter(|it| it.index < answer.index) {
         Some(it) => {
             cause.note(format!("W = {}", it.by().len()));
@@ -98,7 +102,8 @@ pub fn missed<'a>(
         .iter()
         .rfind(|it| it.sends(MessageKind::Answer) && it.request == answer.request)?;
     let (began, reads) = requests::reads(trail, sent)?;
-    let (by, homes) = (sent.by(), began.homes());
+    let by = sent.by();
+    let homes = began.homes();
     cause.note(format!("R = {}", by.len()));
     let holders = subject.holders(trail, began);
     if by.iter().any(|node| holders.contains(node)) {
@@ -113,7 +118,7 @@ pub fn missed<'a>(
             None if *node == sent.lane && homes.contains(node) => {
                 match obstacles::disk_error(trail, *node, began, sent) {
                     Some(fault) => Obstacle { kind: Kind::DiskErrors, fault: Some(fault), ..own },
-                    None => obstacles::busy(trail, began, (began, sent)),
+                    None => obstacles::busy(trail, began, began, sent),
                 }
             }
             None if homes.contains(node) || !holders.iter().any(|it| homes.contains(it)) => {
@@ -136,7 +141,7 @@ pub fn missed<'a>(
             ),
         );
     }
-    overlap(trail, subject, (sent, &fallbacks), &homes, cause);
+    overlap(trail, subject, sent, &fallbacks, &homes, cause);
     settings::quorums(trail, Some(answer), cause);
     settings::quorums(trail, subject.acknowledgement(trail), cause);
     Some(())
@@ -146,12 +151,15 @@ pub fn missed<'a>(
 fn overlap(
     trail: &Trail,
     subject: &Subject<'_>,
-    (answer, fallbacks): (&Event, &[Lane]),
+    answer: &Event,
+    fallbacks: &[Lane],
     homes: &[Lane],
     cause: &mut Cause,
 ) {
     let Some(writers) = subject.acknowledgement(trail).map(|it| it.by()) else { return };
-    let (r, w, n) = (answer.by().len(), writers.len(), homes.len());
+    let r = answer.by().len();
+    let w = writers.len();
+    let n = homes.len();
     let of_put: Vec<&Lane> =
         writers.iter().filter(|node| !subject.coordination.homes().contains(node)).collect();
     let roles =
@@ -166,7 +174,8 @@ fn overlap(
         );
     } else if !roles.is_empty() {
         cause.note("sloppy quorum");
-        let (homes, roles) = (and(homes), roles.join(", and "));
+        let homes = and(homes);
+        let roles = roles.join(", and ");
         cause.tell(answer, format!("The two quorums did not meet, because fallbacks may stand in for the homes {homes} (a sloppy quorum): {roles}"));
     }
 }

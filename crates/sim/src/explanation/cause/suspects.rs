@@ -56,7 +56,8 @@ impl Suspects<'_> {
 
     /// `besides` names what remains of the faults in all runs.
     fn sentence(&self, named: &[Fault], besides: &str) -> Option<String> {
-        let (faults, runs) = (&self.scenario.fault, EVENTS_MAX / self.events.max(1));
+        let faults = &self.scenario.fault;
+        let runs = EVENTS_MAX / self.events.max(1);
         let seeds_for = |variants: usize, runs: u64| {
             self.effort.seeds.unwrap_or((runs / variants as u64).clamp(1, SEEDS_MAX))
         };
@@ -75,7 +76,7 @@ impl Suspects<'_> {
                 .chain(suspects.iter().map(|it| self.without(*it)))
                 .collect();
             let (seeds, failures) = self.ask_seeds(&variants, seeds_for(variants.len(), runs))?;
-            if let Some(sentence) = self.verdict(named, &suspects, (seeds, &failures)) {
+            if let Some(sentence) = self.verdict(named, &suspects, seeds, &failures) {
                 return Some(sentence);
             }
         }
@@ -96,13 +97,9 @@ impl Suspects<'_> {
     }
 
     /// `failures` has the failures with all faults, and then without each suspect. It returns `None` if chance explains them.
-    fn verdict(
-        &self,
-        named: &[Fault],
-        suspects: &[usize],
-        (seeds, failures): (u64, &[u64]),
-    ) -> Option<String> {
-        let (faults, all) = (&self.scenario.fault, failures[0]);
+    fn verdict(&self, named: &[Fault], suspects: &[usize], seeds: u64, failures: &[u64]) -> Option<String> {
+        let faults = &self.scenario.fault;
+        let all = failures[0];
         let is_proven = |left: u64| match named {
             [] => all >= FAILURES_MIN && left * 3 <= all,
             _ => all >= FAILURES_ENOUGH && left == 0,
@@ -110,7 +107,8 @@ impl Suspects<'_> {
         let results = suspects.iter().map(|index| &faults[*index]).zip(failures[1..].iter().copied());
         let results: Vec<(&Fault, u64)> =
             results.filter(|(fault, left)| is_named(fault, named) || is_proven(*left)).collect();
-        let (share, left) = (self.share(all, seeds), results.iter().map(|(_, left)| *left).min()?);
+        let share = self.share(all, seeds);
+        let left = results.iter().map(|(_, left)| *left).min()?;
         let names: Vec<String> =
             results.iter().filter(|it| it.1 == left).map(|(fault, _)| name(fault)).collect();
         let without = match names.len() {
@@ -188,7 +186,8 @@ impl Suspects<'_> {
 
     /// Returns the number of seeds that were asked, and the failures of each variant.
     fn ask_seeds(&self, variants: &[Scenario], seeds_max: u64) -> Option<(u64, Vec<u64>)> {
-        let (mut seeds, mut sums) = (0, vec![0; variants.len()]);
+        let mut seeds = 0;
+        let mut sums = vec![0; variants.len()];
         while seeds < seeds_max && (sums[0] < FAILURES_ENOUGH || self.effort.seeds.is_some()) {
             let end = seeds_max.min(seeds + ROUND);
             sums.iter_mut().zip(self.failures(variants, seeds..end)?).for_each(|(sum, more)| *sum += more);
@@ -204,7 +203,8 @@ impl Suspects<'_> {
         let next = || jobs.lock().expect("no thread has panicked with the lock").next();
         let work = || {
             for (seed, index) in std::iter::from_fn(next).take_while(|_| (self.effort.may_continue)()) {
-                let (variant, seed) = (&variants[index], self.scenario.seed.unwrap_or(1).wrapping_add(seed));
+                let variant = &variants[index];
+                let seed = self.scenario.seed.unwrap_or(1).wrapping_add(seed);
                 let is_invalid = variant.check().is_err() && self.scenario.check().is_ok();
                 sums[index].fetch_add((is_invalid || (self.fails)(variant, seed)).into(), Ordering::Relaxed);
             }

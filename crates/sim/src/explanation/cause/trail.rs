@@ -65,11 +65,14 @@ impl Trail {
     }
 
     fn add(&mut self, part: &Recording) {
-        (self.nodes, self.end_ns) = (part.nodes, part.end_ns);
+        self.nodes = part.nodes;
+        self.end_ns = part.end_ns;
         self.partitions = part.rings.first().map_or(self.partitions, |(_, ring)| ring.partitions());
         if let Some(settings) = &part.settings {
-            (self.cluster, self.buckets) = (Some(settings.cluster.clone()), settings.buckets.clone());
-            (self.slow_disks, self.has_device) = (settings.slow_disks.clone(), settings.has_device);
+            self.cluster = Some(settings.cluster.clone());
+            self.buckets = settings.buckets.clone();
+            self.slow_disks = settings.slow_disks.clone();
+            self.has_device = settings.has_device;
             self.has_connections = settings.has_connections;
         }
         let mut changes = part.disk_changes.iter().peekable();
@@ -94,9 +97,10 @@ impl Trail {
             };
             if has_key || is_of_node {
                 let event = self.push(step);
-                (event.text, event.has_key) = (part.text(step).into(), has_key);
-                (event.message, event.number) =
-                    (message.cloned(), step.message.map(|it| part.message_number(it)));
+                event.text = part.text(step).into();
+                event.has_key = has_key;
+                event.message = message.cloned();
+                event.number = step.message.map(|it| part.message_number(it));
             }
         }
         changes.for_each(|change| self.add_disk_change(change));
@@ -118,7 +122,8 @@ impl Trail {
     fn add_disk_change(&mut self, change: &DiskChange) {
         if self.key.as_ref() == Some(&change.key) {
             let event = self.push(&Step::new(change.at_ns, Lane::Node(change.node), StepKind::Disk));
-            (event.has_key, event.disk_change) = (true, Some(Box::new(change.clone())));
+            event.has_key = true;
+            event.disk_change = Some(Box::new(change.clone()));
         }
     }
 

@@ -12,21 +12,25 @@ use crate::simulator::since_epoch;
 
 /// It adds nothing if no node has held both versions.
 pub fn kept_beside(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
-    let (old, new) = (violation.write?, violation.successor?);
+    let old = violation.write?;
+    let new = violation.successor?;
     let (event, change) =
         trail.stores().find(|(_, change)| change.after.has(old) && change.after.has(new))?;
-    let (node, at, key) = (event.lane, event.at(), trail.key());
+    let node = event.lane;
+    let at = event.at();
+    let key = trail.key();
     cause.tell(
         event,
         format!("{node} kept {old} of {key} beside {new} at {at}, although the writer of {new} had read {old} and so replaced it"),
     );
-    let (dot, stored) = (change.after.version(old)?.dot, &change.after.version(new)?.past);
+    let dot = change.after.version(old)?.dot;
+    let stored = &change.after.version(new)?.past;
     let ((coordinator, made), issued) = trail.coordination(new)?;
     let original = &made.after.version(new)?.past;
     let lack = format!("lacks the {DOT} of {old}");
     if original.contains(dot) && !stored.contains(dot) {
-        let (from, sizes) =
-            (coordinator.lane, [original, stored].map(|clock| counted(clock.entries().len(), "actor")));
+        let from = coordinator.lane;
+        let sizes = [original, stored].map(|clock| counted(clock.entries().len(), "actor"));
         cause.tell(
             event,
             format!("The {VECTOR_CLOCK} with which {node} stored {new} has {}, and {lack}", sizes[1]),
@@ -41,13 +45,15 @@ pub fn kept_beside(trail: &Trail, violation: &Violation, cause: &mut Cause) -> O
         );
         return shortened_on_arrival(trail, (event, change), new, cause);
     }
-    let (node, at) = (coordinator.lane, coordinator.at());
+    let node = coordinator.lane;
+    let at = coordinator.at();
     if !issued.context.contains(dot) {
         let put = trail.put(new)?;
         cause.tell(put, format!("The context that {} sent with {new} at {} {lack}", put.lane, put.at()));
         return None;
     }
-    let (sent, given) = (entries(&issued.context), entries(original));
+    let sent = entries(&issued.context);
+    let given = entries(original);
     cause.tell(
         coordinator,
         format!("The client sent the context {sent}, but {node} gave {new} at {at} the {VECTOR_CLOCK} {given}, which {lack}"),
@@ -75,7 +81,9 @@ fn shortened_on_arrival(trail: &Trail, store: Store<'_>, write: WriteId, cause: 
     if entries(&held.after)? <= entries(&store.1.incoming)? {
         return None;
     }
-    let (from, node, at) = (message.from, arrival.lane, arrival.at());
+    let from = message.from;
+    let node = arrival.lane;
+    let at = arrival.at();
     cause.tell(arrival, format!("{from} still had the longer vector clock when it sent {write}, so it was cut when {node} received it at {at}"));
     Some(())
 }
@@ -83,7 +91,8 @@ fn shortened_on_arrival(trail: &Trail, store: Store<'_>, write: WriteId, cause: 
 /// Tells of two nodes that have each kept their version against that of the other one. It adds nothing if there are none.
 pub fn refusals(trail: &Trail, cause: &mut Cause) -> Option<()> {
     let refusals = trail.stores().filter_map(|store| {
-        let (kept, refused) = (store.1.before.versions().next()?, store.1.incoming.versions().next()?);
+        let kept = store.1.before.versions().next()?;
+        let refused = store.1.incoming.versions().next()?;
         let is_refusal = !store.1.keeps_siblings
             && store.1.after.is_same(&store.1.before)
             && !store.1.after.has(refused.0);

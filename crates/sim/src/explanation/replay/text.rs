@@ -20,7 +20,8 @@ impl fmt::Display for Situation {
         writeln!(f, "time          {}: {phase}", precise_seconds(self.at_ns))?;
         writeln!(f, "ring          {}", self.ring)?;
         if let Some(place) = &self.key {
-            let (homes, fallbacks) = (place.homes.join(" "), place.fallbacks.join(" "));
+            let homes = place.homes.join(" ");
+            let fallbacks = place.fallbacks.join(" ");
             let fallbacks = if fallbacks.is_empty() { "none".into() } else { fallbacks };
             writeln!(f, "key           {}: homes {homes}; fallbacks: {fallbacks}", place.key)?;
         }

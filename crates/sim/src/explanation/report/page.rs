@@ -71,8 +71,8 @@ pub fn write_run(
     recording: &Recording,
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    let (window, head) =
-        (&format!("{}, seed {}", report.scenario, report.seed), &PageHead::of_run(scenario, report));
+    let window = &format!("{}, seed {}", report.scenario, report.seed);
+    let head = &PageHead::of_run(scenario, report);
     Page { window, head, cause, explorer: None, recording }.write(out)
 }
 

@@ -88,7 +88,8 @@ mod tests {
 
     #[test]
     fn two_keys_meet_their_moment_and_not_each_other() {
-        let (mut run, mut campaign) = (FeaturePairs::default(), FeaturePairs::default());
+        let mut run = FeaturePairs::default();
+        let mut campaign = FeaturePairs::default();
         let allowed = campaign.missing();
         run.meet(Feature::Cancel.bit(), Feature::Import.bit() | Feature::Set.bit());
         campaign.add(&run);

@@ -77,7 +77,8 @@ fn names(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
     }
     for client in (0..recording.clients).map(Lane::Client) {
         let name = recording.lane_name(client);
-        let (pid, tid) = (pid(client), tid(client));
+        let pid = pid(client);
+        let tid = tid(client);
         events.put(
             &json!({"ph": "M", "pid": pid, "tid": tid, "name": "thread_name", "args": {"name": name}}),
         )?;
@@ -131,8 +132,8 @@ fn arrows(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
         let Some((index, message)) = step.message.map(|index| (index, &recording.messages[index])) else {
             continue;
         };
-        let (id, heard_ns) =
-            (2 * recording.message_number(index) + usize::from(message.copy_of.is_some()), step.at_ns);
+        let id = 2 * recording.message_number(index) + usize::from(message.copy_of.is_some());
+        let heard_ns = step.at_ns;
         let end = |ph: &str, lane: Lane, at_ns: u64| {
             json!({
                 "ph": ph, "bp": "e", "id": id, "cat": message.purpose.name(), "name": message.kind.name(),
@@ -184,7 +185,8 @@ fn faults(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
         events.put(&instant("faults cease", peace_ns))?;
     }
     for (number, down) in recording.downs.iter().enumerate() {
-        let (id, pid) = (format!("down {number}"), pid(Lane::Node(down.node)));
+        let id = format!("down {number}");
+        let pid = pid(Lane::Node(down.node));
         events.put(&span("b", "down", pid, id.clone(), down.from_ns))?;
         events.put(&span("e", "down", pid, id, down.until_ns.unwrap_or(recording.end_ns)))?;
     }

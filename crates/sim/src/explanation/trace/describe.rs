@@ -59,7 +59,9 @@ impl Operations {
             ) => Some(*request),
             _ => None,
         };
-        let (from, to, outcome) = (Lane::Node(from), Lane::Node(to), MessageOutcome::UnderWay(None));
+        let from = Lane::Node(from);
+        let to = Lane::Node(to);
+        let outcome = MessageOutcome::UnderWay(None);
         let fields = fields::message(message, truth);
         MessageTrace {
             from,
@@ -128,7 +130,8 @@ pub(crate) fn request(request: &ClientRequest, truth: &Truth) -> (MessageKind, S
         ClientOp::Put { value: written, context, .. } => {
             let write =
                 truth.of_request(request.request).map(|write| format!("{write} ")).unwrap_or_default();
-            let (written, seen) = (value(written, truth), join(context.0.entries(), " "));
+            let written = value(written, truth);
+            let seen = join(context.0.entries(), " ");
             (MessageKind::Put, format!("{write}{written}, having seen {{{seen}}}"))
         }
         ClientOp::Update { op, context, .. } => {
@@ -148,7 +151,8 @@ pub(crate) fn request(request: &ClientRequest, truth: &Truth) -> (MessageKind, S
 pub(crate) fn response(result: &Result<Answer, ClientError>, truth: &Truth) -> (MessageKind, String, Fields) {
     let (kind, text) = match result {
         Ok(answer) => {
-            let (shown, by) = (siblings(&answer.siblings, truth), join(&answer.by, "+"));
+            let shown = siblings(&answer.siblings, truth);
+            let by = join(&answer.by, "+");
             let dot = answer.dot.map(|dot| format!(", written as {dot}")).unwrap_or_default();
             (MessageKind::Answer, format!("{shown} by {by}{dot}"))
         }

@@ -233,7 +233,8 @@ impl TraceMerger {
         trace.begin_attempt(node, at);
         self.calls.insert((node, request.call), self.requests.len());
         // The message is complete, because it counts as sent and received at the same time. So it needs no fingerprint.
-        let (lanes, text) = ((Lane::Client(node), Lane::Node(node)), describe::request(request, &self.truth));
+        let lanes = (Lane::Client(node), Lane::Node(node));
+        let text = describe::request(request, &self.truth);
         self.sent.push((0, trace.message(at, lanes, text, MessageOutcome::Heard(at))));
         self.requests.push(trace);
     }
@@ -329,7 +330,8 @@ impl TraceMerger {
             }
             indexes
         };
-        let (sent, received) = (once(&self.sent), once(&self.received));
+        let sent = once(&self.sent);
+        let received = once(&self.received);
         let pair = |(fingerprint, sent): (u64, Option<usize>)| Some((sent?, (*received.get(&fingerprint)?)?));
         sent.into_iter().filter_map(pair).collect()
     }
@@ -345,7 +347,8 @@ impl TraceMerger {
             else {
                 continue;
             };
-            let (Lane::Node(from), Lane::Node(to)) = (message.from, message.to) else { continue };
+            let Lane::Node(from) = message.from else { continue };
+            let Lane::Node(to) = message.to else { continue };
             let took = i128::from(at) - i128::from(message.sent_ns);
             shortest.entry((from, to)).and_modify(|shortest| *shortest = took.min(*shortest)).or_insert(took);
         }
@@ -410,7 +413,10 @@ impl TraceMerger {
     /// Marks messages as lost that did not arrive, although their receiver was recorded for a second longer.
     fn mark_lost_messages(&mut self) {
         for (_, message) in &mut self.sent {
-            let (Lane::Node(to), MessageOutcome::UnderWay(_)) = (message.to, message.outcome) else {
+            let Lane::Node(to) = message.to else {
+                continue;
+            };
+            let MessageOutcome::UnderWay(_) = message.outcome else {
                 continue;
             };
             if to >= self.recorded {

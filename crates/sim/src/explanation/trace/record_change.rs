@@ -168,7 +168,8 @@ impl RecordChange {
                 written_at: write.written_at,
             })
         });
-        let (before, after) = (State::of(before, truth), State::of(after, truth));
+        let before = State::of(before, truth);
+        let after = State::of(after, truth);
         let known = before.versions().chain(incoming.versions()).map(|(write, version)| (write, version.dot));
         let replacement = |(old, dot): (WriteId, Dot)| {
             // A version that wins by its time takes the loser into its past, so only the past that it came with tells.

@@ -154,7 +154,11 @@ pub(crate) struct Settings {
 
 impl Step {
     pub fn new(at_ns: u64, lane: Lane, what: StepKind) -> Self {
-        let (message, keys, request, text, held) = (None, Vec::new(), None, String::new(), None);
+        let message = None;
+        let keys = Vec::new();
+        let request = None;
+        let text = String::new();
+        let held = None;
         Self { at_ns, lane, what, message, keys, request, text, held, fields: Fields::new(), detail: None }
     }
 }
@@ -221,7 +225,9 @@ pub(crate) struct MessageTrace {
 impl MessageTrace {
     /// Returns a step of this message, which has the index `index`, such as its sending or its arrival.
     pub fn step(&self, index: usize, at_ns: u64, lane: Lane, what: StepKind) -> Step {
-        let (message, keys, request) = (Some(index), self.keys.clone(), self.request);
+        let message = Some(index);
+        let keys = self.keys.clone();
+        let request = self.request;
         Step { message, keys, request, ..Step::new(at_ns, lane, what) }
     }
 }
@@ -323,7 +329,8 @@ pub(crate) struct RequestTrace {
 impl RequestTrace {
     pub fn new(request: &ClientRequest, client: u32, began_ns: u64) -> Self {
         let kind = if let ClientOp::Get(_) = request.op { "get" } else { "put" };
-        let (request, key) = (request.request, request.key.clone());
+        let key = request.key.clone();
+        let request = request.request;
         Self { request, client, key, kind, began_ns, attempts: Vec::new() }
     }
 
@@ -334,7 +341,9 @@ impl RequestTrace {
 
     pub fn end_attempt(&mut self, at_ns: u64, succeeded: bool, outcome: String) {
         if let Some(attempt) = self.attempts.last_mut() {
-            (attempt.ended_ns, attempt.succeeded, attempt.outcome) = (Some(at_ns), succeeded, outcome);
+            attempt.ended_ns = Some(at_ns);
+            attempt.succeeded = succeeded;
+            attempt.outcome = outcome;
         }
     }
 
@@ -346,7 +355,9 @@ impl RequestTrace {
         (kind, text, fields): (MessageKind, String, Fields),
         outcome: MessageOutcome,
     ) -> MessageTrace {
-        let (purpose, keys, request) = (MessagePurpose::Client, vec![self.key.clone()], Some(self.request));
+        let purpose = MessagePurpose::Client;
+        let keys = vec![self.key.clone()];
+        let request = Some(self.request);
         MessageTrace { from, to, kind, purpose, keys, request, text, fields, sent_ns, outcome, copy_of: None }
     }
 

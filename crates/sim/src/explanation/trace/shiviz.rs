@@ -43,7 +43,8 @@ pub(super) fn write(recording: &Recording, state: &mut Clocks, out: &mut dyn Wri
         }
         let entries = clock.iter().map(|(lane, count)| format!("\"{}\":{count}", host(recording, *lane)));
         writeln!(out, "{} {{{}}}", host(recording, step.lane), join(entries, ", "))?;
-        let (seconds, ns) = (step.at_ns / 1_000_000_000, step.at_ns % 1_000_000_000);
+        let seconds = step.at_ns / 1_000_000_000;
+        let ns = step.at_ns % 1_000_000_000;
         writeln!(out, "{seconds}.{ns:09} s {}", event(recording, step))?;
     }
     Ok(())

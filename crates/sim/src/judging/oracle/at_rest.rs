@@ -22,7 +22,8 @@ pub struct RestOracle {
 
 impl RestOracle {
     pub fn on_converged(&mut self, at_ns: u64) {
-        (self.converged_ns, self.last_work_ns) = (Some(at_ns), at_ns);
+        self.converged_ns = Some(at_ns);
+        self.last_work_ns = at_ns;
     }
 
     pub fn on_output(&mut self, at_ns: u64, node: NodeId, output: &Output) {
@@ -39,7 +40,8 @@ impl RestOracle {
         let converged_ns = self.converged_ns.unwrap_or(at_ns);
         let facts = Violation::of(ViolationKind::Other).at_ns(at_ns);
         findings.add(Promise::AtRest, facts, || {
-            let (began, now) = (seconds(converged_ns), seconds(at_ns));
+            let began = seconds(converged_ns);
+let now = seconds(at_ns);
             format!(
                 "the cluster had converged at {began}, and until {now} nodes took {} more actions; the last one: {}",
                 self.count, self.last
@@ -85,7 +87,8 @@ mod tests {
 
     #[test]
     fn endless_repairs_are_reported() {
-        let (mut oracle, mut findings) = (RestOracle::default(), Findings::new(Policy::KeepSiblings));
+        let mut oracle = RestOracle::default();
+        let mut findings = Findings::new(Policy::KeepSiblings);
         let repair = Output::Event(Event::ReadRepair { key: key(), node: NodeId(2) });
         oracle.on_output(1_000_000, NodeId(1), &repair);
         assert_eq!(oracle.last_work_ns, 0, "it is still converging");

@@ -36,7 +36,8 @@ fn find_problem(answer: &Answer, shown: &Answer) -> Option<String> {
     if shown.context() != answer.context() {
         return Some("the client got another context than that of the versions".into());
     }
-    let (kind, shown) = (data_type_of(answer), shown.siblings.versions());
+    let kind = data_type_of(answer);
+    let shown = shown.siblings.versions();
     let merged = kind.and_then(|kind| MergedValue::of(&answer.siblings, kind).value).map(Value::DataType);
     if merged.is_some_and(|merged| shown.iter().all(|version| version.value != merged)) {
         return Some("the client did not get the merged value of the versions".into());

@@ -61,8 +61,8 @@ impl Rings {
 
     /// Forgets the ring versions that no node has used for a long time, except the latest one.
     pub fn forget(&mut self, at_ns: u64, request_timeout_ns: u64) {
-        let (latest, before) =
-            (self.versions.iter().map(|(_, last)| *last).max().unwrap_or(0), self.versions.len());
+        let latest = self.versions.iter().map(|(_, last)| *last).max().unwrap_or(0);
+        let before = self.versions.len();
         self.versions.retain(|(_, last)| {
             *last == latest || *last + RINGS_REMEMBERED_NS.max(request_timeout_ns) > at_ns
         });

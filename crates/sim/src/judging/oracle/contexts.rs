@@ -145,7 +145,8 @@ mod tests {
         let mut history = TestHistory::new(3);
         let first = history.write(&[]);
         let writes = [first, history.write(&[first]), history.write(&[first])];
-        let (mut oracle, mut findings) = (ContextOracle::default(), Findings::new(Policy::KeepSiblings));
+        let mut oracle = ContextOracle::default();
+        let mut findings = Findings::new(Policy::KeepSiblings);
         let dots = [dot(1, 1), dot(1, 2), dot(2, 1)];
         for (dot, write) in dots.into_iter().zip(writes) {
             oracle.on_dot_issued(history.snapshot(0).truth, &key(), dot, write);

@@ -61,7 +61,8 @@ impl DeadlineOracle {
         &self,
         snapshot: &ClusterSnapshot<'_>,
         node: NodeId,
-        (request, key): (RequestId, &Key),
+        request: RequestId,
+        key: &Key,
         time_given: Duration,
         findings: &mut Findings,
     ) {
@@ -105,7 +106,7 @@ mod tests {
             let is_late = |ms, given_ms| {
                 let mut findings = Findings::default();
                 let given = Duration::from_millis(given_ms);
-                oracle.on_begun(&at(ms), NodeId(1), (RequestId(1), &key()), given, &mut findings);
+                oracle.on_begun(&at(ms), NodeId(1), RequestId(1), &key(), given, &mut findings);
                 findings.violations(Promise::Deadline).count > 0
             };
             assert!(!is_late(900, 0) && !is_late(400, 500));

@@ -69,7 +69,8 @@ impl DotOracle {
         if first != request {
             let facts = found(ViolationKind::DotReused, node.id(), at_ns).key(key);
             findings.add(Promise::DotUnique, facts, || {
-                let (first, second) = (seconds(first_ns), seconds(at_ns));
+                let first = seconds(first_ns);
+                let second = seconds(at_ns);
                 format!("{node} issued {dot} for {key} at {second}, which named another write since {first}")
             });
         }
@@ -95,7 +96,8 @@ impl DotOracle {
         if !is_own && !self.ignores_owners {
             let facts = found(ViolationKind::Other, node.id(), at_ns).key(key);
             findings.add(Promise::ClockMonotone, facts, || {
-                let (at, start) = (seconds(at_ns), self.starts.get(&node));
+                let at = seconds(at_ns);
+                let start = self.starts.get(&node);
                 let may = start.map_or_else(String::new, |start| {
                     let NodeStart { store, boot, continuous_since } = start;
                     format!(
@@ -121,7 +123,8 @@ mod tests {
     const START: NodeStart = NodeStart { store: StoreId(1), boot: 1, continuous_since: 1 };
 
     fn check_dots(start: NodeStart, dots: &[(Dot, u128)]) -> Findings {
-        let (mut oracle, mut findings) = (DotOracle::default(), Findings::new(Policy::KeepSiblings));
+        let mut oracle = DotOracle::default();
+        let mut findings = Findings::new(Policy::KeepSiblings);
         oracle.on_start(NodeIndex::FIRST, start);
         for &(dot, request) in dots {
             let request = RequestId(request);

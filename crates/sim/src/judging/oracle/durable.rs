@@ -56,7 +56,8 @@ pub fn check_acknowledgement(at_ns: u64, to: NodeId, claim: Claim<'_>, holds: bo
         findings.add_missing(Promise::DurableAck, claim.key, Missing::State(claim.state), facts, || {
             let Claim { node, key, state, since_ns } = claim;
             let dots = join(state.versions().iter().map(|version| version.dot), " ");
-            let (at, sent) = (seconds(at_ns), seconds(since_ns));
+            let at = seconds(at_ns);
+let sent = seconds(since_ns);
             format!(
                 "{node} acknowledged [{dots}] of {key} to {to} at {at} (sent at {sent}), but a crash at that moment \
                  would have lost it"

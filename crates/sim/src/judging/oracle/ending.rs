@@ -101,7 +101,8 @@ impl Oracle {
         node: NodeId,
         is_kept: impl Fn(&Key, Actor) -> bool,
     ) {
-        let (disk, reaped) = (snapshot.disk(node), &self.known.reaped_tombstones);
+        let disk = snapshot.disk(node);
+        let reaped = &self.known.reaped_tombstones;
         for key in disk.keys().filter(|_| self.outdated_disks.contains(&node)) {
             let kept = disk.read(key).versions().iter().filter(|version| is_kept(key, version.dot.actor));
             let writes = kept.filter_map(|version| snapshot.truth.of_version(version));
@@ -179,7 +180,8 @@ impl Oracle {
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
         ring: &Ring,
-        (history, copies): (&History, &Copies),
+        history: &History,
+        copies: &Copies,
         verdict: &Verdict,
     ) {
         self.ring_converge.finish(snapshot, &mut self.findings);
@@ -226,9 +228,10 @@ impl Oracle {
         for LostWrite { write, why, .. } in lost.iter().take(Violations::EXAMPLES_MAX - self.lost.len()) {
             let has_one_value =
                 key_of(write.id).is_some_and(|key| self.findings.one_value.period(&key).is_some());
-            let exemption = match self.destroyed.contains(&write.id) {
-                true => Some(Exemption::LastCopyDestroyed),
-                false => has_one_value.then_some(Exemption::OneValueBucket),
+            let exemption = if self.destroyed.contains(&write.id) {
+                Some(Exemption::LastCopyDestroyed)
+            } else {
+                has_one_value.then_some(Exemption::OneValueBucket)
             };
             let facts = Violation::of(ViolationKind::Lost).key(&write.key).write(write.id).at_ns(at_ns);
             self.lost.push(facts.exemption(exemption).found_by(NO_LOST_ACK, why.clone()));

@@ -37,8 +37,10 @@ impl Story {
         let scenario: Scenario = text.parse().unwrap();
         let mut simulator = Simulator::new(&scenario, 1, Observers::default());
         simulator.run();
-        let (ring, mut history) = (simulator.nodes.latest_ring(), TestHistory::new(4));
-        let (nodes, write) = (ring.preference_list(key().token(), 3).nodes().to_vec(), history.write(&[]));
+        let ring = simulator.nodes.latest_ring();
+        let mut history = TestHistory::new(4);
+        let nodes = ring.preference_list(key().token(), 3).nodes().to_vec();
+        let write = history.write(&[]);
         let processes = simulator.nodes.into_processes();
         Self {
             oracle: Oracle::new(&scenario),
@@ -74,7 +76,9 @@ impl Story {
     /// Returns the excuse for a third home that lacks the write, which was acknowledged at second 20.
     fn excuse_of_missing_hint(mut self) -> Option<Exemption> {
         (0..2).for_each(|place| self.store(place, None));
-        let (coordinator, write, ring) = (self.nodes[0], self.write, self.ring.clone());
+        let coordinator = self.nodes[0];
+        let write = self.write;
+        let ring = self.ring.clone();
         self.at(20, |oracle, now| {
             oracle.hints_suffice.on_put_acknowledged(now, coordinator, now.at_ns, &key(), write);
             oracle.on_drained(now, &ring);
@@ -84,7 +88,9 @@ impl Story {
 
     /// Returns the excuse for a get that misses the write, although all homes had acknowledged it before `events`.
     fn excuse_of_stale_get(mut self, events: impl FnOnce(&mut Self)) -> Option<Exemption> {
-        let (homes, write, call) = (self.nodes[..3].to_vec(), self.write, cartwheel_core::id::CallId(1));
+        let homes = self.nodes[..3].to_vec();
+        let write = self.write;
+        let call = cartwheel_core::id::CallId(1);
         self.at(20, |oracle, now| {
             oracle.overlap.on_put(now, homes[0], RequestId(1));
             oracle.overlap.on_put_acknowledged(now, (homes[0], RequestId(1)), &key(), write, &homes);
@@ -114,7 +120,8 @@ impl Story {
 fn a_refused_hint_needs_a_full_disk_during_the_put() {
     let excuse = |hints, second| {
         let mut story = Story::new();
-        let (home, fallback) = (story.nodes[2], story.nodes[3]);
+        let home = story.nodes[2];
+        let fallback = story.nodes[3];
         (0..hints).for_each(|_| story.store(3, Some(home)));
         story.at(second, |oracle, now| oracle.on_hint_refused(now, fallback, home, &key()));
         story.excuse_of_missing_hint()
@@ -176,7 +183,7 @@ fn a_write_without_a_ttl_may_end_only_as_the_attempt_of_a_repeated_request() {
         let ended = siblings(&[ended]);
         let node = story.nodes[0];
         story.at(20, |oracle, now| {
-            expiry.on_update((now, node), &key(), (&siblings(&[]), &ended), &mut oracle.findings);
+            expiry.on_update(now, node, &key(), (&siblings(&[]), &ended), &mut oracle.findings);
         });
         story.oracle.findings.violations(Promise::Expires).count
     };

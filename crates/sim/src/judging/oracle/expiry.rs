@@ -151,8 +151,12 @@ impl ExpiryOracle {
         if self.bucket_ttl.is_none() || outputs.iter().all(is_gossip) {
             return;
         }
-        let (process, at_ns) = (&snapshot.processes[node.position()], snapshot.at_ns);
-        let (Some(status), Some(errors)) = (process.status(), ClockErrors::of(process, at_ns)) else {
+        let process = &snapshot.processes[node.position()];
+        let at_ns = snapshot.at_ns;
+        let Some(status) = process.status() else {
+            return;
+        };
+        let Some(errors) = ClockErrors::of(process, at_ns) else {
             return;
         };
         let now = process.clock.read(at_ns);
@@ -194,7 +198,8 @@ impl ExpiryOracle {
     /// A coordinator that held `before` has changed a data type to `version`. That must not take over a value which had expired.
     pub fn on_changed(
         &mut self,
-        (snapshot, node): (&ClusterSnapshot<'_>, NodeId),
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
         key: &Key,
         before: &Siblings,
         version: &Version,
@@ -291,7 +296,8 @@ impl ExpiryOracle {
 
     pub fn on_update(
         &mut self,
-        (snapshot, node): (&ClusterSnapshot<'_>, NodeId),
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
         key: &Key,
         (before, after): (&Siblings, &Siblings),
         findings: &mut Findings,
@@ -305,7 +311,8 @@ impl ExpiryOracle {
         for version in after.versions() {
             if version.has_expired() {
                 self.check_expired(
-                    (snapshot, node),
+                    snapshot,
+                    node,
                     version,
                     gap_ns(self.of_writes, self.of_tombstones),
                     findings,
@@ -313,7 +320,8 @@ impl ExpiryOracle {
             } else if had_expired(version) {
                 let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
                 findings.add(Promise::Expires, facts, || {
-                    let (dot, at) = (version.dot, seconds(snapshot.at_ns));
+                    let dot = version.dot;
+                    let at = seconds(snapshot.at_ns);
                     format!("{dot} of {key} had expired on {node}, and has its value again at {at}")
                 });
             }
@@ -331,7 +339,7 @@ impl ExpiryOracle {
             if version.has_expired() {
                 let early_ns =
                     gap_ns(self.of_writes, self.of_tombstones).max(gap_ns(self.of_writes, self.of_responses));
-                self.check_expired((snapshot, node), version, early_ns, findings);
+                self.check_expired(snapshot, node, version, early_ns, findings);
                 continue;
             }
             // The versions of a data type go together, with the last one.
@@ -363,7 +371,8 @@ impl ExpiryOracle {
 
     fn check_expired(
         &mut self,
-        (snapshot, node): (&ClusterSnapshot<'_>, NodeId),
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
         version: &Version,
         early_ns: u64,
         findings: &mut Findings,

@@ -194,7 +194,8 @@ impl Removal<'_> {
 
     pub(super) fn describe(&self, snapshot: &ClusterSnapshot<'_>, but: &str) -> String {
         let Self { node, key, state, .. } = self;
-        let (writes, at) = (join(snapshot.truth.of_siblings(state), "+"), seconds(snapshot.at_ns));
+        let writes = join(snapshot.truth.of_siblings(state), "+");
+        let at = seconds(snapshot.at_ns);
         format!("{node} dropped {writes} of {key} at {at}, but {but}")
     }
 }

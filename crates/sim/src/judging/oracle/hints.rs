@@ -46,7 +46,8 @@ impl DeliveryLimit {
     /// direction), nine failures in a row are less likely than one in 10^12. The limit also allows for clock drift.
     pub fn of(scenario: &Scenario) -> Self {
         let cluster = &scenario.cluster;
-        let (pause, wait) = (cluster.hint_interval.ns(), cluster.request_timeout.ns());
+        let pause = cluster.hint_interval.ns();
+        let wait = cluster.request_timeout.ns();
         let drifted = |ns: u64| ns + ns / 1_000_000 * u64::from(scenario.clock.drift_max_ppm) * 3 / 2;
         let attempts = if scenario.network.loss.value() == 0.0 { 4 } else { 9 };
         let throttled = cluster.background_latency_target.0.is_some();
@@ -102,7 +103,8 @@ impl HintOracle {
                 let limit_ns = self.limit.ns(keys.len(), process.disk.hints());
                 let holder = holder.id();
                 found.extend(keys.iter().map(|key| {
-                    let (key, state) = (key.clone(), process.disk.read(key).digest());
+                    let state = process.disk.read(key).digest();
+                    let key = key.clone();
                     FoundHint { holder, home, key, state, deliverable_since, limit_ns }
                 }));
             }
@@ -130,7 +132,9 @@ impl HintOracle {
                 pending.is_reported = true;
                 let facts = found(ViolationKind::HintLeft, holder, now_ns).peer(number(home)).key(&name.2);
                 findings.add(Promise::HintLive, facts, || {
-                    let (now, since, limit) = (seconds(now_ns), seconds(since), seconds(limit_ns));
+                    let now = seconds(now_ns);
+let since = seconds(since);
+let limit = seconds(limit_ns);
                     format!(
                         "{holder} still has a hint with {} for {home} at {now}, and could have delivered it since \
                          {since}: longer than {limit}",
@@ -167,7 +171,9 @@ mod tests {
         DeliveryLimit { attempt_ns: 1_000_000_000, attempts: 4, page_ns: 500_000_000, record_ns: 0 };
 
     fn found(state: u128, deliverable_since: Option<u64>) -> Vec<FoundHint> {
-        let (holder, home, key) = (NodeId(4), NodeId(2), key());
+        let holder = NodeId(4);
+        let home = NodeId(2);
+        let key = key();
         vec![FoundHint {
             holder,
             home,
@@ -180,7 +186,8 @@ mod tests {
 
     /// `at` returns the hints of each inspection. There is one per second.
     fn check_for_ten_seconds(at: impl Fn(u64) -> Vec<FoundHint>) -> Vec<String> {
-        let (mut oracle, mut findings) = (HintOracle::new(LIMIT), Findings::new(Policy::KeepSiblings));
+        let mut oracle = HintOracle::new(LIMIT);
+        let mut findings = Findings::new(Policy::KeepSiblings);
         (0..10).for_each(|second| oracle.check(second * 1_000_000_000, at(second), &mut findings));
         findings.examples(Promise::HintLive).to_vec()
     }

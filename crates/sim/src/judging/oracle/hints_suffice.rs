@@ -66,7 +66,8 @@ impl HintsSufficeOracle {
     ) {
         if self.put_duration_max_ns.is_some() {
             snapshot.homes(key).iter().for_each(|home| self.on_stored(snapshot.at_ns, *home, key));
-            let (acknowledged_ns, key) = (snapshot.at_ns, key.clone());
+            let acknowledged_ns = snapshot.at_ns;
+            let key = key.clone();
             self.running.push_back(AckedPut {
                 received_ns,
                 acknowledged_ns,
@@ -139,7 +140,8 @@ impl HintsSufficeOracle {
             } else {
                 let facts = found(ViolationKind::Diverged, *home, snapshot.at_ns).write(*write);
                 findings.add_missing(Promise::HintsSuffice, key, Missing::Write(*write), facts, || {
-                    let (at, since) = (seconds(snapshot.at_ns), seconds(*acknowledged_ns));
+                    let at = seconds(snapshot.at_ns);
+let since = seconds(*acknowledged_ns);
                     format!(
                         "at {at} no hint is left, and {home} lacks {write} of {key}, which {coordinator} had acknowledged \
                          at {since}, and anything that has seen it"

@@ -86,10 +86,12 @@ impl LedgerOracle {
         op: &ClientOp,
     ) {
         let Some(account) = self.0.get_mut(key) else { return };
-        let (seen, shown) = (read.context().0, entries::of(&read.siblings));
+        let seen = read.context().0;
+        let shown = entries::of(&read.siblings);
         let mut stored = snapshot.all_copies(key).flat_map(Siblings::versions);
         let is_current = !account.is_in_doubt && stored.all(|version| seen.contains(version.dot));
-        let (claims, mut pending) = (&mut account.claims, Claims::default());
+        let claims = &mut account.claims;
+        let mut pending = Claims::default();
         if let ClientOp::Put { .. } = op {
             // A stale context can contain an imported entry that its read does not show.
             claims.present &= !(shown | if seen.is_empty() { 0 } else { account.imported });
@@ -112,7 +114,8 @@ impl LedgerOracle {
                 pending.absent = if is_current { entry & !account.imported } else { 0 };
             }
             Intent::Import(exported, Outcome::Imported | Outcome::Undeleted) => {
-                (claims.absent, account.imported) = (claims.absent & !exported, account.imported | exported);
+                claims.absent = claims.absent & !exported;
+                account.imported = account.imported | exported;
                 // If a value is still about, the import may meet a delete that is under way.
                 let is_deleted = !account.is_in_doubt && !snapshot.all_copies(key).any(Siblings::is_found);
                 let is_whole =

@@ -177,7 +177,8 @@ impl ListingOracle {
             let mut facts = found(ViolationKind::WrongListing, node, snapshot.at_ns).detail(what);
             facts.key = key.map(Key::to_string);
             findings.add(Promise::ListingTruth, facts, || {
-                let (from, to) = (seconds(running.began_ns), seconds(snapshot.at_ns));
+                let from = seconds(running.began_ns);
+                let to = seconds(snapshot.at_ns);
                 format!("{node} lists from {from} to {to} ({:?}), and what it gives {what}", running.query)
             });
         };
@@ -273,7 +274,8 @@ impl ActiveListing {
         findings: &Findings,
     ) -> BTreeMap<Key, Terms> {
         let mut all = BTreeMap::new();
-        let (Query::Index { field, span, .. }, Some(indexer)) = (&self.query, indexer) else { return all };
+        let Query::Index { field, span, .. } = &self.query else { return all };
+        let Some(indexer) = indexer else { return all };
         let terms_of = |state: &Siblings| -> BTreeSet<Bytes> {
             let entries = index_entries(state, indexer).into_iter();
             entries.filter(|(of, term)| of == field && span.contains(term)).map(|(_, term)| term).collect()
@@ -383,7 +385,8 @@ fn keys_of_first_homes(
     let Some(status) = snapshot.status(node).filter(|status| status.recovering() == 0) else {
         return BTreeSet::new();
     };
-    let (cluster, suspected) = (status.cluster(), status.suspected());
+    let cluster = status.cluster();
+    let suspected = status.suspected();
     let has_changed =
         |key: &Key| cluster.props.iter().any(|(bucket, register)| register.count > 1 && bucket.contains(key));
     let is_asked = |home: &NodeId| !suspected.contains(home) && !cluster.is_gone(*home);

@@ -55,7 +55,8 @@ impl NodeOutages {
 
     /// A node gets its first input when it starts.
     pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
-        let (at_ns, state) = (snapshot.at_ns, &self.nodes[node.position()]);
+        let at_ns = snapshot.at_ns;
+        let state = &self.nodes[node.position()];
         let serves = || snapshot.processes[node.position()].status().is_some_and(|status| status.serves());
         if state.down_since_ns.is_some() {
             self.replace(at_ns, node, NodeState { starting_since_ns: Some(at_ns), ..NodeState::default() });

@@ -89,7 +89,8 @@ impl OldCopyOracle {
     pub fn on_greeting_received(
         &mut self,
         at_ns: u64,
-        (from, to): (NodeId, NodeId),
+        from: NodeId,
+        to: NodeId,
         mine: StoreMark,
         yours: Option<StoreMark>,
     ) {
@@ -148,9 +149,9 @@ mod tests {
         let mut oracle = OldCopyOracle::default();
         oracle.on_acknowledged(PEER, NODE, mark(1, 10));
         oracle.on_start(NODE, mark(2, commits));
-        oracle.on_greeting_received(0, (NODE, PEER), mark(2, commits), None);
+        oracle.on_greeting_received(0, NODE, PEER, mark(2, commits), None);
         oracle.on_greeting_sent(PEER, NODE, None);
-        oracle.on_greeting_received(0, (PEER, NODE), mark(1, 0), None);
+        oracle.on_greeting_received(0, PEER, NODE, mark(1, 0), None);
         meanwhile(&mut oracle);
         let mut findings = Findings::default();
         oracle.inspect(|_| false, |_| false, &mut findings);

@@ -116,7 +116,8 @@ impl OncePerRequestOracle {
         let facts = |kind| found(kind, node.id(), at_ns).key(key);
         if let Some(&DotRecord { at_ns: before, dot: first, .. }) = earlier {
             findings.add(Promise::OncePerRequest, facts(ViolationKind::DoneTwice), || {
-                let (at, before) = (seconds(at_ns), seconds(before));
+                let at = seconds(at_ns);
+let before = seconds(before);
                 format!(
                     "{node} issued {dot} for {key} at {at}, although it had issued {first} for the same request \
                      at {before}"
@@ -213,7 +214,8 @@ mod tests {
         counter: u64,
         held: Option<Dot>,
     ) {
-        let (node, dot) = (NodeIndex::from_number(number), dot(number.into(), counter));
+        let node = NodeIndex::from_number(number);
+        let dot = dot(number.into(), counter);
         let issued = IssuedDot { at_ns: counter * 1_000_000, node, key: &key(), dot, request: RequestId(9) };
         oracle.on_client_request(node.id(), issued.request);
         oracle.on_dot_issued(issued, (held, true), |_| false, findings);
@@ -221,12 +223,14 @@ mod tests {
 
     #[test]
     fn a_node_may_not_forward_a_request_that_it_coordinates_itself() {
-        let (mut oracle, mut findings) =
-            (OncePerRequestOracle::default(), Findings::new(Policy::KeepSiblings));
-        let (request, names) = (RequestId(9), [1, 2, 3, 4].map(NodeId));
+        let mut oracle = OncePerRequestOracle::default();
+        let mut findings = Findings::new(Policy::KeepSiblings);
+        let request = RequestId(9);
+        let names = [1, 2, 3, 4].map(NodeId);
         let made = |oracle: &mut OncePerRequestOracle, findings: &mut Findings, number: u32| {
             let node = NodeIndex::from_number(number);
-            let (at_ns, dot) = (u64::from(number) * 1_000_000, dot(number.into(), 1));
+            let at_ns = u64::from(number) * 1_000_000;
+            let dot = dot(number.into(), 1);
             oracle.on_dot_issued(
                 IssuedDot { at_ns, node, key: &key(), dot, request },
                 (None, true),
@@ -262,8 +266,8 @@ mod tests {
 
     #[test]
     fn a_second_dot_is_reported_only_if_the_same_coordinator_issued_both() {
-        let (mut oracle, mut findings) =
-            (OncePerRequestOracle::default(), Findings::new(Policy::KeepSiblings));
+        let mut oracle = OncePerRequestOracle::default();
+        let mut findings = Findings::new(Policy::KeepSiblings);
         issue(&mut oracle, &mut findings, 1, 1, None);
         assert_eq!(oracle.done_twice_count(), 0);
         issue(&mut oracle, &mut findings, 2, 1, None);
@@ -282,8 +286,8 @@ mod tests {
 
     #[test]
     fn a_coordinator_that_already_holds_the_version_may_not_issue_another_dot() {
-        let (mut oracle, mut findings) =
-            (OncePerRequestOracle::default(), Findings::new(Policy::KeepSiblings));
+        let mut oracle = OncePerRequestOracle::default();
+        let mut findings = Findings::new(Policy::KeepSiblings);
         issue(&mut oracle, &mut findings, 1, 1, Some(dot(2, 7)));
         assert_eq!(
             findings.examples(Promise::OncePerRequest),

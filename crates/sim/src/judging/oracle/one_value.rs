@@ -109,8 +109,8 @@ impl OneValueBuckets {
         if write > rivalry.last_write && (is_over || Some(written_at) > rivalry.latest) {
             rivalry.safe.push_back((write, dot));
         }
-        (rivalry.latest, rivalry.last_write) =
-            (rivalry.latest.max(Some(written_at)), rivalry.last_write.max(write));
+        rivalry.latest = rivalry.latest.max(Some(written_at));
+        rivalry.last_write = rivalry.last_write.max(write);
     }
 
     /// A late message or an old disk can bring the setting back to `node` for a moment, between two inspections.

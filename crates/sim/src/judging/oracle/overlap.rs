@@ -82,7 +82,8 @@ impl OverlapOracle {
         write: WriteId,
         by: &[NodeId],
     ) {
-        let (Some(then), Some(now)) = (self.puts.get(&(node, request)), snapshot.ring(node)) else { return };
+        let Some(then) = self.puts.get(&(node, request)) else { return };
+        let Some(now) = snapshot.ring(node) else { return };
         let Some(place) = snapshot.truth.place(write) else { return };
         // A key with all homes keeps its writes here while N is raised. A home that a smaller set does not have cannot miss them.
         let n = snapshot.replicas(node, key);
@@ -111,7 +112,8 @@ impl OverlapOracle {
 
     pub fn on_get(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, call: CallId, key: &Key) {
         self.end_exemptions(snapshot, key);
-        let (Some(ring), Some(acked)) = (snapshot.ring(node), self.acked.get(key)) else { return };
+        let Some(ring) = snapshot.ring(node) else { return };
+        let Some(acked) = self.acked.get(key) else { return };
         let get =
             PendingGet { at_ns: snapshot.at_ns, key: key.clone(), ring: ring.clone(), acked: acked.clone() };
         self.gets.insert((node, call), get);
@@ -126,7 +128,10 @@ impl OverlapOracle {
         findings: &mut Findings,
     ) {
         let Some(get) = self.gets.remove(&(node, call)) else { return };
-        let (Some(answer), Some(now)) = (answer, snapshot.ring(node)) else {
+        let Some(answer) = answer else {
+            return;
+        };
+        let Some(now) = snapshot.ring(node) else {
             return;
         };
         let partition = now.partition(get.key.token());
@@ -147,7 +152,9 @@ impl OverlapOracle {
         }
         let facts = found(ViolationKind::StaleRead, node, snapshot.at_ns).write(write);
         findings.add_missing(Promise::Overlap, &get.key, Missing::Write(write), facts, || {
-            let (began, at, by) = (seconds(get.at_ns), seconds(snapshot.at_ns), join(&answer.by, "+"));
+            let began = seconds(get.at_ns);
+let at = seconds(snapshot.at_ns);
+let by = join(&answer.by, "+");
             format!(
                 "a read of {} that began at {began} was answered by {node} at {at} in the name of {by}, a quorum of the \
                  homes of {}, without {write}, which a quorum of all homes had acknowledged before, or anything that had \
@@ -256,7 +263,8 @@ impl OverlapOracle {
         if !self.compared.insert((reader, writer)) {
             return;
         }
-        let (Some(read), Some(written)) = (self.rings.get(&reader), self.rings.get(&writer)) else { return };
+        let Some(read) = self.rings.get(&reader) else { return };
+        let Some(written) = self.rings.get(&writer) else { return };
         // A bucket may have fewer than N homes, and each number of homes gives different sets. Check all of them.
         findings.count(Promise::Overlap, 1);
         let Some(partition) = (1..=snapshot.n).find_map(|n| find_gap(read, written, n)) else { return };

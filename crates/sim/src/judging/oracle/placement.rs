@@ -50,7 +50,8 @@ impl PlacementOracle {
         if version.epoch.0 <= RingEpoch::FIRST.0 + 1 {
             self.first_imbalance = imbalance(&cluster.ring.homes_of_all(snapshot.n));
         }
-        let (is_copying, imbalance) = (cluster.ring.phase() == Some(Phase::Copying), imbalance(homes));
+        let is_copying = cluster.ring.phase() == Some(Phase::Copying);
+        let imbalance = imbalance(homes);
         // A cancel returns to homes that were chosen for earlier shares.
         let is_new = self.layouts.insert(homes.to_vec());
         let is_uneven = (is_new || is_copying)

@@ -86,7 +86,8 @@ impl QuorumOracle {
         id: RequestId,
         request: &ClientRequest,
     ) {
-        let (at_ns, key) = (snapshot.at_ns, request.key.clone());
+        let at_ns = snapshot.at_ns;
+        let key = request.key.clone();
         let Some(status) = snapshot.status(node) else { return };
         if !status.serves() || snapshot.processes[NodeIndex::from_id(node).position()].config.compares_clocks
         {
@@ -94,7 +95,8 @@ impl QuorumOracle {
         }
         let (needs, notfound_ok) = needs_of(&request.op, &props_of(&request.op, &status, &key));
         if let ClientOp::Get(_) = request.op {
-            let (answers, digests) = (Vec::new(), Vec::new());
+            let answers = Vec::new();
+            let digests = Vec::new();
             self.gets.insert(
                 (node, request.call),
                 PendingGet { at_ns, key, needs, notfound_ok, answers, digests },
@@ -344,7 +346,8 @@ pub fn check_n_in_force(
     findings: &mut Findings,
 ) {
     let Some(cluster) = snapshot.status(node).map(|status| status.cluster()) else { return };
-    let (w, n) = (snapshot.processes[NodeIndex::from_id(node).position()].config.w, cluster.homes_per_get());
+    let w = snapshot.processes[NodeIndex::from_id(node).position()].config.w;
+    let n = cluster.homes_per_get();
     let copies = answer.by.len();
     if cluster.props.is_empty()
         && w.resolve(cartwheel_core::Quorum::Majority, n).is_ok_and(|w| copies < w.into())
@@ -441,7 +444,8 @@ mod tests {
 
     fn get(notfound_ok: bool, answers: &[(u64, &Siblings)]) -> PendingGet {
         let answers = answers.iter().map(|(node, held)| (NodeId(*node), (*held).clone())).collect();
-        let (needs, digests) = (needs(2, 0, true), Vec::new());
+        let needs = needs(2, 0, true);
+        let digests = Vec::new();
         PendingGet { at_ns: 0, key: key(), needs, notfound_ok, answers, digests }
     }
 
@@ -459,7 +463,8 @@ mod tests {
 
     #[test]
     fn a_get_must_contain_what_the_named_nodes_returned() {
-        let (old, none) = (siblings(&[version(dot(1, 1), &[], 1)]), Siblings::default());
+        let old = siblings(&[version(dot(1, 1), &[], 1)]);
+        let none = Siblings::default();
         let new = siblings(&[version(dot(1, 2), &[dot(1, 1)], 2)]);
         let both = get(true, &[(1, &old), (2, &new)]);
         assert_eq!(read(&both, &new, &[1, 2]), None);
@@ -484,7 +489,8 @@ mod tests {
 
     #[test]
     fn an_empty_reply_of_a_fallback_counts_only_beside_a_home_or_a_copy() {
-        let (some, none) = (siblings(&[version(dot(1, 1), &[], 1)]), Siblings::default());
+        let some = siblings(&[version(dot(1, 1), &[], 1)]);
+        let none = Siblings::default();
         let stand_in = get(true, &[(1, &some), (4, &none)]);
         assert_eq!(read(&stand_in, &some, &[1, 4]), None);
         assert!(read(&get(true, &[(4, &none), (5, &none)]), &none, &[4, 5]).is_some());

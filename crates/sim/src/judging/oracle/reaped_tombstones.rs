@@ -142,7 +142,8 @@ mod tests {
         history.write(&[first]);
         let state = |request: u128| siblings(&[version(dot(1, request as u64), &[], request)]);
         let snapshot = history.snapshot(2_000_000);
-        let (mut oracle, mut findings) = (ReapedTombstones::default(), Findings::new(Policy::KeepSiblings));
+        let mut oracle = ReapedTombstones::default();
+        let mut findings = Findings::new(Policy::KeepSiblings);
         oracle.on_reaped(&snapshot, &key(), &state(2));
         let left: Vec<Siblings> = left.iter().map(|request| state(*request)).collect();
         oracle.keys.get_mut(&key()).unwrap().update_reaped(&snapshot, &left);

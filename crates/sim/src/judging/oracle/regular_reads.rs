@@ -95,7 +95,9 @@ impl RegularOracle {
         let Some((write, home)) = missing else { return };
         let facts = found(ViolationKind::StaleRead, node, snapshot.at_ns).write(write);
         findings.add_missing(Promise::Regular, &get.key, Missing::Write(write), facts, || {
-            let (began, at, by) = (seconds(get.at_ns), seconds(snapshot.at_ns), join(&answer.by, "+"));
+            let began = seconds(get.at_ns);
+let at = seconds(snapshot.at_ns);
+let by = join(&answer.by, "+");
             format!(
                 "a read of {} that began at {began} was answered by {node} at {at} in the name of {by} without {write}, \
                  which {home} had acknowledged before, or anything that had seen it",
@@ -143,7 +145,8 @@ mod tests {
         let first = history.write(&[]);
         let second = history.write(&[first]);
         let key = key();
-        let (mut oracle, mut findings) = (RegularOracle::default(), Findings::new(Policy::KeepSiblings));
+        let mut oracle = RegularOracle::default();
+        let mut findings = Findings::new(Policy::KeepSiblings);
         oracle.on_put_acknowledged(&history.snapshot(1), &key, second, &[NodeId(1), NodeId(2)]);
         oracle.on_get(2_000_000, NodeId(3), CallId(1), &key);
         if let Some(node) = lost {

@@ -43,7 +43,8 @@ impl ReplicaRequests {
             | ReplicaMessage::Held { .. } => return,
         };
         if let Some(entry @ None) = self.node_requests(from).entry(op.0) {
-            let (key, state) = (key.clone(), state.cloned());
+            let key = key.clone();
+            let state = state.cloned();
             *entry = Some(ReplicaRequest { at_ns, key, state, acknowledged_by: Vec::new() });
         }
     }
@@ -154,7 +155,8 @@ mod tests {
 
     #[test]
     fn acknowledgements_are_recorded_for_each_operation() {
-        let (node, peer) = (NodeId(1), NodeId(2));
+        let node = NodeId(1);
+        let peer = NodeId(2);
         let state = siblings(&[version(dot(1, 1), &[], 1)]);
         let mut requests = ReplicaRequests::default();
         requests.on_message(5, node, &write(100, &state));

@@ -83,7 +83,8 @@ impl RingConvergeOracle {
         if !has_lost && self.starts.get(&disk.store).is_none_or(|starts| *starts <= disk.boots) {
             let facts = found(ViolationKind::StorePutAside, node, snapshot.at_ns);
             findings.add(Promise::RingConverge, facts, || {
-                let (at, boots) = (seconds(snapshot.at_ns), disk.boots);
+                let at = seconds(snapshot.at_ns);
+let boots = disk.boots;
                 format!(
                     "at {at}, {node} puts its store aside, which it was started on for the {boots}th time, although \
                      there is no newer copy of it"
@@ -142,7 +143,8 @@ impl RingConvergeOracle {
             let disk = snapshot.disk(*node);
             let boot = cluster.members.get(node).and_then(|member| member.boots.get(&disk.store));
             if boot.is_none_or(|boot| boot.number < disk.boots) {
-                let (boots, known) = (disk.boots, boot.map(|boot| boot.number));
+                let boots = disk.boots;
+                let known = boot.map(|boot| boot.number);
                 add(
                     facts(),
                     format!("{node} runs for the {boots}th time on its store, and {known:?} is known"),

@@ -40,7 +40,8 @@ impl RingStepOracle {
     pub fn on_ring_changed(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
-        (losses, ledger): (&Losses, &LedgerOracle),
+        losses: &Losses,
+        ledger: &LedgerOracle,
         node: NodeId,
         findings: &mut Findings,
     ) {
@@ -112,7 +113,8 @@ impl RingChange {
             if let Some(new) = new_homes.into_iter().find(lacks) {
                 let facts = found(ViolationKind::Other, node, snapshot.at_ns).peer(number(new));
                 findings.add_missing(Promise::NewHomesWhole, key, Missing::State(state), facts, || {
-                    let (writes, at) = (join(snapshot.truth.of_siblings(state), "+"), seconds(snapshot.at_ns));
+                    let writes = join(snapshot.truth.of_siblings(state), "+");
+let at = seconds(snapshot.at_ns);
                     format!("{node} switched to the new homes at {at}, but {new} lacks {writes} of {key}, which the old home {old} had")
                 });
             }

@@ -68,7 +68,8 @@ impl SiblingOracle {
         &mut self,
         contexts: &ContextOracle,
         key: &Key,
-        (context, entries_max): (&VersionVector, usize),
+        context: &VersionVector,
+        entries_max: usize,
         before: &Siblings,
         change: &Change,
     ) {
@@ -114,7 +115,9 @@ impl SiblingOracle {
                         .write(old_id)
                         .successor(newer_id);
                     findings.add(Promise::SiblingBound, facts, || {
-                        let (at, old, newer) = (seconds(snapshot.at_ns), old.dot, newer.dot);
+                        let at = seconds(snapshot.at_ns);
+let old = old.dot;
+let newer = newer.dot;
                         format!(
                             "{node} holds {old_id} ({old}) of {key} beside {newer_id} ({newer}) since {at}, although \
                              the client that wrote {newer_id} had read {old_id}"

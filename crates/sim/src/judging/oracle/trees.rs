@@ -12,7 +12,8 @@ pub fn check(at_ns: u64, node: NodeIndex, what: &str, disk: &Disk, findings: &mu
     findings.count(Promise::TreeTruth, 1);
     for partition in disk.wrong_trees() {
         findings.add(Promise::TreeTruth, found(ViolationKind::Other, node.id(), at_ns), || {
-            let (at, partition) = (seconds(at_ns), partition.0);
+            let at = seconds(at_ns);
+            let partition = partition.0;
             format!("the tree of partition {partition} at {node} differs from its records at {at}, {what}")
         });
     }

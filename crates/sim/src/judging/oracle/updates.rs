@@ -40,7 +40,7 @@ impl Oracle {
         let entries_max = snapshot.processes[node.position()].config.past_entries_max as usize;
         match update {
             _ if self.ledger.judges(key) => {
-                return self.on_ledger_update((snapshot, node), key, update, (before, change));
+                return self.on_ledger_update(snapshot, node, key, update, before, change);
             }
             Update::Stamp { .. } => return self.contexts.on_stamped(snapshot.truth, key, before),
             Update::Coordinate { write, .. } => {
@@ -49,7 +49,8 @@ impl Oracle {
                 self.siblings.on_coordinated(
                     &self.contexts,
                     key,
-                    (&write.context.0, entries_max),
+                    &write.context.0,
+                    entries_max,
                     before,
                     change,
                 );
@@ -58,7 +59,8 @@ impl Oracle {
                 unreachable!("the update is unwrapped")
             }
             Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => {
-                let (truth, at) = (snapshot.truth, (snapshot.at_ns, node));
+                let truth = snapshot.truth;
+                let at = (snapshot.at_ns, node);
                 self.version_drops.record(truth, at, before, siblings.versions(), &change.siblings);
                 self.check_for_reaped(snapshot, node, key, siblings, &change.siblings);
                 if matches!(update, Update::Salvage { .. }) {
@@ -116,7 +118,7 @@ impl Oracle {
             self.once_per_request.is_excused(snapshot.truth.own_request(version.request, &version.value))
         };
         let states = (before, &change.siblings);
-        self.expiry.on_update((snapshot, node.id()), key, states, &mut self.findings);
+        self.expiry.on_update(snapshot, node.id(), key, states, &mut self.findings);
         self.siblings.on_update((snapshot, node), key, states, is_done_twice, &mut self.findings);
     }
 
@@ -233,10 +235,12 @@ impl Oracle {
 
     fn on_ledger_update(
         &mut self,
-        (snapshot, node): (&ClusterSnapshot<'_>, NodeIndex),
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeIndex,
         key: &Key,
         update: &Update,
-        (before, change): (&Siblings, &Change),
+        before: &Siblings,
+        change: &Change,
     ) {
         let entries_max = snapshot.processes[node.position()].config.past_entries_max as usize;
         if let Some(write) = update.write()
@@ -317,7 +321,7 @@ impl Oracle {
             // A change of a data type replaces the value that the coordinator holds, even an unseen one.
             (WriteContent::Changed(_), Some(version)) => {
                 self.data_types.on_dot_issued(request, write, before, version);
-                self.expiry.on_changed((snapshot, node.id()), key, before, version, &mut self.findings);
+                self.expiry.on_changed(snapshot, node.id(), key, before, version, &mut self.findings);
                 if let Some(lineage) = &mut self.data_types.lineage {
                     // The context of a change carries the microsecond before its coordinator's time.
                     lineage.on_version(before, version, WallTime(write.context.0.latest().0 + 1));

@@ -58,7 +58,10 @@ impl VersionDrops {
                 .iter()
                 .find(|kept| kept.past.contains(version.dot) || kept.knows_later_attempt_of(version));
             let Some(kept) = causal.or(after.versions().first()) else { continue };
-            let (Some(id), Some(replacement)) = (truth.of_version(version), truth.of_version(kept)) else {
+            let Some(id) = truth.of_version(version) else {
+                continue;
+            };
+            let Some(replacement) = truth.of_version(kept) else {
                 continue;
             };
             if replacement == id || truth.has_seen(replacement, id) {
@@ -112,8 +115,8 @@ impl VersionDrops {
 impl VersionDrop {
     fn describe(&self, lost: WriteId) -> String {
         let Self { node, dot, replacement, .. } = self;
-        let (written_at, replacement_written_at) =
-            (since_epoch(self.written_at), since_epoch(self.replacement_written_at));
+        let written_at = since_epoch(self.written_at);
+        let replacement_written_at = since_epoch(self.replacement_written_at);
         let at = seconds(self.at_ns);
         if self.is_causal {
             format!(

@@ -30,17 +30,12 @@ impl Oracle {
                 let timeout = request.timeout.unwrap_or(snapshot.processes[0].config.request_timeout);
                 self.deadlines.on_request(snapshot, node, request.request, timeout);
             }
-            Input::Peer { from, message } => self.watch_message(snapshot, (*from, node), message),
+            Input::Peer { from, message } => self.watch_message(snapshot, *from, node, message),
             _ => {}
         }
     }
 
-    fn watch_message(
-        &mut self,
-        snapshot: &ClusterSnapshot<'_>,
-        (from, to): (NodeId, NodeId),
-        message: &Message,
-    ) {
+    fn watch_message(&mut self, snapshot: &ClusterSnapshot<'_>, from: NodeId, to: NodeId, message: &Message) {
         let is_heard = || snapshot.status(to).is_some_and(|status| !status.cluster().is_gone(from));
         match *message {
             Message::Forward(
@@ -57,7 +52,7 @@ impl Oracle {
             }
             Message::Reap(ReapMessage::Ask { op, fence, .. }) => self.fences.on_question(to, from, op, fence),
             Message::Membership(MembershipMessage::Greeting { mine, yours, .. }) if is_heard() => {
-                self.old_copies.on_greeting_received(snapshot.at_ns, (from, to), mine, yours);
+                self.old_copies.on_greeting_received(snapshot.at_ns, from, to, mine, yours);
             }
             _ => {}
         }
@@ -73,7 +68,7 @@ impl Oracle {
                     Message::Forward(ForwardMessage::Offer { request, key, time_left, .. })
                         if !time_left.is_zero() =>
                     {
-                        self.deadlines.on_begun(snapshot, node, (*request, key), *time_left, findings);
+                        self.deadlines.on_begun(snapshot, node, *request, key, *time_left, findings);
                     }
                     Message::Reap(ReapMessage::Agree { op, keys, .. }) => {
                         self.fences.on_agreement(node, *to, *op, keys);
@@ -86,7 +81,7 @@ impl Oracle {
             }
             Output::Storage(request) => match &request.op {
                 StorageOp::Apply { key, update } if let Some(write) = update.write() => {
-                    self.deadlines.on_begun(snapshot, node, (write.request, key), Duration::ZERO, findings);
+                    self.deadlines.on_begun(snapshot, node, write.request, key, Duration::ZERO, findings);
                 }
                 StorageOp::Apply { key, update: Update::Merge { .. } } => {
                     let may_have_forgotten =

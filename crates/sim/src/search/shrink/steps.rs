@@ -113,7 +113,8 @@ fn named_keys(search: &Search<'_>) -> Vec<u32> {
 
 /// Ends the visits and faults as early as possible, by a binary search for the time of the failure.
 fn end_at_failure(search: &mut Search<'_>) {
-    let (mut too_early, mut late_enough) = (0, search.best.duration.ns());
+    let mut too_early = 0;
+    let mut late_enough = search.best.duration.ns();
     while late_enough - too_early > (late_enough / 16).max(50_000_000) {
         let end = Span::from_ns(too_early.midpoint(late_enough));
         let mut candidate = search.best.clone();
@@ -204,7 +205,8 @@ fn merge_faults(search: &mut Search<'_>) {
 /// they affect different nodes.
 fn merged(scenario: &Scenario, kept: usize, removed: usize) -> Option<Scenario> {
     let mut candidate = scenario.clone();
-    let (one, other) = (&scenario.fault[kept], &scenario.fault[removed]);
+    let one = &scenario.fault[kept];
+    let other = &scenario.fault[removed];
     if one.nodes() != other.nodes() {
         return None;
     }
@@ -225,7 +227,10 @@ fn end_ns(fault: &Fault) -> u64 {
 pub(super) fn simplify_environment(search: &mut Search<'_>) {
     let fixed = |ms| Latency::Fixed { value: Span::from_ms(ms) };
     let changes: [&dyn Fn(&mut Scenario); 11] = [
-        &|scenario| (scenario.zone, scenario.network.between_zones) = (Vec::new(), None),
+        &|scenario| {
+            scenario.zone = Vec::new();
+            scenario.network.between_zones = None;
+        },
         &|scenario| {
             let network = &mut scenario.network;
             (network.write, network.ack, network.read, network.response, network.client) = Default::default();
@@ -240,7 +245,8 @@ pub(super) fn simplify_environment(search: &mut Search<'_>) {
         &|scenario| scenario.network.duplication = Probability::default(),
         &|scenario| {
             let NetworkSpec { reordering, reordering_delay, .. } = NetworkSpec::default();
-            (scenario.network.reordering, scenario.network.reordering_delay) = (reordering, reordering_delay);
+            scenario.network.reordering = reordering;
+            scenario.network.reordering_delay = reordering_delay;
         },
         &|scenario| scenario.network.bandwidth_kib = 0,
         &|scenario| scenario.network.latency = fixed(1),
@@ -304,7 +310,8 @@ fn with_nodes(
     let mut candidate = scenario.clone();
     candidate.cluster.nodes = nodes_left;
     candidate.cluster.partitions = partitions;
-    let (before, after) = (preference_list(scenario, key)?, preference_list(&candidate, key)?);
+    let before = preference_list(scenario, key)?;
+    let after = preference_list(&candidate, key)?;
     let nodes = scenario.cluster.nodes;
     let place = |node: u32| before.iter().position(|other| *other == node);
     let successor = |node: u32| match place(node) {
@@ -360,7 +367,8 @@ fn without_node(scenario: &Scenario, removed: u32) -> Option<Scenario> {
     } else {
         cluster.nodes -= 1;
     }
-    let (nodes, n) = (cluster.nodes, u32::from(cluster.n));
+    let nodes = cluster.nodes;
+    let n = u32::from(cluster.n);
     if nodes < n {
         return None;
     }
@@ -436,11 +444,14 @@ pub(super) fn reset_settings(search: &mut Search<'_>, defaults: fn(u32) -> Clust
                 ClusterSpec { nodes, partitions, n, r, w, last_write_wins, spares, ..defaults(nodes) };
         },
         &|scenario| scenario.cluster.old_ring = false,
-        &|scenario| (scenario.cluster.zones, scenario.cluster.weights) = (0, Vec::new()),
+        &|scenario| {
+            scenario.cluster.zones = 0;
+            scenario.cluster.weights = Vec::new();
+        },
         &|scenario| scenario.cluster.homes.clear(),
         &|scenario| {
-            (scenario.cluster.read_policy, scenario.cluster.hedge_after) =
-                (usual.read_policy, usual.hedge_after);
+            scenario.cluster.read_policy = usual.read_policy;
+            scenario.cluster.hedge_after = usual.hedge_after;
         },
         &|scenario| {
             if scenario.app_visit.is_empty() {
@@ -476,7 +487,8 @@ pub(super) fn reset_settings(search: &mut Search<'_>, defaults: fn(u32) -> Clust
             let workload = &mut scenario.workload;
             (workload.delete, workload.strict, workload.primary, workload.crash) = Default::default();
             if let KindSpec::Cart { remove, blind } = &mut workload.kind {
-                (*remove, *blind) = (Probability::default(), Probability::default());
+                *remove = Probability::default();
+                *blind = Probability::default();
             }
             workload.popularity = None;
             workload.retries = 0;
@@ -492,11 +504,14 @@ fn simplify_visits(search: &mut Search<'_>) {
     let changes: [fn(&mut VisitSpec); 7] = [
         |visit| {
             visit.write = visit.write.or(visit.read);
-            (visit.does, visit.item, visit.read) = (VisitAction::AddBlindly, 0, None);
+            visit.does = VisitAction::AddBlindly;
+            visit.item = 0;
+            visit.read = None;
         },
         |visit| {
             for request in visit.requests_mut() {
-                (request.strict, request.primary) = (false, false);
+                request.strict = false;
+                request.primary = false;
             }
         },
         |visit| visit.item = 0,
@@ -580,7 +595,8 @@ mod tests {
     fn on_a_smaller_ring_nodes_keep_their_roles_for_the_key() {
         let mut scenario = crate::internal::swarm::scenario(1);
         scenario.cluster = ClusterSpec { n: 3, ..ClusterSpec::of(8) };
-        let (at, lasts) = (Span::default(), Span::from_ms(1));
+        let at = Span::default();
+        let lasts = Span::from_ms(1);
         for key in 0..scenario.workload.keys {
             let before = preference_list(&scenario, key).unwrap();
             scenario.fault = before.iter().map(|node| Fault::Crash { at, lasts, node: *node }).collect();

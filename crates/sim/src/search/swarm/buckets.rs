@@ -19,16 +19,20 @@ pub(super) fn draw_replicas(stream: &mut Stream, scenario: &mut Scenario) {
     for bucket in 0..scenario.workload.buckets {
         let n_val = Some(stream.between(1, u64::from(scenario.cluster.n)) as u8);
         // One operator sets all properties at the same node, so that no change overwrites another one.
-        let (at, node) = (Span::from_ms(1), 1);
-        let (node_confirms, allow_mult, last_write_wins) = (None, None, None);
+        let at = Span::from_ms(1);
+        let node = 1;
+        let node_confirms = None;
+        let allow_mult = None;
+        let last_write_wins = None;
         let props =
             Fault::SetBucketProps { at, node, bucket, n_val, node_confirms, allow_mult, last_write_wins };
         scenario.fault.push(props);
     }
     scenario.cluster.spares = scenario.cluster.spares.max(2);
     // A node can become a home of a key without having its data. Anti-entropy has to bring the data.
-    (scenario.cluster.anti_entropy, scenario.cluster.read_repair, scenario.cluster.hints) =
-        (true, true, true);
+    scenario.cluster.anti_entropy = true;
+    scenario.cluster.read_repair = true;
+    scenario.cluster.hints = true;
     if let Some(nemesis) = &mut scenario.nemesis {
         nemesis.join += moves;
         nemesis.leave += moves;
@@ -40,7 +44,8 @@ pub(super) fn draw_replicas(stream: &mut Stream, scenario: &mut Scenario) {
 /// executed them. In half of these seeds the clocks are exact, so the writes of a client must stay in order even if the
 /// client does not read between them. Concurrent writes are lost in these buckets.
 pub(super) fn draw_one_value(stream: &mut Stream, scenario: &mut Scenario) {
-    let (late_links, has_exact_clocks) = (pick(stream, &[2, 8]), stream.below(2) == 0);
+    let late_links = pick(stream, &[2, 8]);
+    let has_exact_clocks = stream.below(2) == 0;
     if stream.below(6) != 0 {
         return;
     }
@@ -92,7 +97,8 @@ pub(super) fn draw_changes(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 fn draw_change(stream: &mut Stream, scenario: &Scenario, at: Span) -> Fault {
-    let (cluster, n) = (&scenario.cluster, u64::from(scenario.cluster.n));
+    let cluster = &scenario.cluster;
+    let n = u64::from(scenario.cluster.n);
     let node = stream.between(1, cluster.nodes.into()) as u32;
     let bucket = stream.below(scenario.workload.buckets.into()) as u32;
     let set = |n_val, allow_mult, last_write_wins| Fault::SetBucketProps {

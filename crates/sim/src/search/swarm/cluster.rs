@@ -55,9 +55,15 @@ pub(super) fn draw_early_reaping(stream: &mut Stream, cluster: &mut ClusterSpec)
 /// Sometimes switches off one or two repair mechanisms, because a working one can hide the failure of another one.
 pub(super) fn draw_repair_mechanisms(stream: &mut Stream, cluster: &mut ClusterSpec) {
     match stream.below(24) {
-        0 | 1 => (cluster.anti_entropy, cluster.read_repair) = (false, false),
+        0 | 1 => {
+            cluster.anti_entropy = false;
+            cluster.read_repair = false;
+        }
         2 => cluster.anti_entropy = false,
-        3 => (cluster.anti_entropy, cluster.hints) = (false, false),
+        3 => {
+            cluster.anti_entropy = false;
+            cluster.hints = false;
+        }
         4 => cluster.hints = false,
         5 => cluster.read_repair = false,
         6 => cluster.reap_after = Span::default(),
@@ -70,7 +76,8 @@ pub(super) fn draw_repair_mechanisms(stream: &mut Stream, cluster: &mut ClusterS
 pub(super) fn draw_size_limits(stream: &mut Stream, scenario: &mut Scenario) {
     /// Pasts, clocks and the ids of requests do not count towards the limits of the nodes.
     const UNCOUNTED_BYTES: u32 = 16 << 10;
-    let (bytes_max, cluster) = (pick(stream, &[150_u32, 600, 1_500]), &mut scenario.cluster);
+    let bytes_max = pick(stream, &[150_u32, 600, 1_500]);
+    let cluster = &mut scenario.cluster;
     if stream.below(10) != 0 {
         return;
     }
@@ -101,10 +108,10 @@ pub(super) fn draw_long_timeouts(stream: &mut Stream, scenario: &mut Scenario) {
     let cluster = &mut scenario.cluster;
     let is_usual = cluster.request_timeout == Span::from_ms(1_000) && scenario.nemesis.is_some();
     if stream.below(12) == 0 && is_usual && !cluster.reap_after.is_zero() {
-        (cluster.replica_timeout, cluster.request_timeout) =
-            (Span::from_ms(stream.between(800, 3_000)), Span::from_ms(8_000));
-        (cluster.reap_after, cluster.gossip_interval) =
-            (Span::from_ms(stream.between(20, 150)), Span::from_ms(100));
+        cluster.replica_timeout = Span::from_ms(stream.between(800, 3_000));
+        cluster.request_timeout = Span::from_ms(8_000);
+        cluster.reap_after = Span::from_ms(stream.between(20, 150));
+        cluster.gossip_interval = Span::from_ms(100);
         // Each lost message of the background work costs a timeout.
         scenario.settle = Span::from_ns(8 * scenario.settle.ns());
     }

@@ -15,12 +15,18 @@ pub(super) fn draw_blocks_everywhere(stream: &mut Stream, scenario: &mut Scenari
     let cluster = &mut scenario.cluster;
     hurry(cluster);
     let two = QuorumSpec(Quorum::Count(2));
-    (cluster.n, cluster.r, cluster.w, cluster.anti_entropy, cluster.spares) = (3, two, two, true, 0);
-    let (mut at_ms, side) = (stream.between(1_500, 3_000), vec![stream.between(1, nodes.into()) as u32]);
+    cluster.n = 3;
+    cluster.r = two;
+    cluster.w = two;
+    cluster.anti_entropy = true;
+    cluster.spares = 0;
+    let mut at_ms = stream.between(1_500, 3_000);
+    let side = vec![stream.between(1, nodes.into()) as u32];
     scenario.fault = vec![Fault::Partition { at: Span::from_ms(at_ms), lasts: Span::from_ms(2_000), side }];
     at_ms += 1_000;
     for turn in 0..nodes + stream.below(4) as u32 {
-        let (at, lasts) = (Span::from_ms(at_ms), Span::from_ms(50));
+        let at = Span::from_ms(at_ms);
+        let lasts = Span::from_ms(50);
         scenario.fault.push(Fault::DamageDisk { at, lasts, node: turn % nodes + 1, what: DiskDamage::Block });
         at_ms += stream.between(60, 600);
     }

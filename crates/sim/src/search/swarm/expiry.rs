@@ -39,7 +39,8 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
 pub(super) fn draw_renewals(stream: &mut Stream, scenario: &mut Scenario) {
     if matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) && stream.below(5) == 0 {
         scenario.expiry = Some(ExpirySpec { bucket_ttl: 0, write_ttls: vec![1] });
-        (scenario.workload.keys, scenario.workload.requests.reuse_id) = (6, Probability::default());
+        scenario.workload.keys = 6;
+        scenario.workload.requests.reuse_id = Probability::default();
     }
 }
 
@@ -50,9 +51,10 @@ pub(super) fn draw_leases(stream: &mut Stream, scenario: &mut Scenario) {
         return;
     }
     let workload = &mut scenario.workload;
-    (workload.kind, workload.keys) =
-        (KindSpec::Cart { remove: tenths(0), blind: tenths(10) }, workload.buckets);
-    (workload.arrivals, workload.delete) = (ArrivalSpec::Open { rate: 25.0 }, tenths(0));
+    workload.kind = KindSpec::Cart { remove: tenths(0), blind: tenths(10) };
+    workload.keys = workload.buckets;
+    workload.arrivals = ArrivalSpec::Open { rate: 25.0 };
+    workload.delete = tenths(0);
     scenario.expiry = Some(ExpirySpec { bucket_ttl: 1, write_ttls: Vec::new() });
     scenario.cluster.siblings_bytes_max = Some(1 << 20);
     scenario.duration = scenario.duration.max(Span::from_ms(14_000));

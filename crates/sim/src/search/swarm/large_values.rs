@@ -12,7 +12,8 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.further.workload.value_bytes = Some(element_bytes);
     // A request without padding has about 100 bytes. The links must have as much room for the drawn load as without it.
     scenario.network.bandwidth_kib *= u64::from(element_bytes / 100);
-    let (room, nodes) = (ELEMENTS_MAX * element_bytes, scenario.cluster.nodes + scenario.cluster.spares);
+    let room = ELEMENTS_MAX * element_bytes;
+    let nodes = scenario.cluster.nodes + scenario.cluster.spares;
     if let Some(bytes_max) = &mut scenario.cluster.data_type_bytes_max {
         *bytes_max += u64::from(room);
         scenario.disk.record_bytes_max += (nodes + 1) * room;

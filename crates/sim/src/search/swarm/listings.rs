@@ -19,7 +19,8 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     increases.retain_mut(|fault| {
         let Fault::SetBucketProps { at: when, n_val: Some(homes), .. } = fault else { return false };
         let is_increased = *homes < n && pick(stream, &[true, true, false]);
-        (*when, *homes) = (at, n);
+        *when = at;
+        *homes = n;
         is_increased
     });
     scenario.fault.extend(increases);

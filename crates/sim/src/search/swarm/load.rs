@@ -15,10 +15,12 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     }
     let has_plain_values = !matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
     if stream.below(12) == 0 && has_plain_values {
-        (keys.value_bytes, keys.value_bytes_sigma) = (Some(pick(stream, &[100, 1_000])), Some(1.0));
+        keys.value_bytes = Some(pick(stream, &[100, 1_000]));
+        keys.value_bytes_sigma = Some(1.0);
     }
     let mut moment = || Span::from_ns(stream.below(scenario.duration.ns() / 2));
-    let (first, second) = (moment(), moment());
+    let first = moment();
+    let second = moment();
     if let ArrivalSpec::Open { rate } = scenario.workload.arrivals
         && stream.below(3) == 0
     {

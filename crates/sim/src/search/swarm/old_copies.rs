@@ -13,11 +13,13 @@ use crate::simulator::streams::Stream;
 /// learns that its disk is old.
 pub(super) fn draw_lone_writes(stream: &mut Stream, scenario: &mut Scenario) {
     let (node, at_ms) = draw_old_copy(stream, scenario);
-    let (at, alone_ms) = (Span::from_ms(at_ms), stream.between(1_500, 3_500));
+    let at = Span::from_ms(at_ms);
+    let alone_ms = stream.between(1_500, 3_500);
     scenario.fault.push(Fault::Partition { at, lasts: Span::from_ms(alone_ms), side: vec![node] });
     set_w(scenario, Span::from_ms(at_ms + 500), node, 1);
     for _ in 0..pick(stream, &[0, 0, 1, 2]) {
-        let (at, lasts) = (Span::from_ms(at_ms + stream.between(600, alone_ms + 300)), Span::from_ms(50));
+        let at = Span::from_ms(at_ms + stream.between(600, alone_ms + 300));
+        let lasts = Span::from_ms(50);
         let stops = [Fault::Crash { at, lasts, node }, Fault::Restart { at, lasts, node }];
         scenario.fault.push(stops[stream.index(2)].clone());
     }
@@ -29,8 +31,10 @@ pub(super) fn draw_lone_writes(stream: &mut Stream, scenario: &mut Scenario) {
 pub(super) fn draw_second_loss(stream: &mut Stream, scenario: &mut Scenario) {
     let (old, at_ms) = draw_old_copy(stream, scenario);
     set_w(scenario, Span::from_ms(1), 1, 3);
-    let (node, nodes) = (old % scenario.cluster.nodes + 1, scenario.cluster.nodes);
-    let (at, lasts) = (Span::from_ms(at_ms - 200 + stream.between(0, 400)), Span::from_ms(200));
+    let node = old % scenario.cluster.nodes + 1;
+    let nodes = scenario.cluster.nodes;
+    let at = Span::from_ms(at_ms - 200 + stream.between(0, 400));
+    let lasts = Span::from_ms(200);
     scenario.fault.push(match stream.below(4) {
         0 => Fault::Remove { at, node },
         1 => Fault::Replace { at, node, with: nodes + 1 },
@@ -38,14 +42,17 @@ pub(super) fn draw_second_loss(stream: &mut Stream, scenario: &mut Scenario) {
         _ => Fault::RestoreDisk { at, lasts, node, back: Span::from_ms(1_000) },
     });
     scenario.fault.sort_by_key(Fault::at);
-    (scenario.cluster.spares, scenario.nemesis) = (1, None);
+    scenario.cluster.spares = 1;
+    scenario.nemesis = None;
 }
 
 /// Two nodes come back on old copies, reach only each other, and only then take writes with W = 2.
 pub(super) fn draw_two_apart(stream: &mut Stream, scenario: &mut Scenario) {
     let (first, at_ms) = draw_old_copy(stream, scenario);
-    let (at, side) = (Span::from_ms(at_ms), vec![first, first % scenario.cluster.nodes + 1]);
-    let (lasts, back) = (Span::from_ms(100), Span::from_ms(stream.between(500, 2_400)));
+    let at = Span::from_ms(at_ms);
+    let side = vec![first, first % scenario.cluster.nodes + 1];
+    let lasts = Span::from_ms(100);
+    let back = Span::from_ms(stream.between(500, 2_400));
     scenario.fault.push(Fault::RestoreDisk { at, lasts, node: side[1], back });
     scenario.fault.push(Fault::Partition { at, lasts: Span::from_ms(stream.between(1_500, 3_500)), side });
     set_w(scenario, Span::from_ms(1), 1, 3);
@@ -73,7 +80,8 @@ pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut Scenario) {
     let founders = pick(stream, &[1, 1, 2]);
     let cluster = &mut scenario.cluster;
     hurry(cluster);
-    (cluster.nodes, cluster.spares) = (founders, 4 - founders);
+    cluster.nodes = founders;
+    cluster.spares = 4 - founders;
     cluster.n = stream.between(1, founders.into()) as u8;
     // A node that is alone cannot know that others lack its tombstones, so it must be found before it reaps them.
     cluster.reap_after = Span::from_ms(2_500);
@@ -109,9 +117,13 @@ pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut Scenario) {
 pub(super) fn draw_only_home(stream: &mut Stream, scenario: &mut Scenario) {
     if !matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) {
         draw_old_copy(stream, scenario);
-        let (cluster, one) = (&mut scenario.cluster, QuorumSpec(Quorum::Count(1)));
-        (cluster.n, cluster.r, cluster.w) = (1, one, one);
-        (scenario.nemesis, scenario.expect.lost_writes_max) = (None, Some(u32::MAX.into()));
+        let cluster = &mut scenario.cluster;
+        let one = QuorumSpec(Quorum::Count(1));
+        cluster.n = 1;
+        cluster.r = one;
+        cluster.w = one;
+        scenario.nemesis = None;
+        scenario.expect.lost_writes_max = Some(u32::MAX.into());
     }
 }
 
@@ -120,8 +132,12 @@ pub(super) fn draw_further_faults(stream: &mut Stream, scenario: &mut Scenario) 
     let is_of_one = |fault: &Fault| matches!(fault, Fault::RollBack { nodes, .. } if nodes.len() == 1);
     if scenario.fault.iter().any(is_of_one) && stream.below(2) == 0 {
         let nemesis = scenario.nemesis.get_or_insert_default();
-        (nemesis.read_errors, nemesis.write_errors, nemesis.disk_full, nemesis.after) = (1, 1, 1, 3);
-        (nemesis.every, nemesis.lasts) = (Span::from_ms(700), Span::from_ms(400));
+        nemesis.read_errors = 1;
+        nemesis.write_errors = 1;
+        nemesis.disk_full = 1;
+        nemesis.after = 3;
+        nemesis.every = Span::from_ms(700);
+        nemesis.lasts = Span::from_ms(400);
     }
 }
 
@@ -131,7 +147,8 @@ pub(super) fn keep_lost_writes_blind(scenario: &mut Scenario) {
     if scenario.cluster.n == 1 && scenario.cluster.nodes > 1 && scenario.fault.iter().any(is_of_one) {
         scenario.workload.requests = RequestMix::default();
         scenario.workload.kind = KindSpec::Cart { remove: tenths(0), blind: tenths(10) };
-        (scenario.workload.keys, scenario.workload.delete) = (150, tenths(0));
+        scenario.workload.keys = 150;
+        scenario.workload.delete = tenths(0);
     }
 }
 
@@ -141,9 +158,14 @@ fn draw_old_copy(stream: &mut Stream, scenario: &mut Scenario) -> (u32, u64) {
     let cluster = &mut scenario.cluster;
     hurry(cluster);
     let two = QuorumSpec(Quorum::Count(2));
-    (cluster.n, cluster.r, cluster.w, cluster.anti_entropy) = (3, two, two, true);
-    let (node, lasts) = (stream.between(1, cluster.nodes.into()) as u32, Span::from_ms(100));
-    let (copied_ms, at_ms) = (stream.between(1_500, 2_500), stream.between(3_500, 5_000));
+    cluster.n = 3;
+    cluster.r = two;
+    cluster.w = two;
+    cluster.anti_entropy = true;
+    let node = stream.between(1, cluster.nodes.into()) as u32;
+    let lasts = Span::from_ms(100);
+    let copied_ms = stream.between(1_500, 2_500);
+    let at_ms = stream.between(3_500, 5_000);
     scenario.fault = vec![
         Fault::CopyStopped { at: Span::from_ms(copied_ms), lasts, nodes: vec![node] },
         Fault::RollBack { at: Span::from_ms(at_ms), lasts, nodes: vec![node] },
@@ -154,7 +176,12 @@ fn draw_old_copy(stream: &mut Stream, scenario: &mut Scenario) -> (u32, u64) {
 
 fn set_w(scenario: &mut Scenario, at: Span, node: u32, w: u8) {
     let w = Some(QuorumSpec(Quorum::Count(w)));
-    let (r, pr, pw, dw, notfound_ok, basic_quorum) = (None, None, None, None, None, None);
+    let r = None;
+    let pr = None;
+    let pw = None;
+    let dw = None;
+    let notfound_ok = None;
+    let basic_quorum = None;
     let set = |bucket| Fault::SetQuorums { at, node, bucket, r, w, pr, pw, dw, notfound_ok, basic_quorum };
     scenario.fault.extend((0..scenario.workload.buckets).map(set));
 }

@@ -16,14 +16,16 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         return;
     }
     let mut drawn = scenario.clone();
-    let (founders, kind) = (u32::from(cluster.n), stream.below(4));
+    let founders = u32::from(cluster.n);
+    let kind = stream.below(4);
     if kind == 0 && cluster.homes.is_empty() && scenario.zone.is_empty() {
         resize(&mut drawn, founders, cluster.partitions);
     }
     let Scenario { cluster, fault, duration, .. } = &mut drawn;
     hurry(cluster);
     let mut at = Span::from_ms(stream.between(500, duration.ns() / 2_000_000));
-    let (joins, first) = (stream.between(1, 2) as u32, cluster.nodes + cluster.spares + 1);
+    let joins = stream.between(1, 2) as u32;
+    let first = cluster.nodes + cluster.spares + 1;
     cluster.spares += joins;
     fault.extend((first..first + joins).map(|node| Fault::Join { at, node }));
     if kind < 3 {
@@ -31,7 +33,8 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         if stream.below(2) == 0
             && cluster.w.0.resolve(Quorum::Majority, cluster.n).is_ok_and(|w| w <= cluster.n / 2 + 1)
         {
-            (cluster.r, cluster.w) = (QuorumSpec(Quorum::Majority), QuorumSpec(Quorum::Majority));
+            cluster.r = QuorumSpec(Quorum::Majority);
+            cluster.w = QuorumSpec(Quorum::Majority);
         }
         at = Span::from_ns(at.ns() + pick(stream, &[0, 0, 1_500]) * 1_000_000);
         fault.push(Fault::RaiseN { at, n: cluster.n + stream.between(1, joins.into()) as u8 });
@@ -100,9 +103,12 @@ pub(super) fn draw_lone_founder(stream: &mut Stream, scenario: &mut Scenario) {
     draw_plain_cluster(stream, scenario, Span::from_ms(1_000));
     let cluster = &mut scenario.cluster;
     hurry(cluster);
-    (cluster.nodes, cluster.n, cluster.spares) = (1, 1, 2);
+    cluster.nodes = 1;
+    cluster.n = 1;
+    cluster.spares = 2;
     scenario.further.cluster.founding_wait = Some(Span::from_ms(2_500));
-    let (grows_at, at) = (Span::from_ms(2_600), Span::from_ms(8_000));
+    let grows_at = Span::from_ms(2_600);
+    let at = Span::from_ms(8_000);
     scenario.fault = vec![
         Fault::Join { at: grows_at, node: 2 },
         Fault::Join { at: grows_at, node: 3 },
@@ -110,5 +116,6 @@ pub(super) fn draw_lone_founder(stream: &mut Stream, scenario: &mut Scenario) {
         Fault::WipeDisk { at, lasts: Span::from_ms(stream.between(10, 1_000)), node: 1 },
         Fault::Partition { at, lasts: Span::from_ms(stream.between(10, 1_500)), side: vec![1] },
     ];
-    (scenario.nemesis, scenario.duration) = (None, Span::from_ms(11_000));
+    scenario.nemesis = None;
+    scenario.duration = Span::from_ms(11_000);
 }

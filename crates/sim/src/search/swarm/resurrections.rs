@@ -25,8 +25,10 @@ pub(super) fn draw_among_other_faults(stream: &mut Stream, scenario: &mut Scenar
 ///
 /// This excludes buckets with one value, where a forwarded delete may run again after its tombstone was reaped.
 pub(super) fn draw_without_other_faults(stream: &mut Stream, scenario: &mut Scenario) {
-    let (soon, every) = (Span::from_ms(stream.between(20, 300)), Span::from_ms(stream.between(50, 300)));
-    let (wipe_key, late_link) = (pick(stream, &[1, 3]), pick(stream, &[1, 3]));
+    let soon = Span::from_ms(stream.between(20, 300));
+    let every = Span::from_ms(stream.between(50, 300));
+    let wipe_key = pick(stream, &[1, 3]);
+    let late_link = pick(stream, &[1, 3]);
     let shows_one_value = scenario.expect.lost_writes_max.is_some_and(|lost| lost > 0);
     if stream.below(12) != 0 || shows_one_value {
         return;

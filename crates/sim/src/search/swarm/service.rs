@@ -40,35 +40,48 @@ pub(super) fn draw_plain_cluster(stream: &mut Stream, scenario: &mut Scenario, r
         ..ClusterSpec::of(stream.between(3, 6) as u32)
     };
     scenario.settle = settle(&scenario.cluster);
-    (scenario.network, scenario.disk) = (NetworkSpec::default(), DiskSpec::default());
-    (scenario.zone, scenario.fault) = (Vec::new(), Vec::new());
-    (scenario.listing, scenario.expiry) = (None, None);
+    scenario.network = NetworkSpec::default();
+    scenario.disk = DiskSpec::default();
+    scenario.zone = Vec::new();
+    scenario.fault = Vec::new();
+    scenario.listing = None;
+    scenario.expiry = None;
 }
 
 /// The disks carry a steady load, some or all of them stall, and the load goes on. They are slow, so that few requests fill them.
 fn draw_queues(stream: &mut Stream, scenario: &mut Scenario) {
     draw_plain_cluster(stream, scenario, Span::from_ms(2_000));
-    let (nodes, access_ms) = (scenario.cluster.nodes, stream.between(5, 8));
+    let nodes = scenario.cluster.nodes;
+    let access_ms = stream.between(5, 8);
     let fixed = |ms| Latency::Fixed { value: Span::from_ms(ms) };
     let disk = &mut scenario.disk;
-    (disk.read, disk.write, disk.sync) = (fixed(access_ms), fixed(access_ms), fixed(2));
+    disk.read = fixed(access_ms);
+    disk.write = fixed(access_ms);
+    disk.sync = fixed(2);
     disk.device = Some(DeviceSpec { scanned: Span::from_us(20), kib: Span::from_us(1) });
-    let (workload, mut requests_per_visit) = (&mut scenario.workload, 2);
+    let workload = &mut scenario.workload;
+    let mut requests_per_visit = 2;
     if !matches!(workload.kind, KindSpec::DataTypes { .. }) {
-        (workload.kind, requests_per_visit) = (KindSpec::Registers { read: tenths(stream.between(3, 7)) }, 1);
+        workload.kind = KindSpec::Registers { read: tenths(stream.between(3, 7)) };
+        requests_per_visit = 1;
     }
     let percent = pick(stream, &[35, 45, 55, 55, 120]);
     let rate = 10 * percent * u64::from(nodes) / (3 * access_ms * requests_per_visit);
-    (workload.arrivals, workload.popularity) =
-        (ArrivalSpec::Open { rate: rate as f64 }, Some(PopularitySpec::Uniform));
-    (workload.clients, workload.keys, workload.requests) = (400, 100, RequestMix::default());
-    (workload.crash, workload.delete) = (Probability::default(), Probability::default());
-    let (at, lasts) = (Span::from_ms(2_000), Span::from_ms(stream.between(200, 1_500)));
+    workload.arrivals = ArrivalSpec::Open { rate: rate as f64 };
+    workload.popularity = Some(PopularitySpec::Uniform);
+    workload.clients = 400;
+    workload.keys = 100;
+    workload.requests = RequestMix::default();
+    workload.crash = Probability::default();
+    workload.delete = Probability::default();
+    let at = Span::from_ms(2_000);
+    let lasts = Span::from_ms(stream.between(200, 1_500));
     let what = pick(stream, &[Stall::Everything, Stall::Syncs]);
     scenario.fault = (1..=pick(stream, &[1, 2, nodes, nodes]))
         .map(|node| Fault::DiskStall { at, lasts, node, what })
         .collect();
-    (scenario.nemesis, scenario.duration) = (None, Span::from_ms(if percent > 100 { 5_000 } else { 11_500 }));
+    scenario.nemesis = None;
+    scenario.duration = Span::from_ms(if percent > 100 { 5_000 } else { 11_500 });
 }
 
 /// A round trip takes up to five times `replica_timeout`, with the timeouts of real nodes.
@@ -77,7 +90,8 @@ fn draw_slow_links(stream: &mut Stream, scenario: &mut Scenario) {
     let min = Span::from_ms(pick(stream, &[100, 150, 300, 600]));
     scenario.network.client = Some(scenario.network.latency.clone());
     scenario.network.latency = Latency::Exponential { min, mean: Span::from_ms(5) };
-    (scenario.cluster.partitions, scenario.cluster.swim_interval) = (8, Span::from_ns(10 * min.ns()));
+    scenario.cluster.partitions = 8;
+    scenario.cluster.swim_interval = Span::from_ns(10 * min.ns());
     scenario.settle = Span::from_ms(600_000);
     scenario.workload.keys = scenario.workload.keys.min(40);
     keep_harmless_faults(scenario);

@@ -40,7 +40,8 @@ pub(super) fn has_rollback(scenario: &Scenario) -> bool {
 /// Lets the cluster have `nodes` founders, and drops the listed faults of others.
 pub(super) fn resize(scenario: &mut Scenario, nodes: u32, partitions: u32) {
     scenario.fault.retain_mut(|fault| fault.retain_nodes(|node| (node <= nodes).then_some(node)));
-    (scenario.cluster.nodes, scenario.cluster.partitions) = (nodes, partitions);
+    scenario.cluster.nodes = nodes;
+    scenario.cluster.partitions = partitions;
 }
 
 /// Lets ring changes and recoveries take a second or two, so that a run has time for several.
@@ -56,7 +57,9 @@ fn draw_long_series(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.cluster.spares = 6;
     let nemesis = scenario.nemesis.get_or_insert_default();
     let others: u32 = nemesis.weights().iter().map(|(.., weight)| weight).sum();
-    (nemesis.join, nemesis.leave, nemesis.reshare) = (others / 3 + 1, others / 3 + 1, others / 4);
+    nemesis.join = others / 3 + 1;
+    nemesis.leave = others / 3 + 1;
+    nemesis.reshare = others / 4;
     nemesis.after += others / 4;
     nemesis.every = Span::from_ms(stream.between(300, 900));
 }
@@ -65,7 +68,9 @@ fn draw_long_series(stream: &mut Stream, scenario: &mut Scenario) {
 fn draw_losses_in_a_row(stream: &mut Stream, scenario: &mut Scenario) {
     let cluster = &mut scenario.cluster;
     hurry(cluster);
-    (cluster.partitions, cluster.anti_entropy, cluster.n) = (pick(stream, &[8, 16]), true, cluster.n.max(2));
+    cluster.partitions = pick(stream, &[8, 16]);
+    cluster.anti_entropy = true;
+    cluster.n = cluster.n.max(2);
     if cluster.w.0 == Quorum::Count(1) {
         cluster.w = QuorumSpec(Quorum::Count(2));
     }
@@ -91,8 +96,10 @@ fn draw_losses_in_a_row(stream: &mut Stream, scenario: &mut Scenario) {
 /// change in these runs, and no disk loses data: the operator would have to repeat the first, and choose other copies after
 /// the second.
 fn draw_rollback(stream: &mut Stream, scenario: &mut Scenario) {
-    let (copied_ms, lasts) = (stream.between(1_000, 2_500), Span::from_ms(stream.between(10, 500)));
-    let (at, copied_at) = (Span::from_ms(copied_ms + stream.between(600, 2_400)), Span::from_ms(copied_ms));
+    let copied_ms = stream.between(1_000, 2_500);
+    let lasts = Span::from_ms(stream.between(10, 500));
+    let at = Span::from_ms(copied_ms + stream.between(600, 2_400));
+    let copied_at = Span::from_ms(copied_ms);
     scenario.fault.clear();
     if stream.below(2) == 0 {
         scenario.fault.push(Fault::CopyStopped { at: copied_at, lasts, nodes: Vec::new() });
@@ -131,8 +138,11 @@ pub(super) fn write_busily(scenario: &mut Scenario, duration: Span, keys: u32, r
     if !matches!(workload.kind, KindSpec::DataTypes { .. }) {
         workload.kind = KindSpec::Registers { read: tenths(1) };
     }
-    (workload.keys, workload.clients, workload.crash) = (keys, 24, Probability::default());
-    (workload.arrivals, workload.popularity) = (ArrivalSpec::Open { rate }, Some(PopularitySpec::Uniform));
+    workload.keys = keys;
+    workload.clients = 24;
+    workload.crash = Probability::default();
+    workload.arrivals = ArrivalSpec::Open { rate };
+    workload.popularity = Some(PopularitySpec::Uniform);
     scenario.network =
         NetworkSpec { latency: Latency::Fixed { value: Span::from_us(300) }, ..NetworkSpec::default() };
     scenario.disk.sync = Latency::Fixed { value: Span::from_ms(1) };
@@ -142,11 +152,13 @@ pub(super) fn write_busily(scenario: &mut Scenario, duration: Span, keys: u32, r
 /// The cluster has more nodes than a word of 32 bits can stand for, and W of them are alone. A put has the time to try all
 /// the others.
 fn draw_many_nodes(stream: &mut Stream, scenario: &mut Scenario) {
-    let (nodes, duration) = (stream.between(33, 40) as u32, Span::from_ms(5_000));
+    let nodes = stream.between(33, 40) as u32;
+    let duration = Span::from_ms(5_000);
     resize(scenario, nodes, 64);
     write_busily(scenario, duration, 150, 120.0);
     let cluster = &mut scenario.cluster;
-    (cluster.replica_timeout, cluster.request_timeout) = (Span::from_ms(10), Span::from_ms(2_000));
+    cluster.replica_timeout = Span::from_ms(10);
+    cluster.request_timeout = Span::from_ms(2_000);
     cluster.anti_entropy_interval = Span::from_ms(200);
     cluster.gossip_interval = cluster.gossip_interval.max(Span::from_ms(400));
     scenario.settle = settle(cluster);
@@ -163,9 +175,11 @@ fn draw_many_nodes(stream: &mut Stream, scenario: &mut Scenario) {
 fn draw_many_keys(stream: &mut Stream, scenario: &mut Scenario) {
     resize(scenario, u32::from(scenario.cluster.n).max(3), 8);
     write_busily(scenario, Span::from_ms(3_500), stream.between(2_000, 4_000) as u32, 1_000.0);
-    let (cluster, workload) = (&mut scenario.cluster, &scenario.workload);
+    let cluster = &mut scenario.cluster;
+    let workload = &scenario.workload;
     let rate = pick(stream, &[50, 200]);
-    (cluster.background_rate_min, cluster.background_rate_max) = (rate, rate);
+    cluster.background_rate_min = rate;
+    cluster.background_rate_max = rate;
     cluster.background_latency_target.0.get_or_insert(Span::from_ms(50));
     // Each copy of a key can be moved, repaired and reaped.
     let steps = 4 * u64::from(workload.keys) * u64::from(cluster.n);

@@ -14,14 +14,19 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(80) != 0 || scenario.workload.keys > 150 || scenario.disk.device.is_some() {
         return;
     }
-    let (listing, expiry) = (scenario.listing, scenario.expiry.take());
+    let listing = scenario.listing;
+    let expiry = scenario.expiry.take();
     draw_plain_cluster(stream, scenario, Span::from_ms(1_000));
-    (scenario.listing, scenario.expiry) = (listing, expiry);
+    scenario.listing = listing;
+    scenario.expiry = expiry;
     let cluster = &mut scenario.cluster;
     hurry(cluster);
-    (cluster.nodes, cluster.spares, cluster.n, cluster.w) = (6, 1, 4, QuorumSpec(Quorum::Count(4)));
-    (cluster.anti_entropy_interval, cluster.reap_after) =
-        (Span::from_ms(100), Span::from_ms(pick(stream, &[50, 1_500])));
+    cluster.nodes = 6;
+    cluster.spares = 1;
+    cluster.n = 4;
+    cluster.w = QuorumSpec(Quorum::Count(4));
+    cluster.anti_entropy_interval = Span::from_ms(100);
+    cluster.reap_after = Span::from_ms(pick(stream, &[50, 1_500]));
     let [soon, at, lasts] = [300, 5_000, stream.between(10, 400)].map(Span::from_ms);
     let mut faults =
         vec![Fault::Leave { at: soon, node: 6 }, Fault::Join { at, node: 7 }, Fault::RaiseN { at, n: 5 }];
@@ -34,7 +39,11 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         node,
         back: Span::from_ms(stream.between(200, 4_500)),
     }));
-    let (node, bucket, node_confirms, allow_mult, last_write_wins) = (4, 0, None, None, None);
+    let node = 4;
+    let bucket = 0;
+    let node_confirms = None;
+    let allow_mult = None;
+    let last_write_wins = None;
     faults.push(match stream.below(3) {
         0 => Fault::WipeDisk { at, lasts, node },
         1 => Fault::DamageDisk { at, lasts, node, what: DiskDamage::Block },
@@ -48,7 +57,8 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
             last_write_wins,
         },
     });
-    let (kind, is_careful) = (stream.below(3), stream.below(2) == 0);
+    let kind = stream.below(3);
+    let is_careful = stream.below(2) == 0;
     faults.push(match kind {
         // A careful operator asks `ok-to-stop` just when the ring turns back.
         0 => Fault::Restart { at: cancels_at.filter(|_| is_careful).unwrap_or(at), lasts, node: 5 },
@@ -64,7 +74,8 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         },
     });
     faults.sort_by_key(Fault::at);
-    (scenario.fault, scenario.duration) = (faults, Span::from_ms(9_000));
+    scenario.fault = faults;
+    scenario.duration = Span::from_ms(9_000);
     scenario.further.cluster.reuses_names = Some(true);
     scenario.further.cluster.careful_operators = Some(is_careful);
     keep_harmless_faults(scenario);

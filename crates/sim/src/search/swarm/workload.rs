@@ -10,7 +10,8 @@ use crate::scenario::{
 use crate::simulator::streams::Stream;
 
 pub(super) fn draw(stream: &mut Stream) -> WorkloadSpec {
-    let (clients, keys) = (stream.between(1, 8) as u32, stream.between(1, 8) as u32);
+    let clients = stream.between(1, 8) as u32;
+    let keys = stream.between(1, 8) as u32;
     let think = Latency::Exponential { min: Span::default(), mean: Span::from_ms(stream.between(5, 200)) };
     let remove = tenths(pick(stream, &[0, 2, 4]));
     let delete = tenths(pick(stream, &[0, 0, 1, 3]));

@@ -78,7 +78,8 @@ pub fn run<'a>(
     simulator.clients.serve_application();
     simulator.nodes.repairs_only_n_val = !scenario.cluster.anti_entropy;
     simulator.oracle.serve_application(application.indexer());
-    let (indexer, mut listed) = (application.indexer(), BTreeMap::<_, Vec<_>>::new());
+    let indexer = application.indexer();
+    let mut listed = BTreeMap::<_, Vec<_>>::new();
     for visit in &scenario.app_visit {
         listed.entry(visit.client as usize - 1).or_default().push(visit.clone());
     }
@@ -155,7 +156,8 @@ impl Cluster<'_, '_> {
 
     /// Lets a client make its next visit.
     pub fn resume(&mut self, client: usize) {
-        let (now, simulator) = (self.0.agenda.now(), &mut *self.0);
+        let now = self.0.agenda.now();
+        let simulator = &mut *self.0;
         let pause = if simulator.scenario.app_visit.is_empty() {
             let Some(pause) = simulator.clients.draw_pause(client, now) else { return };
             pause
@@ -183,7 +185,8 @@ impl Cluster<'_, '_> {
             return Link::Cut;
         }
         let seed = simulator.agenda.seed(EventPlace::Request { node }, Subject::number(0));
-        let (latency, mut draws) = (simulator.scenario.network.client_latency(), seed.draws());
+        let latency = simulator.scenario.network.client_latency();
+        let mut draws = seed.draws();
         let distances = simulator.network.sites.round_trip(client, node.position());
         let round_trip_ns = distances.map(|distance| latency.sample_with(distance, &mut draws)).iter().sum();
         let process = &simulator.nodes[node];
@@ -233,7 +236,8 @@ impl Cluster<'_, '_> {
     /// No result comes if the node stops meanwhile.
     pub fn list(&mut self, ticket: Ticket, node: u32, listing: Listing) {
         let node = NodeIndex::new(node);
-        let (call, op) = (self.begin_call(ticket, node), ListingOp::Begin(Box::new(listing)));
+        let call = self.begin_call(ticket, node);
+        let op = ListingOp::Begin(Box::new(listing));
         self.0.handle(node, Input::Coverage(ListingRequest { call, op }));
     }
 
@@ -245,7 +249,8 @@ impl Cluster<'_, '_> {
     }
 
     fn begin_call(&mut self, ticket: Ticket, node: NodeIndex) -> CallId {
-        let (call, start) = (self.0.calls.next_id(), self.0.nodes[node].starts);
+        let call = self.0.calls.next_id();
+        let start = self.0.nodes[node].starts;
         self.0.host().calls.insert(call, (ticket, node, start));
         call
     }

@@ -31,7 +31,8 @@ impl Simulator<'_> {
             }
         }
         if let Some(call) = self.calls.get_mut(request.call) {
-            (call.needs, call.ring) = (Some(needs), Some(ring.clone()));
+            call.needs = Some(needs);
+            call.ring = Some(ring.clone());
         }
     }
 
@@ -91,7 +92,8 @@ impl Simulator<'_> {
         request: &OutgoingRequest,
         error: Option<&ClientError>,
     ) -> Option<Failure> {
-        let (nodes, key) = (&self.nodes, &request.key);
+        let nodes = &self.nodes;
+        let key = &request.key;
         let status =
             nodes[call.node].status().or_else(|| nodes.iter().find_map(|process| process.status()))?;
         let needs = needs_of(&status, key, &request.op)?;
@@ -117,11 +119,10 @@ impl Simulator<'_> {
             nodes.indexes().filter(|node| is_coordinator(*node)).filter_map(|node| nodes[node].status());
         let rings =
             call.ring.iter().chain([&cluster.ring]).chain(coordinators.map(|status| &status.cluster().ring));
-        let homes: Vec<Vec<u32>> = match call.is_get {
-            true => rings.map(|ring| numbers(ring.read_homes(partition, needs[0].n))).collect(),
-            false => {
-                rings.flat_map(|ring| ring.write_home_sets(partition, needs[0].n)).map(numbers).collect()
-            }
+        let homes: Vec<Vec<u32>> = if call.is_get {
+            rings.map(|ring| numbers(ring.read_homes(partition, needs[0].n))).collect()
+        } else {
+            rings.flat_map(|ring| ring.write_home_sets(partition, needs[0].n)).map(numbers).collect()
         };
         let is_fallback = |node: NodeIndex| !homes.iter().flatten().any(|home| *home == node.number());
 
@@ -148,7 +149,8 @@ impl Simulator<'_> {
     }
 
     fn failed_get(&self, call: &Call, options: &ReadOptions, failure: Failure) -> FailedGet {
-        let (Call { key, sent_ns, .. }, facts) = (call, &self.oracle.facts);
+        let Call { key, sent_ns, .. } = call;
+        let facts = &self.oracle.facts;
         let list = call
             .ring
             .as_ref()
@@ -172,10 +174,13 @@ impl Simulator<'_> {
         let witnesses = self.select(|node| may_answer(node) && is_witness(node));
         let may_fill = |node| self.nodes[call.node].config.fallbacks_fill_reads || is_home(node);
         let fillers = self.select(|node| may_fill(node) && may_answer(node) && may_lack_key(node));
-        let (node, ended_ns, failure) = (call.node.number(), self.agenda.now(), Some(Box::new(failure)));
+        let node = call.node.number();
+        let ended_ns = self.agenda.now();
+        let failure = Some(Box::new(failure));
         let attempt = Attempt { node, began_ns: *sent_ns, ended_ns, outcome: Outcome::Refused, failure };
         let mut get = FailedGet::new(key.to_string(), attempt);
-        (get.witnesses, get.fillers) = (witnesses, fillers);
+        get.witnesses = witnesses;
+        get.fillers = fillers;
         get
     }
 

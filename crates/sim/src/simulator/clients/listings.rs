@@ -115,7 +115,8 @@ impl Listings {
         let Some(round) = self.final_round.as_ref().filter(|_| is_comparable) else {
             return Vec::new();
         };
-        let (keys, buckets) = (clients.keys(), scenario.workload.buckets);
+        let keys = clients.keys();
+        let buckets = scenario.workload.buckets;
         let compare = |(number, (node, names)): (&u64, &(NodeIndex, BTreeSet<Bytes>))| {
             let of_bucket = (*number as usize..keys.len()).step_by(buckets as usize);
             let (found, deleted): (Vec<usize>, Vec<usize>) = of_bucket

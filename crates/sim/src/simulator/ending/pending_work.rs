@@ -36,7 +36,7 @@ fn changes_under_way(agenda: &Agenda, nodes: &Nodes) -> impl Iterator<Item = Str
     let scheduled = agenda.iter().filter_map(|(due_ns, event)| {
         let (what, to) = match event {
             Event::Request { node, .. } => ("a client's request", *node),
-            Event::Deliver { from, to, message, .. } => (change_in(nodes, (*from, *to), message)?, *to),
+            Event::Deliver { from, to, message, .. } => (change_in(nodes, *from, *to, message)?, *to),
             _ => return None,
         };
         let is_received = !nodes[to].is_gone();
@@ -44,13 +44,13 @@ fn changes_under_way(agenda: &Agenda, nodes: &Nodes) -> impl Iterator<Item = Str
     });
     let on_links =
         nodes.links.iter().flat_map(|links| links.messages()).filter_map(|((from, to), message)| {
-            let what = change_in(nodes, (from, to), message).filter(|_| !nodes[to].is_gone())?;
+            let what = change_in(nodes, from, to, message).filter(|_| !nodes[to].is_gone())?;
             Some(format!("{what} is on the link from {from} to {to}"))
         });
     scheduled.chain(on_links)
 }
 
-fn change_in(nodes: &Nodes, (from, to): (NodeIndex, NodeIndex), message: &Message) -> Option<&'static str> {
+fn change_in(nodes: &Nodes, from: NodeIndex, to: NodeIndex, message: &Message) -> Option<&'static str> {
     match message {
         Message::Forward(_) => Some("a forwarded put"),
         Message::Replica(ReplicaMessage::Write { .. }) => Some("the state of a key"),

@@ -80,10 +80,12 @@ impl CopyProcesses {
             return Err("the node was down, or a copy of it ran already");
         }
         let seed = nodes.boot_seed_of_copy(agenda.now(), node);
-        let (config, boot) = (process.config.clone(), disk.next_boot(seed));
-        let (now, commits) = (process.clock.read(agenda.now()), disk.log.known_synced());
-        let (mut outbox, damage) =
-            (Outbox::new(), disk.gaps.as_ref().map(|gaps| Input::Storage(gaps.report())));
+        let config = process.config.clone();
+        let boot = disk.next_boot(seed);
+        let now = process.clock.read(agenda.now());
+        let commits = disk.log.known_synced();
+        let mut outbox = Outbox::new();
+        let damage = disk.gaps.as_ref().map(|gaps| Input::Storage(gaps.report()));
         let core = Node::start(config, boot, now, &mut outbox);
         self.started += 1;
         let start = self.started;
@@ -134,7 +136,8 @@ impl CopyProcesses {
         let original = nodes[of].node.as_ref().map(|node| node.status().boot_id());
         let Self { by_node, callers, .. } = self;
         let copy = by_node.get_mut(&of)?;
-        let (name, own) = (of.id(), copy.node.status().boot_id());
+        let name = of.id();
+        let own = copy.node.status().boot_id();
         if let Some(ended) = copy.original.filter(|known| original != Some(*known)) {
             callers.values_mut().for_each(|callers| callers.ended(name, ended));
         }
@@ -158,7 +161,8 @@ impl CopyProcesses {
         &mut self,
         agenda: &mut Agenda,
         nodes: &Nodes,
-        (of, peer): (NodeIndex, NodeIndex),
+        of: NodeIndex,
+        peer: NodeIndex,
         reply: MembershipMessage,
     ) {
         self.handle(agenda, nodes, of, Input::Peer { from: peer.id(), message: Message::Membership(reply) });

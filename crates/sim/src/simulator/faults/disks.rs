@@ -20,7 +20,8 @@ const COPY_INTERVAL_NS: u64 = 1_000_000_000;
 
 impl Simulator<'_> {
     pub fn inject_disk_fault(&mut self, origin: Origin, node: NodeIndex, fault: &Fault) -> Strike {
-        let (now, errors) = (self.agenda.now(), &mut self.nodes[node].disk_errors);
+        let now = self.agenda.now();
+        let errors = &mut self.nodes[node].disk_errors;
         let rate =
             |lasts: Span, one_in| ErrorRate { until_ns: now + lasts.ns(), one_in, origin: Some(origin) };
         match *fault {
@@ -122,8 +123,8 @@ impl Simulator<'_> {
             | Fault::RestoreCluster { back, .. } => back.ns(),
             _ => 0,
         };
-        let (now, kept_ns) =
-            (self.agenda.now(), self.scenario.all_faults().map(back).fold(KEPT_NS_MIN, u64::max));
+        let now = self.agenda.now();
+        let kept_ns = self.scenario.all_faults().map(back).fold(KEPT_NS_MIN, u64::max);
         for process in self.nodes.iter_mut() {
             process.copies.extend(process.node.is_some().then(|| (now, process.disk.snapshot())));
             let older = process.copies.partition_point(|(taken_ns, _)| *taken_ns + kept_ns <= now);
@@ -156,7 +157,8 @@ impl Simulator<'_> {
             copies.iter().map(|(_, copy)| copy).filter(|copy| copy.store == disk.store).collect();
         let loss = match what {
             DiskDamage::Block => {
-                let (parts, first) = (1 << draws.below(3), share * u64::from(node.index()));
+                let parts = 1 << draws.below(3);
+                let first = share * u64::from(node.index());
                 let first = first + share / parts * draws.below(parts);
                 let earlier = earlier.get(draws.index(earlier.len() + 1));
                 disk.damage_tables(first..=first + share / parts - 1, earlier.copied())

@@ -146,7 +146,8 @@ impl Simulator<'_> {
                         self.faults.copy_processes.on_rejection(
                             &mut self.agenda,
                             &self.nodes,
-                            (of, peer),
+                            of,
+                            peer,
                             reply,
                         );
                     }

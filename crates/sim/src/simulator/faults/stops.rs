@@ -17,7 +17,8 @@ use crate::simulator::nodes::disk::{Disk, Loss};
 impl Simulator<'_> {
     /// Does what `cartwheel restore` does on each node. `empty` is counted from 1.
     pub fn restore_cluster(&mut self, lasts: Span, back: Span, empty: &[u32]) -> Strike {
-        let (nodes, backup_ns) = (self.nodes.existing(), self.agenda.now().saturating_sub(back.ns()));
+        let nodes = self.nodes.existing();
+        let backup_ns = self.agenda.now().saturating_sub(back.ns());
         let backup = |node: &NodeIndex| {
             let copies = &self.nodes[*node].copies;
             let backup = copies.iter().rfind(|(taken_ns, _)| *taken_ns <= backup_ns);

@@ -105,7 +105,8 @@ impl Faults {
         meter.features.note(Feature::AimedFault);
         meter.count(Counter::AimedFaults);
         for fault in then {
-            let (part, delay_ns) = (self.log.part(origin, &fault), fault.at().ns());
+            let part = self.log.part(origin, &fault);
+            let delay_ns = fault.at().ns();
             self.healing.note_possible_loss(agenda.now(), &fault, delay_ns);
             agenda.schedule_at(
                 agenda.now().saturating_add(delay_ns),

@@ -39,8 +39,8 @@ impl Run<'_> {
     pub(super) fn continue_client(&mut self, client: usize, next: NextStep) {
         match next {
             NextStep::Ask(ask) => {
-                let (backoff_ns, crash_after_ns) =
-                    (self.clients.take_backoff_ns(client), ask.crash_after.map(Span::ns));
+                let backoff_ns = self.clients.take_backoff_ns(client);
+                let crash_after_ns = ask.crash_after.map(Span::ns);
                 self.schedule(backoff_ns, Event::Attempt { client, crash_after_ns });
             }
             NextStep::Think(pause_ns) => self.schedule(pause_ns, Event::Visit { client }),
@@ -60,8 +60,10 @@ impl Run<'_> {
     }
 
     pub(super) fn begin_attempt(&mut self, client: usize, crash_after_ns: Option<u64>) {
-        let (ask, (key, put)) = (self.clients.ask(client), self.clients.key_and_put(client));
-        let (node, group) = (NodeIndex::from_position(ask.node), self.groups.of_key(&ask.key));
+        let ask = self.clients.ask(client);
+        let (key, put) = self.clients.key_and_put(client);
+        let node = NodeIndex::from_position(ask.node);
+        let group = self.groups.of_key(&ask.key);
         let request = Rc::new(Request { client, id: ask.request, key, group, put });
         self.calls_begun += 1;
         let call = CallId(self.calls_begun);
@@ -118,7 +120,8 @@ impl Run<'_> {
 
     pub(super) fn on_response(&mut self, call: CallId, response: Response) {
         let Some(Call { request, has_reached_node, .. }) = self.calls.remove(&call) else { return };
-        let (client, now_ns) = (request.client, self.now_ns);
+        let client = request.client;
+        let now_ns = self.now_ns;
         let result = match response {
             Response::Done(outcome) => {
                 self.meter.add_to_digest(&[now_ns, call.0, outcome.write().map_or(0, |write| write.0)]);

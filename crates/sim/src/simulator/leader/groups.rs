@@ -28,7 +28,8 @@ impl Groups {
     /// The first leader of a group is the home that leads the fewest groups so far, and of those the one with the lowest number.
     pub fn of(scenario: &Scenario, streams: Streams) -> Self {
         let ring = scenario.first_ring_of_run(streams);
-        let (mut groups, mut by_homes) = (Vec::new(), BTreeMap::new());
+        let mut groups = Vec::new();
+        let mut by_homes = BTreeMap::new();
         let mut leaderships = vec![0_u32; scenario.cluster.nodes as usize];
         let group_of = |partition| {
             let list = ring.partition_preference_list(Partition(partition), scenario.cluster.n);

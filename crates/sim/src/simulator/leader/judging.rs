@@ -66,9 +66,10 @@ impl Run<'_> {
     fn unfinished(&self) -> Vec<String> {
         let lagging =
             |group: usize| format!("the group of {} has not converged", and(&self.groups[group].homes));
-        let mut work: Vec<String> = match self.clients.is_quiet() {
-            true => self.open_groups().map(lagging).collect(),
-            false => vec!["clients wait".into()],
+        let mut work: Vec<String> = if self.clients.is_quiet() {
+            self.open_groups().map(lagging).collect()
+        } else {
+            vec!["clients wait".into()]
         };
         work.extend(self.clients.file_error().map(str::to_owned));
         work
@@ -106,7 +107,8 @@ impl Run<'_> {
         let mut judgement = Judgement::default();
         judgement.guarantees.extend(Guarantee::ALL.map(|it| (it, not_checked(OTHER_DESIGN))));
         judgement.service.extend(Service::ALL.iter().map(|it| (*it, not_checked(OTHER_DESIGN))));
-        let (mut lost, mut surplus) = (Violations::default(), Violations::default());
+        let mut lost = Violations::default();
+        let mut surplus = Violations::default();
         if !self.has_converged {
             judgement
                 .guarantees
@@ -117,7 +119,8 @@ impl Run<'_> {
         for (_, store) in (0..self.groups.len()).flat_map(|group| self.stores(group).take(1)) {
             store.effects.iter().for_each(|write| *effects.entry(*write).or_default() += 1);
         }
-        let (mut writes, mut acked) = (0, 0);
+        let mut writes = 0;
+        let mut acked = 0;
         for (key, write, outcome) in self.writes() {
             let key = self.clients.key_name(key);
             writes += 1;

@@ -76,7 +76,9 @@ impl Log {
 
     pub fn lose_power(&self) {
         let Copies { present, durable, unchanged, syncing } = &mut *self.0.borrow_mut();
-        (*present, *unchanged, *syncing) = (durable.clone(), durable.entries.len(), None);
+        *present = durable.clone();
+        *unchanged = durable.entries.len();
+        *syncing = None;
     }
 
     fn write(&self, ops: impl IntoIterator<Item = StorageOp<Command>>) -> StorageResult<()> {

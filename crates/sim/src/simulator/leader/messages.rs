@@ -127,12 +127,12 @@ fn value_bytes(value: &Value) -> u64 {
 impl Run<'_> {
     /// A node's messages to itself take no time, and the second copy of a message has no effect.
     pub(super) fn send(&mut self, (from, to): (NodeIndex, NodeIndex), group: usize, message: Message) {
-        let (Label { kind, leg, traffic, bytes, .. }, now_ns) = (message.label(), self.now_ns);
+        let Label { kind, leg, traffic, bytes, .. } = message.label();
+        let now_ns = self.now_ns;
         let mut delay_ns = 0;
         if from != to {
             let identity = (kind, Subject::number(group as u32));
-            let Some(first_ns) = self.network.send_sized(now_ns, (from, to), identity, leg, bytes).min()
-            else {
+            let Some(first_ns) = self.network.send_sized(now_ns, from, to, identity, leg, bytes).min() else {
                 return;
             };
             delay_ns = first_ns;
@@ -149,7 +149,7 @@ impl Run<'_> {
 
     /// `omnipaxos` needs the messages about a log in order, but the network lets them overtake each other. So each one repeats those that
     /// are still on their way, as a Raft leader repeats the entries that a follower has not acknowledged. No message waits for another.
-    pub(super) fn on_log_message(&mut self, (from, to): (NodeIndex, NodeIndex), group: usize, number: u64) {
+    pub(super) fn on_log_message(&mut self, from: NodeIndex, to: NodeIndex, group: usize, number: u64) {
         while let Some(waiting) = self.node(to).log_messages.get_mut(&(group, from))
             && let Some((earlier, message)) = waiting.pop_front_if(|(earlier, _)| *earlier <= number)
         {

@@ -106,7 +106,8 @@ impl Run<'_> {
             |(group, log): (&usize, &Log)| (*group, Replica::start(&self.groups[*group], node, log.clone()));
         process.replicas = process.logs.iter().map(start).collect();
         process.starts += 1;
-        (process.is_running, process.is_syncing) = (true, false);
+        process.is_running = true;
+        process.is_syncing = false;
         process.written_ns = 0;
         process.downtime.on_start();
         self.step_all(node, |_| {});
@@ -135,10 +136,10 @@ impl Run<'_> {
         match input {
             NodeInput::Client { call, request, timeout_ns } => self.route(node, call, request, timeout_ns),
             NodeInput::Peer { from, group, message } => self.on_message((from, node), group, message),
-            NodeInput::LogMessage { from, group, number } => self.on_log_message((from, node), group, number),
+            NodeInput::LogMessage { from, group, number } => self.on_log_message(from, node, group, number),
             NodeInput::Answer(Waiter { router, call, request }, outcome) => {
-                let (ballot, traffic) =
-                    (self.node(node).replicas[&request.group].ballot(), request.traffic());
+                let ballot = self.node(node).replicas[&request.group].ballot();
+                let traffic = request.traffic();
                 self.send((node, router), request.group, Message::Answer { call, outcome, ballot, traffic });
             }
             NodeInput::Synced => {
@@ -194,10 +195,15 @@ impl Run<'_> {
     /// Lets a replica act, and carries out what follows from that.
     pub(super) fn step(&mut self, node: NodeIndex, group: usize, act: impl FnOnce(&mut Replica)) {
         let Node { replicas, logs, .. } = self.node(node);
-        let (replica, log) = (replicas.get_mut(&group).expect("the node is a home"), logs[&group].clone());
-        let (was_leader, old_ballot, old_writes) = (replica.is_leader(), replica.ballot(), log.writes());
+        let replica = replicas.get_mut(&group).expect("the node is a home");
+        let log = logs[&group].clone();
+        let was_leader = replica.is_leader();
+        let old_ballot = replica.ballot();
+        let old_writes = log.writes();
         act(replica);
-        let (messages, answers, ballot) = (replica.take_messages(), replica.take_answers(), replica.ballot());
+        let messages = replica.take_messages();
+        let answers = replica.take_answers();
+        let ballot = replica.ballot();
         let questions = replica.take_questions();
         if replica.is_leader() && !was_leader {
             self.meter.elections += 1;

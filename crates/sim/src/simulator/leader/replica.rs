@@ -194,7 +194,8 @@ impl Replica {
         let mut messages = Vec::new();
         self.paxos.take_outgoing_messages(&mut messages);
         self.hold(messages);
-        let (synced, mut blocked) = (self.log.synced_writes(), Vec::new());
+        let synced = self.log.synced_writes();
+        let mut blocked = Vec::new();
         let may_leave = |(writes, message): &mut (u64, Paxos)| {
             let Paxos::SequencePaxos(PaxosMessage { to, .. }) = message else { return true };
             if *writes > synced {

@@ -68,7 +68,8 @@ impl Store {
         let mut outcome = self.read(request.key);
         let (version, present) = outcome.record.as_ref().map_or((0, None), |it| (it.version, Some(it.write)));
         if let Some(put) = request.put.as_ref().filter(|put| put.condition.admits(present)) {
-            let (write, value) = (put.write, put.value.clone());
+            let write = put.write;
+            let value = put.value.clone();
             let record = Rc::new(Record { version: version + 1, write, request: request.id, value });
             self.records.insert(request.key, Rc::clone(&record));
             self.effects.push(write);

@@ -41,7 +41,8 @@ impl Nemesis {
             if changes_ring && self.stream.below(2) == 0 { &RING_EVENTS } else { &EVENTS };
         let event = self.pick(events);
         let kinds = self.aimed_kinds();
-        let (mut then, mut delay_ns) = (Vec::new(), self.draw_gap());
+        let mut then = Vec::new();
+        let mut delay_ns = self.draw_gap();
         for _ in 0..self.pick(&[1, 1, 2, 3]) {
             let lasts = self.draw_aimed_duration();
             let kind = self.pick(&kinds);
@@ -55,7 +56,8 @@ impl Nemesis {
             return Err("the fault budget allowed none of the drawn faults");
         }
         if event == Trigger::Started && self.budget.may_go_down(down) {
-            let (kind, lasts) = (self.pick(&KINDS[..4]), self.draw_duration());
+            let kind = self.pick(&KINDS[..4]);
+            let lasts = self.draw_duration();
             self.next_fault = Some((kind, self.draw_settings(kind, lasts, node)?));
         }
         Ok(Fault::After { at: Span::default(), event, node: Some(node), then })

@@ -108,7 +108,8 @@ impl Budget {
         let downtimes: Vec<(Span, Span)> = scenario.fault.iter().filter_map(Fault::downtime).collect();
         let down_at =
             |when: Span| downtimes.iter().filter(|(from, until)| *from <= when && when < *until).count();
-        let (members, n) = (scenario.cluster.nodes, u32::from(scenario.cluster.n));
+        let members = scenario.cluster.nodes;
+        let n = u32::from(scenario.cluster.n);
         let count = |is_counted: fn(&Fault) -> bool| {
             scenario.all_faults().filter(|fault| is_counted(fault)).count() as u32
         };
@@ -177,7 +178,9 @@ mod tests {
         assert!(budget.may_lose_data(4) && budget.may_lose_data(2) && budget.may_lose_data(4));
         assert!(!budget.may_lose_data(1), "W = 3 survives the loss of two nodes' data");
         assert!(budget.may_go_down(1) && !budget.may_go_down(2));
-        let (at, lasts, one_in) = (Span::default(), Span::from_ms(500), 1);
+        let at = Span::default();
+        let lasts = Span::from_ms(500);
+        let one_in = 1;
         let failing = |node| Fault::WriteErrors { at, lasts, node, one_in };
         let all_fail =
             crate::internal::Scenario { fault: (1..=5).map(failing).collect(), ..scenario.clone() };

@@ -60,7 +60,8 @@ impl Nemesis {
         up: &[u32],
         down: usize,
     ) -> (FaultKind, Draw) {
-        let (at, lasts) = (Span::default(), self.draw_duration());
+        let at = Span::default();
+        let lasts = self.draw_duration();
         let kind = self.pick(&KINDS);
         let FollowUp { node, .. } = follow_up;
         let fault = match kind {

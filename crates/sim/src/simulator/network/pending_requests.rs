@@ -51,7 +51,8 @@ mod tests {
 
     #[test]
     fn requests_without_a_reply_are_forgotten() {
-        let (mut requests, mut seeds) = (PendingRequests::default(), EventSeeds::new(Streams::new(1)));
+        let mut requests = PendingRequests::default();
+        let mut seeds = EventSeeds::new(Streams::new(1));
         let mut send = |requests: &mut PendingRequests<EventSeed>, at_s: u64| {
             let seed = seeds.seed(at_s * 1_000_000_000, EventPlace::Request { node: B }, Subject::NONE);
             requests.add(at_s * 1_000_000_000, (A, B), OpId(at_s), seed);

@@ -72,7 +72,8 @@ impl Simulator<'_> {
                 self.ask_for_time_if_due(node, peer);
             }
             ClockEvent::Answer(reading, measurement) => {
-                let (last, peer) = (&mut process.peer_clocks.last, NodeIndex::from_id(reading.peer));
+                let last = &mut process.peer_clocks.last;
+                let peer = NodeIndex::from_id(reading.peer);
                 // A real node asks a peer one question at a time, so its answers keep their order.
                 if last.get(&peer).is_none_or(|last| last.asked_ns <= measurement.asked_ns) {
                     last.insert(peer, Measurement { arrived_ns: self.agenda.now(), ..*measurement });
@@ -101,7 +102,9 @@ impl Simulator<'_> {
     }
 
     fn ask_for_time_if_due(&mut self, node: NodeIndex, peer: NodeIndex) {
-        let (asked_ns, asker, asked) = (self.agenda.now(), &self.nodes[node], &self.nodes[peer]);
+        let asked_ns = self.agenda.now();
+        let asker = &self.nodes[node];
+        let asked = &self.nodes[peer];
         let is_due = asker.peer_clocks.due_ns.get(&peer).is_none_or(|due_ns| *due_ns <= asked_ns);
         if node == peer
             || !is_due

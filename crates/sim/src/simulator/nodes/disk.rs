@@ -138,7 +138,8 @@ impl Disk {
         if !std::mem::take(&mut self.stopped_cleanly) {
             self.continuous_since = number;
         }
-        let (hint_totals, cluster) = (self.hint_totals(), self.cluster.clone());
+        let hint_totals = self.hint_totals();
+        let cluster = self.cluster.clone();
         Boot {
             store: self.store,
             number,
@@ -425,7 +426,8 @@ impl Disk {
             (true, false) => _ = self.tombstones.remove(key),
             _ => {}
         }
-        let (old, new) = (before.as_ref().unwrap_or(&MISSING), record.unwrap_or(&MISSING));
+        let old = before.as_ref().unwrap_or(&MISSING);
+        let new = record.unwrap_or(&MISSING);
         let tree = self.trees.entry(key.token().partition(self.partitions)).or_default();
         tree.is_right.set(false);
         if !old.siblings.is_same_set(&new.siblings) {

@@ -85,7 +85,8 @@ impl Simulator<'_> {
         if process.starts != start || process.timer_at.is_none_or(|at| at > self.agenda.now()) {
             return;
         }
-        (process.timer_at, process.timer_for) = (None, None);
+        process.timer_at = None;
+        process.timer_for = None;
         let now = process.clock.read(self.agenda.now()).monotonic;
         if process.node.as_ref().and_then(Node::next_timeout).is_some_and(|wanted| wanted <= now) {
             self.handle(node, Input::Timeout);
@@ -101,7 +102,7 @@ impl Simulator<'_> {
             self.nodes[to].connections.carry(from, starts, &mut message);
         }
         self.faults.copy_processes.note_original_heard(self.agenda.now(), &self.nodes, from, to);
-        self.report_attached_load((from, to), &message);
+        self.report_attached_load(from, to, &message);
         let bytes_before = self.meter.bytes_received();
         self.handle(to, Input::Peer { from: from.id(), message });
         self.meter.on_delivery(traffic, bytes_before);
@@ -213,8 +214,8 @@ impl Simulator<'_> {
         if let Message::Replica(ReplicaMessage::DigestReply { .. }) = message {
             self.meter.count(Counter::DigestReplies);
         }
-        self.attach_load((from, to), message);
-        let traffic = self.meter.traffic_of(self.agenda.now(), &self.nodes, (from, to), message);
+        self.attach_load(from, to, message);
+        let traffic = self.meter.traffic_of(self.agenda.now(), &self.nodes, from, to, message);
         if self.nodes.links.is_some() {
             return self.send_on_link(
                 (from, to),
@@ -223,10 +224,11 @@ impl Simulator<'_> {
             );
         }
         let mut arrivals = self.network.send(self.agenda.now(), (from, to), message);
-        let (first, second) = (arrivals.next(), arrivals.next());
+        let first = arrivals.next();
+        let second = arrivals.next();
         let arrivals = [first, second].map(|after| Some(self.agenda.now() + after?));
         self.record(|recorder, snapshot| {
-            recorder.record_send(snapshot, (from, to), (traffic, message), arrivals);
+            recorder.record_send(snapshot, from, to, traffic, message, arrivals);
         });
         if let Some(second) = second {
             self.agenda.schedule(second, Event::Deliver { from, to, traffic, message: message.clone() });

@@ -47,7 +47,7 @@ impl Process {
 
 impl Simulator<'_> {
     #[inline(always)]
-    pub fn attach_load(&mut self, (from, to): (NodeIndex, NodeIndex), message: &Message) {
+    pub fn attach_load(&mut self, from: NodeIndex, to: NodeIndex, message: &Message) {
         if let Some(feedback) = &mut self.feedback
             && let Some(op) = read_of_reply(message)
         {
@@ -56,7 +56,7 @@ impl Simulator<'_> {
     }
 
     #[inline(always)]
-    pub fn report_attached_load(&mut self, (from, to): (NodeIndex, NodeIndex), message: &Message) {
+    pub fn report_attached_load(&mut self, from: NodeIndex, to: NodeIndex, message: &Message) {
         if let Some(feedback) = &mut self.feedback
             && let Some(load) = read_of_reply(message).and_then(|op| feedback.0.remove((from, to), op))
         {

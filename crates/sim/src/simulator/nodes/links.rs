@@ -118,7 +118,7 @@ impl Simulator<'_> {
         let priority = Priority::of(&message, |op| status.purpose_of(op));
         let mut recorded = None;
         self.record(|recorder, snapshot| {
-            recorded = recorder.record_queued(snapshot, ends, (traffic, &message));
+            recorded = recorder.record_queued(snapshot, ends, traffic, &message);
         });
         if !self.network.admit_to_link(ends, &message) {
             return self.record(|recorder, _| recorder.record_end_of_link(recorded, ends, None));

@@ -146,7 +146,8 @@ impl Process {
         self.queued_updates.clear();
         self.device = Device::default();
         self.disk_free_at = 0;
-        (self.timer_at, self.timer_for) = (None, None);
+        self.timer_at = None;
+        self.timer_for = None;
         self.started_ns = now_ns;
         // A stop may have cut a suspension short, and the monotonic clock must run from now on.
         self.clock.suspended_ns = self.clock.suspended_ns.min(now_ns);

@@ -150,7 +150,7 @@ impl Simulator<'_> {
             self.oracle.facts.too_large.insert(write.request, self.agenda.now());
         }
         self.record(|recorder, snapshot| {
-            recorder.record_update(snapshot, node, (key, &before), update, &result);
+            recorder.record_update(snapshot, node, key, &before, update, &result);
         });
         self.begin_sync(node);
         Ok(result)

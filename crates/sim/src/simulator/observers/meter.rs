@@ -55,7 +55,8 @@ struct Mean {
 
 impl Mean {
     fn add(&mut self, value: u64) {
-        (self.sum, self.count) = (self.sum + value, self.count + 1);
+        self.sum += value;
+        self.count += 1;
     }
 
     fn us(&self) -> Option<u64> {
@@ -129,7 +130,8 @@ impl Meter {
         request: &FinishedRequest,
     ) -> Option<Staleness> {
         self.on_get(request.answer.as_ref().filter(|_| request.kind == "get")?);
-        let (returned, key) = (clients.plain_read(request)?, &clients.keys()[request.key]);
+        let returned = clients.plain_read(request)?;
+        let key = &clients.keys()[request.key];
         let shown = oracle.reaped_tombstones().shown_by(clients.truth(), key, returned);
         let keeps_one_value = oracle.findings.one_value.period(key).is_some();
         Some(clients.measure_get(request, returned, shown, keeps_one_value))
@@ -177,7 +179,8 @@ impl Meter {
         &mut self,
         now_ns: u64,
         nodes: &Nodes,
-        (from, to): (NodeIndex, NodeIndex),
+        from: NodeIndex,
+        to: NodeIndex,
         message: &Message,
     ) -> Traffic {
         let usual = match message {

@@ -63,8 +63,8 @@ impl Recorder {
     pub fn new(scenario: &Scenario, nodes: u32, clients: u32, (ring, n): (Ring, u8)) -> Self {
         let buckets =
             (0..scenario.workload.buckets).map(|number| scenario.workload.kind.bucket(number)).collect();
-        let (slow_disks, has_device) =
-            (scenario.further.disk.slow.clone().unwrap_or_default(), scenario.disk.device.is_some());
+        let slow_disks = scenario.further.disk.slow.clone().unwrap_or_default();
+        let has_device = scenario.disk.device.is_some();
         let settings = Some(Box::new(Settings {
             cluster: scenario.cluster.clone(),
             slow_disks,
@@ -119,11 +119,13 @@ impl Recorder {
     pub fn record_send(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
-        (from, to): (NodeIndex, NodeIndex),
-        (traffic, message): (Traffic, &Message),
+        from: NodeIndex,
+        to: NodeIndex,
+        traffic: Traffic,
+        message: &Message,
         arrivals: [Option<u64>; 2],
     ) {
-        let trace = self.trace(snapshot, (from, to), (traffic, message));
+        let trace = self.trace(snapshot, from, to, traffic, message);
         let original = self.recording.messages.len();
         let outcome = |due: Option<u64>| due.map_or(MessageOutcome::Lost, |_| MessageOutcome::UnderWay(due));
         let [first, second] = arrivals;
@@ -146,12 +148,13 @@ impl Recorder {
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
         (from, to): (NodeIndex, NodeIndex),
-        (traffic, message): (Traffic, &Message),
+        traffic: Traffic,
+        message: &Message,
     ) -> Option<usize> {
         if let Message::Link(_) = message {
             return None;
         }
-        let trace = self.trace(snapshot, (from, to), (traffic, message));
+        let trace = self.trace(snapshot, from, to, traffic, message);
         let index = self.recording.messages.len();
         let number = self.messages;
         self.on_links.insert(number, index);
@@ -178,8 +181,10 @@ impl Recorder {
     fn trace(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
-        (from, to): (NodeIndex, NodeIndex),
-        (traffic, message): (Traffic, &Message),
+        from: NodeIndex,
+        to: NodeIndex,
+        traffic: Traffic,
+        message: &Message,
     ) -> MessageTrace {
         let mut trace = self.ops.trace(message, snapshot.truth, from.index(), to.index(), snapshot.at_ns);
         trace.fields.extend([Field::Purpose(traffic), Field::Bytes(message_size(message))]);
@@ -198,7 +203,8 @@ impl Recorder {
     /// A node that is down misses the input.
     pub fn record_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, input: &Input) {
         self.sample(snapshot);
-        let (at, lane) = (snapshot.at_ns, Lane::Node(node.index()));
+        let at = snapshot.at_ns;
+        let lane = Lane::Node(node.index());
         let is_up = snapshot.processes[node.position()].node.is_some();
         match input {
             Input::Peer { message: Message::Link(_), .. } => {}
@@ -222,7 +228,7 @@ impl Recorder {
     }
 
     /// Records that a message that arrives now has to wait, because its receiver is paused until `until`.
-    pub fn record_delay(&mut self, at: u64, (from, to): (NodeIndex, NodeIndex), until: u64) {
+    pub fn record_delay(&mut self, at: u64, from: NodeIndex, to: NodeIndex, until: u64) {
         if let Some(message) = self.take_arrived(at, from, to) {
             self.recording.messages[message].outcome = MessageOutcome::UnderWay(Some(until));
             self.under_way.entry((from, to, until)).or_default().push_back(message);
@@ -253,7 +259,8 @@ impl Recorder {
 
     /// Skips messages to peers, which [`Self::record_send`] records.
     pub fn record_output(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, output: &Output) {
-        let (at, lane) = (snapshot.at_ns, Lane::Node(node.index()));
+        let at = snapshot.at_ns;
+        let lane = Lane::Node(node.index());
         match output {
             Output::Reply(reply) => {
                 let waiting = self.calls.get(&reply.call).copied().filter(|call| !call.is_given_up);
@@ -266,7 +273,9 @@ impl Recorder {
             _ => {
                 let Some((what, keys, text)) = describe::output(output) else { return };
                 let step = self.step(at, lane, what);
-                (step.keys, step.text, step.fields) = (keys, text, fields::output(output));
+                step.keys = keys;
+                step.text = text;
+                step.fields = fields::output(output);
             }
         }
     }
@@ -293,16 +302,18 @@ impl Recorder {
         node: NodeIndex,
         request: &ClientRequest,
     ) {
-        let (client, at) = (client as u32, snapshot.at_ns);
+        let client = client as u32;
+        let at = snapshot.at_ns;
         let index = *self.requests.entry(request.request.0).or_insert_with(|| {
             self.recording.requests.push(RequestTrace::new(request, client, at));
             self.recording.requests.len() - 1
         });
         self.recording.requests[index].begin_attempt(node.index(), at);
-        let (lanes, text) =
-            ((Lane::Client(client), Lane::Node(node.index())), describe::request(request, snapshot.truth));
+        let lanes = (Lane::Client(client), Lane::Node(node.index()));
+        let text = describe::request(request, snapshot.truth);
         let request_message = self.send_client_message(at, lanes, text, index);
-        let (response_message, is_given_up) = (None, false);
+        let response_message = None;
+        let is_given_up = false;
         let call = Call {
             client,
             request_message,
@@ -370,9 +381,12 @@ impl Recorder {
 
     fn break_request(&mut self, at: u64, client: u32, request: usize, text: &str) {
         let RequestTrace { request, key, .. } = &self.recording.requests[request];
-        let (request, keys) = (Some(*request), vec![key.clone()]);
+        let request = Some(*request);
+        let keys = vec![key.clone()];
         let step = self.step(at, Lane::Client(client), StepKind::Broken);
-        (step.keys, step.request, step.text) = (keys, request, text.into());
+        step.keys = keys;
+        step.request = request;
+        step.text = text.into();
     }
 
     /// `None`: the connection broke.
@@ -404,7 +418,8 @@ impl Recorder {
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
         node: NodeIndex,
-        (key, before): (&Key, &Siblings),
+        key: &Key,
+        before: &Siblings,
         update: &Update,
         result: &Result<Change, UpdateError>,
     ) {
@@ -422,7 +437,8 @@ impl Recorder {
         let step = self.step(snapshot.at_ns, Lane::Node(node.index()), StepKind::Store);
         step.keys = vec![key.clone()];
         step.request = update.write().map(|write| write.request);
-        (step.text, step.held) = (text, Some(StoredCounts { siblings, hints }));
+        step.text = text;
+        step.held = Some(StoredCounts { siblings, hints });
         step.fields = fields::update(update, result, snapshot.truth);
         step.detail = change.map(|change| Box::new(Detail::Record(Box::new(change))));
     }
@@ -439,7 +455,8 @@ impl Recorder {
     pub fn record_fault(&mut self, snapshot: &ClusterSnapshot<'_>, fault: &Fault) {
         let text = describe::fault(fault);
         let lasts = fault.clone().lasts_mut().map_or(0, |lasts| lasts.ns());
-        let (at_ns, nodes) = (snapshot.at_ns, fault.nodes());
+        let at_ns = snapshot.at_ns;
+        let nodes = fault.nodes();
         let until_ns = at_ns.saturating_add(lasts);
         self.recording.faults.push(FaultTrace {
             name: fault_name(fault),
@@ -449,7 +466,8 @@ impl Recorder {
             nodes,
         });
         let step = self.step(snapshot.at_ns, Lane::World, StepKind::Fault);
-        (step.text, step.fields) = (text, vec![Field::Fault(Box::new(fault.clone()))]);
+        step.text = text;
+        step.fields = vec![Field::Fault(Box::new(fault.clone()))];
         self.is_in_fault = true;
     }
 
@@ -466,7 +484,8 @@ impl Recorder {
             down.until_ns = Some(at);
         }
         let step = self.step(at, Lane::Node(node.index()), StepKind::Up);
-        (step.text, step.fields) = (format!("starts, boot {boot} of its disk"), vec![Field::Boot(boot)]);
+        step.text = format!("starts, boot {boot} of its disk");
+        step.fields = vec![Field::Boot(boot)];
     }
 
     pub fn record_stop(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {

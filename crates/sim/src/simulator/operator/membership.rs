@@ -177,7 +177,9 @@ impl Operator {
         let entry = &self.tasks[task];
         let serving = console.nodes.iter().filter_map(Process::status).filter(|status| status.serves());
         let is_known: Vec<bool> = serving.map(|status| entry.is_done_in(status.cluster())).collect();
-        let (all, none, step) = (!is_known.contains(&false), !is_known.contains(&true), entry.step);
+        let all = !is_known.contains(&false);
+        let none = !is_known.contains(&true);
+        let step = entry.step;
         self.tasks[task].step = match (all, none) {
             _ if is_known.is_empty() => step,
             (true, _) => Step::Done,

@@ -42,7 +42,8 @@ impl Operator {
 
     /// Each attempt goes to another node. The operator gives up when all faults end.
     pub fn attempt_plan_task(&mut self, console: &mut Console<'_>, index: usize) -> Option<Command> {
-        let (serving, is_late) = (console.nodes.serving(), !console.agenda.is_fault_phase());
+        let serving = console.nodes.serving();
+        let is_late = !console.agenda.is_fault_phase();
         let mut wanted = console
             .nodes
             .iter()
@@ -52,7 +53,8 @@ impl Operator {
         let task = &mut self.plans[index];
         let is_raised = matches!(task.op, AdminOp::StageN { n } if wanted.any(|wanted| wanted >= n));
         if task.is_done || is_raised || is_late {
-            let (origin, is_staged) = (task.origin, std::mem::take(&mut task.is_staged));
+            let origin = task.origin;
+            let is_staged = std::mem::take(&mut task.is_staged);
             task.is_done = true;
             if is_raised {
                 console.meter.count(Counter::NRaises);
@@ -88,7 +90,8 @@ impl Operator {
         };
         match (&task.op, &reply.result) {
             (AdminOp::Cancel { dead }, Ok(_) | Err(PlanError::NotKept)) => {
-                let (dead, origin) = (dead.clone(), task.origin);
+                let dead = dead.clone();
+                let origin = task.origin;
                 task.is_done = true;
                 console.meter.count(Counter::Cancellations);
                 console.meter.features.note(Feature::Cancel);

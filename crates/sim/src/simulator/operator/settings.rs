@@ -54,8 +54,9 @@ impl Operator {
         if task.state == SettingState::Done {
             return None;
         }
-        let (node, op, is_up) =
-            (task.node, task.op.clone(), process.up_since(console.agenda.now()).is_some());
+        let node = task.node;
+        let op = task.op.clone();
+        let is_up = process.up_since(console.agenda.now()).is_some();
         console.agenda.schedule(RETRY_NS, Event::SettingTask { task: index });
         if !is_up {
             return None;
@@ -145,7 +146,8 @@ pub fn bucket_of(scenario: &Scenario, number: u32) -> Bucket {
 }
 
 fn type_op(name: &str, step: TypeStep, node_confirms: Option<u8>) -> AdminOp {
-    let (name, props) = (name.as_bytes().to_vec(), Props { node_confirms, ..Props::default() });
+    let name = name.as_bytes().to_vec();
+    let props = Props { node_confirms, ..Props::default() };
     match step {
         TypeStep::Create => AdminOp::CreateType { name, props },
         TypeStep::Activate => AdminOp::ActivateType { name },

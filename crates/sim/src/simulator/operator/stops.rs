@@ -14,7 +14,8 @@ impl Simulator<'_> {
     pub fn check_stop(&mut self, node: NodeIndex) -> Strike {
         let is_asked = |status: &Status<'_>| self.operator.is_careful && status.serves();
         let Some(asked) = self.nodes[node].status().filter(is_asked) else { return Ok(()) };
-        let (mut check, names) = (StopCheck::default(), &self.nodes.names);
+        let mut check = StopCheck::default();
+        let names = &self.nodes.names;
         check.is_ring_changing = asked.cluster().ring.phase().is_some();
         for member in asked.cluster().active().map(NodeIndex::from_id) {
             let status = self.nodes[member].up_since(self.agenda.now()).and(self.nodes[member].status());

@@ -167,7 +167,8 @@ impl Clients {
         if write.may_be_done || write.running > 0 {
             self.truth.mark_repeated(write.request);
         }
-        let (node, outcome) = (NodeIndex::from_position(request.node).number(), Outcome::Unknown);
+        let node = NodeIndex::from_position(request.node).number();
+        let outcome = Outcome::Unknown;
         for entry in entries {
             entry.attempts.push(Attempt {
                 node,
@@ -177,7 +178,8 @@ impl Clients {
                 failure: None,
             });
         }
-        (write.attempts, write.running) = (write.attempts + 1, write.running + 1);
+        write.attempts += 1;
+        write.running += 1;
         AppAttempt { request, began_ns: now_ns, client, key, write: Some((index, write.attempts - 1)) }
     }
 
@@ -219,7 +221,7 @@ impl Clients {
         let first = self.log.histories[key].writes.len();
         let (entries, operation) = match &sent.op {
             ClientOp::Put { context, value, .. } => {
-                (first..first + 1, Some(self.begin_put(client, key, now_ns, (request, context, value))))
+                (first..first + 1, Some(self.begin_put(client, key, now_ns, request, context, value)))
             }
             ClientOp::Update { op, context, .. } => {
                 let read = context.as_ref().and_then(|context| self.app.shown.get(&(key, context.clone())));
@@ -256,7 +258,9 @@ impl Clients {
         client: usize,
         key: usize,
         now_ns: u64,
-        (request, context, value): (RequestId, &Context, &Value),
+        request: RequestId,
+        context: &Context,
+        value: &Value,
     ) -> Operation {
         let seen: BTreeSet<WriteId> = match self.app.shown.get(&(key, context.clone())) {
             Some((state, _)) => self.truth.of_siblings(state).collect(),
@@ -284,7 +288,8 @@ impl Clients {
         let entry =
             check::Write { id, client, change, seen: seen.iter().copied().collect(), attempts: Vec::new() };
         self.log.histories[key].writes.push(entry);
-        let (key, outcome) = (self.keyspace.name(key).to_owned(), Outcome::Unknown);
+        let key = self.keyspace.name(key).to_owned();
+        let outcome = Outcome::Unknown;
         Operation {
             id,
             client,
@@ -324,7 +329,8 @@ impl Clients {
         };
         let latency_us = now_ns / 1_000 - start_ns / 1_000;
         let outcome = tally.record(result.map(drop), latency_us, 1);
-        let (node, answer) = (request.node, result.ok().cloned());
+        let node = request.node;
+        let answer = result.ok().cloned();
         self.finished = Some(FinishedRequest {
             client,
             node,
@@ -358,8 +364,9 @@ impl Clients {
         write.may_be_done |= outcome != Outcome::Refused;
         for entry in write.entries(&mut self.app.keys[write.key], &mut self.log.histories[write.key]) {
             let attempt = &mut entry.attempts[attempt];
-            (attempt.ended_ns, attempt.outcome, attempt.failure) =
-                (now_ns, outcome, failure.take().map(Box::new));
+            attempt.ended_ns = now_ns;
+            attempt.outcome = outcome;
+            attempt.failure = failure.take().map(Box::new);
         }
         let Some(answer) = result.ok().filter(|_| !std::mem::replace(&mut write.is_acked, true)) else {
             return write.operation.as_ref().map(|it| it.id);
@@ -369,8 +376,8 @@ impl Clients {
             self.truth.add_change(change, self.keyspace.keys()[write.key].clone());
         }
         let operation = write.operation.as_mut()?;
-        (operation.ended_ns, operation.acked_by) =
-            (now_ns, answer.by.iter().map(ToString::to_string).collect());
+        operation.ended_ns = now_ns;
+        operation.acked_by = answer.by.iter().map(ToString::to_string).collect();
         let began_ns = self.log.histories[write.key].writes[write.entries.start].began_ns();
         self.truth.set_times(operation.id, began_ns, Some(now_ns));
         let id = operation.id;

@@ -31,7 +31,8 @@ impl Arrivals {
             ArrivalSpec::Closed { think } => return Self::Closed { think: think.clone() },
             ArrivalSpec::Open { rate } => *rate,
         };
-        let (mut periods, mut from_ns) = (Vec::new(), 0);
+        let mut periods = Vec::new();
+        let mut from_ns = 0;
         let mut add = |until_ns, rates| {
             let from_ns = std::mem::replace(&mut from_ns, until_ns);
             periods.push(Period { from_ns, until_ns, rates, clients: clients.into() });
@@ -67,8 +68,8 @@ impl Period {
         let [first, last] = self.rates;
         let highest = Some(first.max(last)).filter(|rate| *rate > 0.0)?;
         let mean = Span::from_ns((self.clients / highest * 1e9) as u64);
-        let (gap, mut at_ns) =
-            (Latency::Exponential { min: Span::default(), mean }, after_ns.max(self.from_ns));
+        let gap = Latency::Exponential { min: Span::default(), mean };
+        let mut at_ns = after_ns.max(self.from_ns);
         loop {
             at_ns = Some(at_ns.saturating_add(gap.sample(stream))).filter(|ns| *ns < self.until_ns)?;
             let progress = (at_ns - self.from_ns) as f64 / (self.until_ns - self.from_ns) as f64;
@@ -88,7 +89,8 @@ mod tests {
     fn counts<const N: usize>(changes: &[RateChange]) -> [u32; N] {
         let mut stream = Streams::new(1).stream(Component::Client { client: 0 });
         let mut arrivals = Arrivals::new(&ArrivalSpec::Open { rate: 100.0 }, changes, 5);
-        let (mut counts, mut free_ns) = ([0; N], 0);
+        let mut counts = [0; N];
+        let mut free_ns = 0;
         while let Some(arrival_ns) = arrivals.next(free_ns, &mut stream)
             && let Some(count) = counts.get_mut((arrival_ns / 100_000_000_000) as usize)
         {

@@ -101,7 +101,8 @@ impl Clients {
     /// Creates clients that remember all their visits.
     pub(crate) fn with_visits(scenario: &Scenario, streams: Streams) -> Self {
         let keys = &scenario.further.workload;
-        let (cluster, spec) = (&scenario.cluster, &scenario.workload);
+        let cluster = &scenario.cluster;
+        let spec = &scenario.workload;
         Self {
             sites: scenario.sites(),
             expiry: scenario.expiry.clone().unwrap_or_default(),
@@ -109,17 +110,18 @@ impl Clients {
             late_ns_max: cluster.request_timeout.ns(),
             n: cluster.n,
             keeps_one_value: cluster.last_write_wins,
-            ..Self::without_cluster((spec, keys), &scenario.visit, cluster.nodes as usize, streams)
+            ..Self::without_cluster(spec, keys, &scenario.visit, cluster.nodes as usize, streams)
         }
     }
 
     /// If `script` is empty, the clients make random visits.
     pub fn new(spec: &WorkloadSpec, script: &[VisitSpec], nodes: usize, streams: Streams) -> Self {
-        Self::without_cluster((spec, &FurtherWorkloadKeys::default()), script, nodes, streams)
+        Self::without_cluster(spec, &FurtherWorkloadKeys::default(), script, nodes, streams)
     }
 
     fn without_cluster(
-        (spec, keys): (&WorkloadSpec, &FurtherWorkloadKeys),
+        spec: &WorkloadSpec,
+        keys: &FurtherWorkloadKeys,
         script: &[VisitSpec],
         nodes: usize,
         streams: Streams,
@@ -308,7 +310,8 @@ impl Clients {
     /// Returns the first request of the visit.
     pub fn begin(&mut self, client: usize, now_ns: u64) -> OutgoingRequest {
         let VisitSpec { at, cart, does, reads, .. } = self.take_visit(client, now_ns);
-        let (key, arrival_ns) = (cart as usize, at.ns().min(now_ns));
+        let key = cart as usize;
+        let arrival_ns = at.ns().min(now_ns);
         if arrival_ns < now_ns {
             self.count(Counter::LateVisits);
         }
@@ -342,7 +345,7 @@ impl Clients {
             self.overwrites.insert(write.id, now_ns);
         }
         let request = self.choose_request(client, matches!(action, Action::Reading { .. }));
-        self.start_request(client, key, (arrival_ns, now_ns), action, request)
+        self.start_request(client, key, arrival_ns, now_ns, action, request)
     }
 
     pub(crate) fn count_visit(&mut self, has_succeeded: bool) {
@@ -377,7 +380,8 @@ impl Clients {
         &mut self,
         client: usize,
         key: usize,
-        (began_ns, sent_ns): (u64, u64),
+        began_ns: u64,
+        sent_ns: u64,
         action: Action,
         request: RequestSpec,
     ) -> OutgoingRequest {
@@ -442,7 +446,8 @@ impl Clients {
         state.memory.clear();
         let Some(pending) = &mut state.pending else { return 0 };
         let Some(crash) = pending.crash.take() else { return 0 };
-        (pending.maybe_done, pending.attempt_number) = (true, None);
+        pending.maybe_done = true;
+        pending.attempt_number = None;
         pending.repetitions += 1;
         // The request does not last longer because its client is down.
         pending.down_ns += crash.lasts.ns();
@@ -531,7 +536,7 @@ impl Clients {
         match (action, result) {
             (Action::Reading { more }, Ok(read)) => {
                 self.note_undone_removals(read);
-                return self.continue_after_read(client, (key, pending.node), more, now_ns, read);
+                return self.continue_after_read(client, key, pending.node, more, now_ns, read);
             }
             (Action::Reading { .. }, Err(_)) => {}
             (Action::Writing(write), _) => {
@@ -545,7 +550,7 @@ impl Clients {
                     acked_by.extend(answer.by.iter().map(ToString::to_string));
                 }
                 self.history
-                    .record(Operation { acked_by, ..self.operation(client, key, write, (outcome, now_ns)) });
+                    .record(Operation { acked_by, ..self.operation(client, key, write, outcome, now_ns) });
             }
             (Action::Changing { op, context }, _) => {
                 let change = Change { key, request, op, context, is_acked: result.is_ok() };
@@ -595,7 +600,8 @@ impl Clients {
     fn continue_after_read(
         &mut self,
         client: usize,
-        (key, node): (usize, usize),
+        key: usize,
+        node: usize,
         more: u32,
         now_ns: u64,
         read: &Answer,
@@ -607,7 +613,7 @@ impl Clients {
         {
             let again = RequestSpec { crash: None, ..first };
             let action = Action::Reading { more: more - 1 };
-            return NextStep::Ask(self.start_request(client, key + 1, (now_ns, now_ns), action, again));
+            return NextStep::Ask(self.start_request(client, key + 1, now_ns, now_ns, action, again));
         }
         if does == VisitAction::Read {
             let too_many =
@@ -639,7 +645,7 @@ impl Clients {
         if is_blind_delete {
             request.node = NodeIndex::from_position(node).number();
         }
-        NextStep::Ask(self.start_request(client, key, (now_ns, now_ns), action, request))
+        NextStep::Ask(self.start_request(client, key, now_ns, now_ns, action, request))
     }
 
     /// Retries the request at the next node, or gives up.
@@ -682,7 +688,8 @@ impl Clients {
             self.last_write_id.take_if(|id| *id == pending.sent_id);
         }
         pending.attempts += 1;
-        (pending.node, pending.route) = (next_node, (first, retries + 1));
+        pending.node = next_node;
+        pending.route = (first, retries + 1);
         pending.sent_ns = now_ns.saturating_add(backoff_ns);
         self.log.begin_attempt(client, pending.node, pending.sent_ns);
         self.clients[client].backoff_ns = backoff_ns;

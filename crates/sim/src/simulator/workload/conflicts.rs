@@ -71,12 +71,14 @@ impl Clients {
         let stream = self.clients[client].stream.clone();
         let was_scripted = std::mem::replace(&mut self.scripted, true);
         let action = Action::Writing(self.decide(client, refused.key, present));
-        (self.clients[client].stream, self.scripted) = (stream, was_scripted);
+        self.clients[client].stream = stream;
+        self.scripted = was_scripted;
         let node = NodeIndex::from_position(refused.node).number();
         let request = RequestSpec { node, strict: false, primary: false, crash: None };
-        self.start_request(client, refused.key, (refused.began_ns, now_ns), action, request);
+        self.start_request(client, refused.key, refused.began_ns, now_ns, action, request);
         let pending = self.clients[client].pending.as_mut().expect("the request has begun");
-        (pending.first_sent_ns, pending.down_ns) = (refused.first_sent_ns, refused.down_ns);
+        pending.first_sent_ns = refused.first_sent_ns;
+        pending.down_ns = refused.down_ns;
         pending.repetitions = refused.attempts + refused.repetitions;
     }
 }

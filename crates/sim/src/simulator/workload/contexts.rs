@@ -15,7 +15,8 @@ impl Clients {
         key: usize,
         read: (&Answer, u64),
     ) -> Option<(Answer, u64)> {
-        let (state, mix) = (&mut self.clients[client], &self.spec.requests);
+        let state = &mut self.clients[client];
+        let mix = &self.spec.requests;
         let visit = &mut state.unusual;
         if !self.scripted && visit.context == ContextSpec::Read {
             if happens(&mut state.stream, mix.stale_context) {

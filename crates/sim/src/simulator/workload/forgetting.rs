@@ -48,7 +48,7 @@ impl Clients {
         self.clients.iter().enumerate().filter_map(|(client, state)| {
             let pending = state.pending.as_ref()?;
             let Action::Writing(write) = &pending.action else { return None };
-            Some(self.operation(client, pending.key, write.clone(), (Outcome::Unknown, u64::MAX)))
+            Some(self.operation(client, pending.key, write.clone(), Outcome::Unknown, u64::MAX))
         })
     }
 
@@ -57,10 +57,13 @@ impl Clients {
         client: usize,
         key: usize,
         PendingWrite { id, value, seen, what, .. }: PendingWrite,
-        (outcome, ended_ns): (Outcome, u64),
+        outcome: Outcome,
+        ended_ns: u64,
     ) -> Operation {
-        let (client, key) = (client as u32 + 1, self.keyspace.name(key).to_owned());
-        let (seen, deletes) = (seen.writes, value == Value::Tombstone);
+        let client = client as u32 + 1;
+        let key = self.keyspace.name(key).to_owned();
+        let seen = seen.writes;
+        let deletes = value == Value::Tombstone;
         Operation { id, client, key, seen, deletes, what, outcome, ended_ns, acked_by: Vec::new() }
     }
 

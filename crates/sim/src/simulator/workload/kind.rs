@@ -86,7 +86,8 @@ mod tests {
     /// Returns the percentages of reads, updates, inserts and read-modify-writes.
     fn percentages(mix: Mix, delete: f64) -> [u32; 4] {
         let kind = KindSpec::Ycsb { mix, scan_max: 10 };
-        let (mut stream, mut times) = (Streams::new(1).stream(Component::Client { client: 0 }), [0_u32; 4]);
+        let mut stream = Streams::new(1).stream(Component::Client { client: 0 });
+        let mut times = [0_u32; 4];
         for _ in 0..100_000 {
             let intent = kind.intent(Probability::new(delete).unwrap(), &mut stream);
             assert!(intent.reads == 1 || (mix == Mix::E && intent.reads <= 10));

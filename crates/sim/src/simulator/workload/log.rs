@@ -110,7 +110,8 @@ impl RequestLog {
             Effect::Remove(path, element) => {
                 let shown = value.iter().flat_map(|value| changes::elements(value, &path));
                 let elements = shown.filter(|it| element.as_ref().is_none_or(|element| element == *it));
-                let (elements, read_ns) = (elements.map(text).collect(), read.map_or(0, |(_, at_ns)| at_ns));
+                let elements = elements.map(text).collect();
+                let read_ns = read.map_or(0, |(_, at_ns)| at_ns);
                 (path, Change::Remove { elements, read_ns })
             }
             Effect::Assign(path, assigned) => {
@@ -142,7 +143,8 @@ impl RequestLog {
 
     /// This function and the next three do nothing while `client` reads. `node` is counted from 0.
     pub fn begin_attempt(&mut self, client: usize, node: usize, began_ns: u64) {
-        let (node, outcome) = (NodeIndex::from_position(node).number(), Outcome::Unknown);
+        let node = NodeIndex::from_position(node).number();
+        let outcome = Outcome::Unknown;
         if let Some(attempts) = self.attempts(client) {
             attempts.push(Attempt { node, began_ns, ended_ns: u64::MAX, outcome, failure: None });
         }
@@ -156,7 +158,8 @@ impl RequestLog {
 
     pub fn end_attempt(&mut self, client: usize, ended_ns: u64, outcome: Outcome) {
         if let Some(attempt) = self.attempts(client).and_then(|attempts| attempts.last_mut()) {
-            (attempt.ended_ns, attempt.outcome) = (ended_ns, outcome);
+            attempt.ended_ns = ended_ns;
+            attempt.outcome = outcome;
         }
     }
 
@@ -167,7 +170,8 @@ impl RequestLog {
     /// Only plain values are recorded, because a stale value of a data type proves nothing.
     pub fn add_read(&mut self, truth: &Truth, key: usize, node: usize, ended_ns: u64, state: &Siblings) {
         if self.is_plain(key) && !state.is_empty() {
-            let (reads, value) = (&mut self.histories[key].reads, versions(truth, state));
+            let reads = &mut self.histories[key].reads;
+            let value = versions(truth, state);
             if reads.last().is_none_or(|last| last.value != value) {
                 reads.push(Read { node: NodeIndex::from_position(node).number(), ended_ns, value });
             }
@@ -182,7 +186,8 @@ impl RequestLog {
         ended_ns: u64,
         state: &Siblings,
     ) {
-        let (node, first) = (NodeIndex::from_position(node).number(), key * self.fields.len().max(1));
+        let node = NodeIndex::from_position(node).number();
+        let first = key * self.fields.len().max(1);
         for (history, value) in (first..).zip(self.readings(truth, key, state)) {
             self.histories[history].final_reads.push(Read { node, ended_ns, value });
         }

@@ -122,7 +122,8 @@ impl Clients {
 
     pub(super) fn record_finished_visit(&mut self, client: usize) {
         let state = &mut self.clients[client];
-        let (visit, unusual) = (state.plan.take(), std::mem::take(&mut state.unusual));
+        let visit = state.plan.take();
+        let unusual = std::mem::take(&mut state.unusual);
         if self.forgets_visits {
             return;
         }
@@ -138,6 +139,7 @@ impl Clients {
 }
 
 pub(super) fn plain_visit(client: usize, now_ns: u64, key: u32, does: VisitAction) -> VisitSpec {
-    let (at, client) = (Span::from_ns(now_ns), client as u32 + 1);
+    let at = Span::from_ns(now_ns);
+    let client = client as u32 + 1;
     VisitSpec { at, client, cart: key, does, item: 0, reads: 1, read: None, write: None }
 }

@@ -40,7 +40,8 @@ mod tests {
     const DRAWS: u32 = 100_000;
 
     fn shares(theta: f64, count: u32, seed: u64) -> Vec<f64> {
-        let (ranks, mut stream) = (Ranks::new(1_000, theta), Streams::new(seed).stream(Component::Keys));
+        let ranks = Ranks::new(1_000, theta);
+        let mut stream = Streams::new(seed).stream(Component::Keys);
         let mut drawn = vec![0_u32; count as usize];
         (0..DRAWS).for_each(|_| drawn[ranks.draw(count as usize, &mut stream)] += 1);
         drawn.into_iter().map(|times| f64::from(times) / f64::from(DRAWS)).collect()
@@ -68,11 +69,11 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-        fn only_existing_ranks_are_chosen(theta: u8, count: u16, seed: u64) -> bool {
-            let count = 1 + u32::from(count) % 500;
-            let (ranks, mut stream) =
-                (Ranks::new(count, f64::from(theta) / 25.0), Streams::new(seed).stream(Component::Keys));
-            (0..200).all(|_| ranks.draw(count as usize, &mut stream) < count as usize)
+            fn only_existing_ranks_are_chosen(theta: u8, count: u16, seed: u64) -> bool {
+                let count = 1 + u32::from(count) % 500;
+                let ranks = Ranks::new(count, f64::from(theta) / 25.0);
+    let mut stream = Streams::new(seed).stream(Component::Keys);
+                (0..200).all(|_| ranks.draw(count as usize, &mut stream) < count as usize)
+            }
         }
-    }
 }

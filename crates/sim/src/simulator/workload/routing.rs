@@ -40,7 +40,8 @@ impl Clients {
     /// `bits` are random. Every routing uses one such number, so that runs which differ only in it have the same visits.
     pub(super) fn first_node(&self, client: usize, key: usize, bits: u64) -> usize {
         let pick = |count: usize| ((u128::from(bits) * count as u128) >> 64) as usize;
-        let (near, mut homes) = (self.sites.near_nodes(client), self.known_homes(key));
+        let near = self.sites.near_nodes(client);
+        let mut homes = self.known_homes(key);
         if homes.iter().any(|home| near.contains(home)) {
             homes.retain(|home| near.contains(home));
         }
@@ -58,7 +59,8 @@ impl Clients {
     /// Returns the node for the next attempt of a request that `client` has first sent to `first`. The client goes through the nodes
     /// in their order: known homes before other nodes, and those of its own zone before the others.
     pub(super) fn node_of_retry(&self, client: usize, key: usize, first: usize, retry: usize) -> usize {
-        let (near, homes) = (self.sites.near_nodes(client), self.known_homes(key));
+        let near = self.sites.near_nodes(client);
+        let homes = self.known_homes(key);
         let mut nodes: Vec<usize> = (first..self.nodes).chain(0..first).collect();
         nodes[1..].sort_by_key(|node| (!homes.contains(node), !near.contains(node)));
         nodes[retry % self.nodes]

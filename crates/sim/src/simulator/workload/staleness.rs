@@ -63,7 +63,8 @@ impl Clients {
             staleness.own_writes += u64::from(write.is_own);
             let behind_us = sent_ns / 1_000 - acked_ns / 1_000;
             if staleness.oldest.is_none() || behind_us > staleness.time_us {
-                (staleness.oldest, staleness.time_us) = (Some(write.id), behind_us);
+                staleness.oldest = Some(write.id);
+                staleness.time_us = behind_us;
             }
         }
         self.truth.note_reader(client, returned);

@@ -84,7 +84,8 @@ impl Tally {
     pub fn requests(&self) -> Requests {
         let succeeded: u64 = self.latencies_us.values().sum();
         let at = |per_mille: u64| {
-            let (rank, mut seen) = ((succeeded * per_mille).div_ceil(1_000), 0);
+            let rank = (succeeded * per_mille).div_ceil(1_000);
+            let mut seen = 0;
             let reached = self.latencies_us.iter().find(|(_, count)| {
                 seen += **count;
                 seen >= rank

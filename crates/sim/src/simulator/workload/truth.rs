@@ -84,7 +84,8 @@ impl Truth {
     /// Records a new write to `key`, whose client had seen `seen`. It returns the id of the write.
     pub fn begin(&mut self, key: usize, seen: &BTreeSet<WriteId>, deletes: bool) -> WriteId {
         self.last_id += 1;
-        let (id, mut known_writes) = (WriteId(self.last_id), self.known_to(seen.iter().copied()));
+        let id = WriteId(self.last_id);
+        let mut known_writes = self.known_to(seen.iter().copied());
         let of_key = self.writes_by_key.entry(key).or_default();
         let place = of_key.first + of_key.ids.len();
         of_key.ids.push_back(id);
@@ -119,7 +120,8 @@ impl Truth {
 
     /// Returns whether one client made both writes, and `write` was acknowledged to it before it began `by`.
     pub fn follows(&self, by: WriteId, write: WriteId) -> bool {
-        let (Some(by), Some(write)) = (self.get(by), self.get(write)) else { return false };
+        let Some(by) = self.get(by) else { return false };
+        let Some(write) = self.get(write) else { return false };
         let is_own = (by.client, by.key) == (write.client, write.key);
         is_own && write.acknowledged.is_some_and(|number| number < by.follows)
     }
@@ -173,7 +175,8 @@ impl Truth {
 
     /// This also counts what the client of `by` had seen through other writes.
     pub fn has_seen(&self, by: WriteId, write: WriteId) -> bool {
-        let (Some(by), Some(write)) = (self.get(by), self.get(write)) else { return false };
+        let Some(by) = self.get(by) else { return false };
+        let Some(write) = self.get(write) else { return false };
         by.key == write.key && by.place != write.place && by.known_writes.contains(write.place)
     }
 

@@ -41,7 +41,8 @@ impl DatabaseState {
             if state.is_closing {
                 return None;
             } else if !waits(&mut state) {
-                (state.merges_are_due, state.is_merging) = (false, true);
+                state.merges_are_due = false;
+                state.is_merging = true;
                 state.compactions.begun = state.compactions.requested;
                 return Some(compacts(&state));
             }
@@ -75,10 +76,12 @@ impl DatabaseState {
 
     /// The store can do without this work, so only damage counts as a failure.
     fn compact_or_prune(&self, compacts: bool) -> Result<(), EngineError> {
-        let done = match compacts {
-            true => self.compact(),
-            false if self.removals.has_grown() => self.prune_removals(),
-            false => Ok(()),
+        let done = if compacts {
+            self.compact()
+        } else if self.removals.has_grown() {
+            self.prune_removals()
+        } else {
+            Ok(())
         };
         match done {
             // The log of removals is pruned when merges have freed enough space.

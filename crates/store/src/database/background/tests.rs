@@ -22,7 +22,10 @@ fn create_database_that_merges() -> (TempDir, Database) {
     let (dir, db) = new_database(directory());
     let shared = Arc::clone(&db.shared);
     drop(db);
-    shared.tasks.change(|state| (state.is_closing, state.is_merging) = (false, true));
+    shared.tasks.change(|state| {
+        state.is_closing = false;
+        state.is_merging = true;
+    });
     let flusher = Arc::clone(&shared);
     let threads = vec![thread::spawn(move || flusher.flush_all())];
     let upkeep = BackgroundThreads { shared: Arc::clone(&shared), threads };
@@ -100,7 +103,8 @@ fn writes_and_reads_continue_while_a_merge_locks_its_tree() {
 fn the_tables_of_several_flushes_are_merged_at_once() {
     let (_dir, db) = new_database(directory());
     let tree = &db.shared.trees[Keyspace::Records as usize];
-    let (first, merged) = (tree.next_table_number(), u64::from(db.shared.limits().merged_flushes));
+    let first = tree.next_table_number();
+    let merged = u64::from(db.shared.limits().merged_flushes);
     for _ in 0..4 * merged {
         let mut batch = Batch::default();
         ["a", "z"].into_iter().for_each(|key| batch.insert(Keyspace::Records, key, key));
@@ -114,7 +118,8 @@ fn the_tables_of_several_flushes_are_merged_at_once() {
 #[test]
 fn pauses_end_before_the_writer_would_have_to_wait() {
     for limits in [Limits::of_disk(1 << 30), Limits::of_disk(1 << 40)] {
-        let (full, due) = (limits.memory_bytes, usize::from(limits.merged_flushes));
+        let full = limits.memory_bytes;
+        let due = usize::from(limits.merged_flushes);
         assert!(!limits.is_backlog(1, full / 8, 0), "a flush has just begun");
         assert!(!limits.is_backlog(0, full / 2, due), "a merge has just begun");
         assert!(limits.is_backlog(1, full / 2, 0));

@@ -54,7 +54,8 @@ pub struct DamageReport {
 /// number of the last batch so far, over all files.
 pub fn read(bytes: &[u8], last: &mut Option<u64>, mut take: impl FnMut(u64, Vec<Entry>)) -> DamageReport {
     let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
-    let (mut rest, mut found) = (&bytes[..end], DamageReport::default());
+    let mut rest = &bytes[..end];
+    let mut found = DamageReport::default();
     while !rest.is_empty() {
         let mut reader = Reader(rest);
         let Some((sequence, entries)) = reader.batch() else {
@@ -101,8 +102,10 @@ impl<'a> Reader<'a> {
         if self.byte()? != START {
             return None;
         }
-        let (count, sequence) = (self.length()?, u64::from_le_bytes(self.array()?));
-        let (begin, mut entries) = (self.0, Vec::new());
+        let count = self.length()?;
+        let sequence = u64::from_le_bytes(self.array()?);
+        let begin = self.0;
+        let mut entries = Vec::new();
         while entries.len() < count {
             entries.push(self.entry()?);
         }
@@ -122,8 +125,10 @@ impl<'a> Reader<'a> {
                 let [kind, compression] = self.array()?;
                 let keyspace = u64::from_le_bytes(self.array()?);
                 let key_bytes = u16::from_le_bytes(self.array()?);
-                let (value_bytes, stored_bytes) = (self.length()?, self.length()?);
-                let (key, value) = (self.bytes(key_bytes.into())?, self.bytes(stored_bytes)?);
+                let value_bytes = self.length()?;
+                let stored_bytes = self.length()?;
+                let key = self.bytes(key_bytes.into())?;
+                let value = self.bytes(stored_bytes)?;
                 Some(StoredEntry::Item { keyspace, key, value, is_set: kind == 0, compression, value_bytes })
             }
             CLEAR => Some(StoredEntry::Clear(u64::from_le_bytes(self.array()?))),

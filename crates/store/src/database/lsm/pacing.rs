@@ -104,7 +104,8 @@ impl Pacer {
         if self.slack.has_time() {
             thread::sleep((PAUSE_FACTOR * began.elapsed()).min(PAUSE_MAX));
         }
-        (self.unsynced_bytes, self.step_began) = (0, None);
+        self.unsynced_bytes = 0;
+        self.step_began = None;
         Ok(())
     }
 

@@ -108,8 +108,9 @@ pub fn check_file(
             return Ok(());
         }
     }
-    match hash.digest128() == checksum.into_u128() {
-        true => Ok(()),
-        false => Err(EngineError::damaged(path, "it is not what was written")),
+    if hash.digest128() == checksum.into_u128() {
+        Ok(())
+    } else {
+        Err(EngineError::damaged(path, "it is not what was written"))
     }
 }

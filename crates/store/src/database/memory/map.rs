@@ -121,7 +121,8 @@ impl<V> Map<V> {
         let shared = self.shared_prefix_bytes();
         let mut entries: Vec<_> =
             self.entries.iter().map(|(key, value)| ((first_bytes(&key[shared..]), key), value)).collect();
-        let (mut turns, mut comparisons) = (Turns::default(), 0_usize);
+        let mut turns = Turns::default();
+        let mut comparisons = 0_usize;
         entries.sort_unstable_by(|(one, _), (other, _)| {
             comparisons += 1;
             if comparisons.is_multiple_of(COMPARISONS_PER_STEP) {

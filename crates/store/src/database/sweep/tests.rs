@@ -122,9 +122,10 @@ fn range((one, other): Ends) -> Range<u32> {
 /// Takes the only byte of a value for its expiry. In the strict layer, values expire in half the time.
 fn filter(is_strict: bool, now: u8) -> Filter {
     let now = WallTime(now.into());
-    match is_strict {
-        true => Filter { layer: Layer::Strict, expiry: |value| Expiry(WallTime((value[0] / 2).into())), now },
-        false => Filter { layer: Layer::Base, expiry: |value| Expiry(WallTime(value[0].into())), now },
+    if is_strict {
+        Filter { layer: Layer::Strict, expiry: |value| Expiry(WallTime((value[0] / 2).into())), now }
+    } else {
+        Filter { layer: Layer::Base, expiry: |value| Expiry(WallTime(value[0].into())), now }
     }
 }
 

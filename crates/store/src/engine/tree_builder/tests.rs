@@ -36,7 +36,8 @@ cartwheel_laws::laws! {
         commit_all(engine, &earlier, |_| ());
         engine.create_trees(PARTITIONS);
         let trees = engine.trees.get().expect("the trees were just created");
-        let (mut builder, mut discarded) = (TreeBuilder::default(), discarded.into_iter());
+        let mut builder = TreeBuilder::default();
+let mut discarded = discarded.into_iter();
         commit_all(engine, &later, |steps| {
             builder.step(engine, steps).expect("readable");
             if steps == 0 && let Some(partition) = discarded.next() {
@@ -54,7 +55,8 @@ cartwheel_laws::laws! {
 
     fn the_same_partitions_are_occupied_before_and_after_their_trees_are_built(commits: Vec<Commit>, steps: u8) -> bool {
         let (_dir, opened) = new_store(memory_directory());
-        let (engine, commits) = (&opened.engine, &commits[..commits.len().min(8)]);
+        let engine = &opened.engine;
+let commits = &commits[..commits.len().min(8)];
         engine.create_trees(PARTITIONS);
         let mut builder = TreeBuilder::default();
         builder.step(engine, (steps % 12).into()).expect("readable");

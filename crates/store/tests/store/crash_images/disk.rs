@@ -131,9 +131,10 @@ impl Disk {
 
     fn add_files<'a>(&'a self, path: &Path, folder: Node, files: &mut BTreeMap<PathBuf, &'a [u8]>) {
         for (name, node) in self.entries(folder) {
-            match node.is_folder {
-                true => self.add_files(&path.join(name), *node, files),
-                false => drop(files.insert(path.join(name), self.content(*node))),
+            if node.is_folder {
+                self.add_files(&path.join(name), *node, files)
+            } else {
+                drop(files.insert(path.join(name), self.content(*node)))
             }
         }
     }
@@ -167,7 +168,9 @@ impl Disk {
 
 /// Returns a random part of `changes`, which were not synced. `draw` returns a random number below its argument.
 pub fn surviving_changes(mut changes: Vec<Change>, mut draw: impl FnMut(usize) -> usize) -> Vec<Change> {
-    let (kind, place, piece) = (draw(10), draw(changes.len().max(1)), draw(24));
+    let kind = draw(10);
+    let place = draw(changes.len().max(1));
+    let piece = draw(24);
     let last_write = |changes: &mut Vec<Change>, damage: &dyn Fn(&mut Vec<u8>)| {
         let last = changes.iter_mut().rev().find_map(|change| match change {
             Change::Write { bytes, .. } => Some(bytes),

@@ -91,7 +91,8 @@ impl Recording {
         // The exit interrupts the system calls of other threads, and strace reports wrong results for them.
         let until_exit = text.lines().take_while(|line| !line.contains(" exit_group("));
         until_exit.for_each(|line| reader.line(line));
-        (self.now, self.events) = (reader.now, reader.events);
+        self.now = reader.now;
+        self.events = reader.events;
     }
 
     pub fn removed(&self) -> usize {
@@ -166,7 +167,10 @@ impl Reader {
 
     /// Processes a call in the form `name(arguments) = result`. Failed calls have changed nothing.
     fn call(&mut self, call: &str, before: usize) {
-        let (Some((name, rest)), Some((_, result))) = (call.split_once('('), call.rsplit_once(" = ")) else {
+        let Some((name, rest)) = call.split_once('(') else {
+            return;
+        };
+        let Some((_, result)) = call.rsplit_once(" = ") else {
             return;
         };
         if result.starts_with('-') || result.starts_with('?') {
@@ -206,7 +210,8 @@ impl Reader {
         match name {
             "lseek" => drop(self.positions.insert(descriptor, number(result))),
             "write" => {
-                let (at, count) = (self.positions.entry(descriptor).or_default(), number(result));
+                let at = self.positions.entry(descriptor).or_default();
+                let count = number(result);
                 let change =
                     Change::Write { file: node, at: *at, bytes: bytes(arguments[1])[..count].to_vec() };
                 *at += count;
@@ -247,7 +252,8 @@ impl Reader {
 
     fn open(&mut self, arguments: &[&str], result: &str) {
         let Some(place) = self.parent_and_name(arguments[1]) else { return };
-        let (flags, (descriptor, _)) = (arguments[2], parse_open_file(result).expect("an open file"));
+        let flags = arguments[2];
+        let (descriptor, _) = parse_open_file(result).expect("an open file");
         assert!(!flags.contains("O_APPEND"), "where it writes is not known");
         self.positions.insert(descriptor, 0);
         match self.now.names.get(&place) {
@@ -267,7 +273,8 @@ impl Reader {
     }
 
     fn rename(&mut self, from: &str, to: &str) {
-        let (Some(from), Some(to)) = (self.parent_and_name(from), self.parent_and_name(to)) else { return };
+        let Some(from) = self.parent_and_name(from) else { return };
+        let Some(to) = self.parent_and_name(to) else { return };
         let node = self.now.names[&from];
         self.change(Change::Rename { from, to, node });
     }

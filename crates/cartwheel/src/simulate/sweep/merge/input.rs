@@ -27,7 +27,8 @@ impl Input {
         let mut file = Rows::open(path, |name| [RUN, "seed"].contains(&name))?;
         let columns = Vec::from_iter((0..file.names().len()).filter(|at| !is_index(&file.names()[*at])));
         file.select(&columns)?;
-        let (notation, mut rows) = (file.notation(&columns), Vec::new());
+        let notation = file.notation(&columns);
+        let mut rows = Vec::new();
         while file.advance()? {
             if file.is_short() {
                 return Err(format!("{}: the row ends before the last column", file.place().within(path)));
@@ -134,11 +135,10 @@ fn intact_digest(cell: Cell) -> Result<Cell, String> {
             digest.bytes().all(|it| it.is_ascii_digit()) && digest.ends_with("00000000000000000");
         digest.len() == 32 && digest.bytes().all(|it| it.is_ascii_hexdigit()) && !is_rounded
     };
-    match cell.as_str().is_none_or(is_intact) {
-        true => Ok(cell),
-        false => Err(
-            "allowed: 32 hexadecimal digits; a spreadsheet keeps them only if it imports the column as text"
-                .into(),
-        ),
+    if cell.as_str().is_none_or(is_intact) {
+        Ok(cell)
+    } else {
+        Err("allowed: 32 hexadecimal digits; a spreadsheet keeps them only if it imports the column as text"
+            .into())
     }
 }

@@ -65,7 +65,8 @@ impl World<'_> {
         self.record_clock_doubts();
         for node in self.nodes() {
             for peer in self.nodes().filter(|peer| *peer != node) {
-                let (own, other) = (&self.machines[node as usize - 1], &self.machines[peer as usize - 1]);
+                let own = &self.machines[node as usize - 1];
+                let other = &self.machines[peer as usize - 1];
                 let is_due = own.next_readings.get(&peer).is_none_or(|at| *at <= self.now);
                 if is_due && own.is_reachable() && other.is_reachable() {
                     let reading =

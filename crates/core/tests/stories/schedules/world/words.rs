@@ -27,9 +27,10 @@ pub fn request(sender: &Client) -> String {
 }
 
 pub fn answer(receiver: &Client, answer: &Answer) -> String {
-    match receiver.is_reading() {
-        true => format!("{} reads [{}]", client(receiver.id), names(&answer.siblings).join(", ")),
-        false => format!("{} gets its acknowledgement", client(receiver.id)),
+    if receiver.is_reading() {
+        format!("{} reads [{}]", client(receiver.id), names(&answer.siblings).join(", "))
+    } else {
+        format!("{} gets its acknowledgement", client(receiver.id))
     }
 }
 

@@ -82,8 +82,10 @@ fn step_from(last: &mut i64, value: i64) -> i64 {
 }
 
 pub fn json(recording: &Recording) -> String {
-    let (mut kinds, mut whats, mut texts, mut key_sets) =
-        (Table::new(), Table::new(), Table::new(), Table::<&[Key]>::new());
+    let mut kinds = Table::new();
+    let mut whats = Table::new();
+    let mut texts = Table::new();
+    let mut key_sets = Table::<&[Key]>::new();
     let lane = |lane| lane_number(recording, lane);
     let requests: BTreeMap<_, _> = recording.requests.iter().map(|it| it.request).zip(0..).collect();
     let mut sent = 0;
@@ -100,7 +102,8 @@ pub fn json(recording: &Recording) -> String {
             (&it.text).into()
         };
         let request = it.request.and_then(|request| requests.get(&request)).map_or(-1, |number| *number);
-        let (kind, keys) = (kinds.number(it.kind.name()) * 8 + it.purpose as i64, key_sets.number(&it.keys));
+        let kind = kinds.number(it.kind.name()) * 8 + it.purpose as i64;
+        let keys = key_sets.number(&it.keys);
         [
             lane(it.from),
             lane(it.to),
@@ -121,7 +124,8 @@ pub fn json(recording: &Recording) -> String {
     let notes = shown().filter(|(_, step)| step.message.is_none()).map(|(_, step)| {
         let siblings = step.held.map_or(-1, |held| held.siblings.into());
         let holds = holds(step).map_or(-1, |text| texts.number(text.into()));
-        let (text, keys) = (texts.number((&step.text).into()), key_sets.number(&step.keys));
+        let text = texts.number((&step.text).into());
+        let keys = key_sets.number(&step.keys);
         [step_from(&mut at, us(step.at_ns)), lane(step.lane), keys, text, siblings, holds]
     });
     let notes = Columns::of(["at", "lane", "keys", "text", "siblings", "holds"], notes);
@@ -155,7 +159,8 @@ fn step_columns<'a>(
     steps: impl Iterator<Item = (i64, &'a Step)>,
     whats: &mut Table<&'static str>,
 ) -> Columns<3> {
-    let (mut seq, mut message) = (0, 0);
+    let mut seq = 0;
+    let mut message = 0;
     let rows = steps.map(|(number, step)| {
         let back = step.message.map_or(0, |index| {
             let back = message - index as i64;

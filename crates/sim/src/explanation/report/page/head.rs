@@ -35,7 +35,8 @@ impl PageHead {
     #[doc(hidden)]
     pub fn of_run(scenario: &Scenario, report: &Report) -> Self {
         let flaw = report.flaw.as_ref().map(|flaw| format!("flaw {flaw} · ")).unwrap_or_default();
-        let (seed, digest) = (report.seed, &report.trace_digest);
+        let seed = report.seed;
+        let digest = &report.trace_digest;
         let end = seconds(report.simulated_ns);
         Self {
             title: report.scenario.clone(),

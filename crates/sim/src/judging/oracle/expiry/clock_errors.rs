@@ -37,13 +37,14 @@ impl ClockErrors {
     /// Returns `None` while the node is down.
     pub fn of(process: &Process, now_ns: u64) -> Option<Self> {
         let status = process.status()?;
-        let (mut members, mut all) = (1, Vec::with_capacity(process.peer_clocks.last.len() + 1));
+        let mut members = 1;
+        let mut all = Vec::with_capacity(process.peer_clocks.last.len() + 1);
         let own_us = process.clock.lead_us(now_ns);
         all.push([Leads { least: own_us, most: own_us }; 2]);
         for peer in status.cluster().active().filter(|peer| *peer != status.node()) {
             members += 1;
             let measured = process.peer_clocks.last.get(&NodeIndex::from_id(peer));
-            all.extend(measured.map(|it| leads_of(it, (&process.clock, own_us), now_ns)));
+            all.extend(measured.map(|it| leads_of(it, &process.clock, own_us, now_ns)));
         }
         let known = all.len();
         let has_majority = 2 * known > members;
@@ -55,12 +56,13 @@ impl ClockErrors {
 }
 
 /// Returns the leads that a node with the clock `own` and its lead may assume for its peer, in reads and in writes.
-fn leads_of(measurement: &Measurement, (own, own_us): (&Clock, i64), now_ns: u64) -> [Leads; 2] {
+fn leads_of(measurement: &Measurement, own: &Clock, own_us: i64, now_ns: u64) -> [Leads; 2] {
     let Measurement { asked_ns, arrived_ns, own: own_before, peer_lead_us, peer_drift_ppb } = *measurement;
     let micros = |ns: u64| (ns / 1_000) as i64;
     let drift =
         (micros(now_ns - asked_ns) / 1_000 + 1) * (own.drift_ppb.abs() + peer_drift_ppb.abs()) / 1_000_000;
-    let (blur, round_trip) = (drift + 2 * own.tick_us + 4, micros(arrived_ns - asked_ns));
+    let blur = drift + 2 * own.tick_us + 4;
+    let round_trip = micros(arrived_ns - asked_ns);
     // The round trip can only hide an error of the node's own clock.
     let around = |lead: i64| {
         let hidden = own_us.clamp(lead - round_trip, lead + round_trip);

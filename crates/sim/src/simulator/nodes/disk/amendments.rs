@@ -18,7 +18,8 @@ pub fn amends(before: &Record, after: &Record) -> bool {
 /// Removes from `readable` the amendments that follow a lost update of their key. It returns whether there were any. A real
 /// journal loses them only if the damage also takes its repetitions.
 pub fn drop_amendments_without_base(recent: &VecDeque<LoggedUpdate>, readable: &mut BTreeSet<u64>) -> bool {
-    let (mut keys_without_base, count) = (BTreeSet::new(), readable.len());
+    let mut keys_without_base = BTreeSet::new();
+    let count = readable.len();
     if !recent.iter().any(|update| update.is_amendment) {
         return false;
     }

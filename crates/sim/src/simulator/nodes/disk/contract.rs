@@ -131,7 +131,8 @@ fn reads_and_scans_give_the_same_results() {
     stores.execute(StorageOp::Occupied);
     stores.execute(StorageOp::Names { keys: (0..30).map(key).collect() });
     for (number, limit) in (0..30).zip([0, 1, 2, 100].into_iter().cycle()) {
-        let (key, partition) = (key(number), partition_of(&key(number)));
+        let key = key(number);
+        let partition = partition_of(&key);
         let after = (number % 5 > 1).then(|| key.clone());
         stores.execute(StorageOp::ScanHints { home: NodeId(2), after: after.clone(), limit });
         stores.execute(StorageOp::ScanTombstones { after: after.clone(), limit });
@@ -155,7 +156,8 @@ fn both_refuse_a_record_beyond_the_limit_and_keep_the_old_one() {
 
 #[test]
 fn pages_of_large_records_end_early_in_both() {
-    let (mut stores, half) = (Stores::new(), DiskSpec::default().page_bytes_max as usize / 2);
+    let mut stores = Stores::new();
+    let half = DiskSpec::default().page_bytes_max as usize / 2;
     let in_first = (0..).filter(|number| key(*number).token().partition(PARTITIONS) == Partition(0));
     let hint_for = |index| (index >= 3).then_some(NodeId(2));
     stores.execute_all(in_first.zip(0..12).map(|(number, index)| put(number, data(half), hint_for(index))));
@@ -167,7 +169,8 @@ fn pages_of_large_records_end_early_in_both() {
 
 #[test]
 fn a_page_of_a_listing_ends_without_an_entry_in_both() {
-    let (mut stores, scanned) = (Stores::new(), DiskSpec::default().scanned_entries_max as usize);
+    let mut stores = Stores::new();
+    let scanned = DiskSpec::default().scanned_entries_max as usize;
     let is_in_first = |number: &u64| key(*number).token().partition(PARTITIONS) == Partition(0);
     let others = (0..).filter(|number| !is_in_first(number)).take(scanned);
     let numbers: Vec<u64> = others.chain((100_000..).find(is_in_first)).collect();

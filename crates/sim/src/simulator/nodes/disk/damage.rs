@@ -34,7 +34,8 @@ pub struct Gaps {
 
 impl Gaps {
     pub fn report(&self) -> StorageCompletion {
-        let (partitions, may_hold_reaped) = (self.partitions.iter().copied().collect(), self.may_hold_reaped);
+        let partitions = self.partitions.iter().copied().collect();
+        let may_hold_reaped = self.may_hold_reaped;
         StorageCompletion::Damaged { partitions, may_hold_reaped }
     }
 }
@@ -107,7 +108,9 @@ impl Disk {
 
     /// Gives the store a new id after a loss of data, and removes the deleted values that were uncovered. It returns their keys.
     pub fn repair(&mut self, store: StoreId, flaw: Option<Flaw>) -> BTreeSet<Key> {
-        (self.store, self.has_lost_data, self.stopped_cleanly) = (store, false, false);
+        self.store = store;
+        self.has_lost_data = false;
+        self.stopped_cleanly = false;
         let mut uncovered = std::mem::take(&mut self.removals.uncovered);
         uncovered.retain(|key| self.record(key).is_some() && flaw != Some(Flaw::RemovalsForgotten));
         uncovered.iter().for_each(|key| _ = self.wipe_key(key));

@@ -233,7 +233,8 @@ impl Log {
                 self.flushing = None;
             }
         } else if !self.is_lying && self.journal().last_sequence() >= self.in_tables.0 + BATCHES_MAX {
-            let (batch, update) = (self.journal().last_sequence(), self.synced);
+            let batch = self.journal().last_sequence();
+            let update = self.synced;
             self.flushing = self.journal_mut().rotate().ok().map(|segment| (segment, batch, update));
         }
     }
@@ -266,9 +267,10 @@ impl Log {
     /// unsynced changes, up to a random point. Other disks can have lost any of them, in whole or in part.
     pub fn after_power_cut(&self, draws: &mut Draws) -> Directory {
         let files = self.journal().files();
-        files.after_power_cut(match self.is_lying {
-            true => PowerCut::First(draws.index(files.unsynced() + 1)),
-            false => PowerCut::draw(files.unsynced(), |count| draws.index(count)),
+        files.after_power_cut(if self.is_lying {
+            PowerCut::First(draws.index(files.unsynced() + 1))
+        } else {
+            PowerCut::draw(files.unsynced(), |count| draws.index(count))
         })
     }
 
@@ -303,7 +305,9 @@ impl Log {
         self.batches.synced = self.batches.synced.min(journal.last_sequence());
         self.journal = OnceCell::from(journal);
         self.applied = updates.last().copied().unwrap_or(update).max(update);
-        (self.written, self.synced, self.flushing) = (self.applied, self.applied, None);
+        self.written = self.applied;
+        self.synced = self.applied;
+        self.flushing = None;
         self.set_full(self.is_full);
         self.set_lying(self.is_lying);
         self.before_doubtful_batch = (!self.journal().is_durable()).then_some(before_last_batch);

@@ -154,7 +154,8 @@ impl Disk {
     }
 
     fn page<'a>(&self, records: impl Iterator<Item = (&'a Key, &'a Record)>, limit: u32) -> Page {
-        let (mut page, mut bytes) = (Page { records: Vec::new(), next: None }, 0);
+        let mut page = Page { records: Vec::new(), next: None };
+        let mut bytes = 0;
         for (key, record) in records {
             if page.records.len() >= limit.max(1) as usize || bytes >= self.limits.page_bytes_max {
                 page.next = page.records.last().map(|(key, _)| key.clone());
@@ -225,7 +226,8 @@ impl Disk {
                 indexer,
             )
         };
-        let (mut page, mut left) = (page_of(scan), self.limits.scanned_entries_max);
+        let mut page = page_of(scan);
+        let mut left = self.limits.scanned_entries_max;
         if self.records.len() < left {
             return page;
         }
@@ -236,7 +238,8 @@ impl Disk {
             if scanned.next.is_none() {
                 return page;
             }
-            (left, all.after) = (left - scanned.entries.len(), scanned.next);
+            left -= scanned.entries.len();
+            all.after = scanned.next;
         }
         if page.next.is_none() || page.next > all.after {
             page.entries.retain(|entry| Some(entry) <= all.after.as_ref());
@@ -260,7 +263,8 @@ impl Disk {
     }
 
     fn name(&self, key: &Key) -> Result<RecordSummary, StorageError> {
-        let (record, state) = (self.records.get(key), self.load(key)?);
+        let record = self.records.get(key);
+        let state = self.load(key)?;
         Ok(RecordSummary {
             digest: (!state.is_empty()).then(|| state.digest()),
             is_owed: record.is_some_and(|record| !record.hints.is_empty()),

@@ -39,7 +39,8 @@ impl Recorder {
         let held = process.disk.keys().filter(|_| process.exists);
         let now: BTreeMap<Key, Siblings> =
             held.map(|key| (key.clone(), process.disk.read(key).clone())).collect();
-        let (known, nothing) = (self.copies.entry(node).or_default(), Siblings::default());
+        let known = self.copies.entry(node).or_default();
+        let nothing = Siblings::default();
         for key in known.keys().chain(now.keys().filter(|key| !known.contains_key(*key))) {
             let [before, after] = [&*known, &now].map(|copies| copies.get(key).unwrap_or(&nothing));
             if before != after {

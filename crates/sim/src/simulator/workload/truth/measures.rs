@@ -20,7 +20,8 @@ impl Truth {
     /// `acknowledged_ns` is `None` unless the client has got the acknowledgement.
     pub(crate) fn set_times(&mut self, write: WriteId, began_ns: u64, acknowledged_ns: Option<u64>) {
         if let Some(record) = self.writes.get_mut(&write) {
-            (record.began_ns, record.acknowledged_ns) = (began_ns, acknowledged_ns);
+            record.began_ns = began_ns;
+            record.acknowledged_ns = acknowledged_ns;
         }
     }
 
