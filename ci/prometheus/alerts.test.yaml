@@ -1,4 +1,5 @@
-# Tests for `promtool test rules`. Each alert fires for the node `bad`, and not for `good`, which stays just within its limit.
+# Tests for `promtool test rules`. Each alert must fire for the node `bad`, but not for `good`, which stays
+# just within the threshold.
 rule_files: [../../deploy/prometheus/alerts.yaml]
 evaluation_interval: 1m
 tests:

@@ -1,4 +1,4 @@
-# Tests the alerts that take days, which would be slow with an evaluation each minute.
+# Tests the alerts that take days to fire, which would be slow to evaluate every minute.
 rule_files: [../../deploy/prometheus/alerts.yaml]
 evaluation_interval: 6h
 tests:

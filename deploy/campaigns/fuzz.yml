@@ -1,4 +1,5 @@
-# Runs new seeds of the general swarm each night, on eight machines. Copy this file to .github/workflows/.
+# Fuzzes new seeds of the general swarm (randomly generated scenarios) every night on eight machines. Copy
+# this file to .github/workflows/.
 name: fuzz
 on:
   schedule:
@@ -28,7 +29,7 @@ jobs:
       - uses: actions/download-artifact@v6
         with:
           name: cartwheel
-      # With `exec`, the campaign gets the signal of a cancelled job, and writes what it has found.
+      # `exec` lets the fuzzer receive the signal when the job is cancelled, and save its findings.
       - env:
           SHARD: ${{ matrix.shard }}/${{ strategy.job-total }}
         run: |

@@ -1,5 +1,6 @@
-# Runs the general swarm on 20 pods, with the image of deploy/docker. `kubectl logs -l job-name=cartwheel-fuzz --tail=-1` prints the
-# findings of each pod as JSON, with the shrunk scenario of each group of failures.
+# Fuzzes the general swarm (randomly generated scenarios) on 20 pods, using the image from deploy/docker. To
+# print each pod's findings as JSON, with a shrunk scenario for each group of failures:
+#   kubectl logs -l job-name=cartwheel-fuzz --tail=-1
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -17,7 +18,7 @@ spec:
         - name: fuzz
           image: cartwheel
           imagePullPolicy: IfNotPresent
-          # Pod 3 runs the seeds from 300000 on.
+          # For example, pod 3 starts at seed 300000.
           args:
             - fuzz
             - --seeds=$(JOB_COMPLETION_INDEX)00000..$(JOB_COMPLETION_INDEX)99999

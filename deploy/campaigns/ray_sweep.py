@@ -1,4 +1,7 @@
-"""Runs a sweep on a Ray cluster whose workers have the package: python ray_sweep.py SCENARIO SEEDS OUTPUT.parquet"""
+"""Runs a sweep on a Ray cluster. The workers must have the `cartwheel` package installed.
+
+Usage: python ray_sweep.py SCENARIO SEEDS OUTPUT.parquet
+"""
 
 import sys
 from typing import Any

@@ -1,10 +1,12 @@
-# Three nodes on one machine, for experiments. They have NO SECURITY: neither TLS nor users. Everybody who reaches a port can read and
-# change all data, and administer the cluster. These are all users and programs of this machine, because the ports are published at
-# 127.0.0.1 only, and all containers in the network of this project. To publish a port elsewhere, turn security on first
-# (docs/operate/security.md). Keys must then be readable for the user 65532. Mount their folder, not single files.
+# Three test nodes on one machine, with NO SECURITY: no TLS and no users. Anyone who can reach a port can read
+# and change all data and administer the cluster. Ports are published on 127.0.0.1 only, so that means every
+# local user and program, and every container on this project's network. Turn on security
+# (docs/operate/security.md) before publishing them elsewhere. Keys must then be readable by user 65532; mount
+# their directory, not individual files.
 #
-# Start the nodes in this directory: docker compose up
-# Then write a value: curl -X PUT -H 'Content-Type: text/plain' -d milk http://127.0.0.1:8098/buckets/carts/keys/alice
+# Start the nodes from this directory: docker compose up
+# Then write a value:
+#   curl -X PUT -H 'Content-Type: text/plain' -d milk http://127.0.0.1:8098/buckets/carts/keys/alice
 name: cartwheel
 
 x-node: &node
@@ -12,7 +14,7 @@ x-node: &node
   build:
     context: ../..
     dockerfile: deploy/docker/Dockerfile
-  # After each failed start, Docker waits longer before the next one, up to a minute.
+  # Docker backs off between failed starts, up to a minute.
   restart: unless-stopped
   stop_grace_period: 30s
 

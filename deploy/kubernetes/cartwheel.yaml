@@ -1,21 +1,23 @@
-# Three nodes of a Cartwheel cluster as a StatefulSet: kubectl apply -f cartwheel.yaml
+# A three-node Cartwheel cluster as a StatefulSet: kubectl apply -f cartwheel.yaml
 #
-# They have NO SECURITY: neither TLS nor users. Everybody who reaches a port can read and change all data, and administer the cluster. The
-# NetworkPolicy below admits only pods of the same namespace, if the network of your Kubernetes cluster enforces such policies. Otherwise,
-# every pod can reach the ports. docs/operate/security.md describes how to turn security on. This file then needs these changes:
-#   - Mount the keys from a Secret. Below CARTWHEEL_SET_NODE, add the files of each node: for example, set CARTWHEEL_SET_TLS__KEY to
-#     /etc/keys/$(CARTWHEEL_SET_NODE).key
-#   - Add the port of `https` to the service `cartwheel`, and to the second rule of the NetworkPolicy
-#   - Give the hook `preStop` the options of a user with the permission cartwheel.admin. Otherwise it fails, and the pod stops at once
-#   - Leave `http` at 0.0.0.0, because the probes ask the address of the pod. With users, only the health checks answer there
+# It has NO SECURITY: no TLS and no users. Anyone who can reach a port can read and change all data and
+# administer the cluster. The NetworkPolicy below admits only pods in the same namespace, but only if your
+# network plugin enforces it; otherwise every pod has access. To turn on security, see
+# docs/operate/security.md and change this file as follows:
+#   - Mount the keys from a Secret, and select each node's files in variables after CARTWHEEL_SET_NODE. For
+#     example, set CARTWHEEL_SET_TLS__KEY to /etc/keys/$(CARTWHEEL_SET_NODE).key
+#   - Add the `https` port to the `cartwheel` Service and to the NetworkPolicy's second rule.
+#   - Give the `preStop` hook the credentials of a user with cartwheel.admin. Otherwise it fails, and the pod
+#     stops immediately.
+#   - Keep `http` on 0.0.0.0, because the probes use the pod's address. With security on, it serves only
+#     health checks.
 #
-# The founders are cartwheel-0, cartwheel-1 and cartwheel-2. To add nodes, increase `replicas`. Wait until each new pod runs, and then let
-# its node join. The pod becomes ready only after that:
+# The founding members are cartwheel-0, cartwheel-1 and cartwheel-2. To add a node, increase `replicas`, wait
+# for the pod to run, and join it. The pod becomes ready only after joining:
 #   kubectl exec cartwheel-0 -- /cartwheel cluster join cartwheel-3
 #   kubectl exec cartwheel-0 -- /cartwheel cluster commit
-# To remove a node, let it leave first. Decrease `replicas` only when `cluster status` shows that it has left.
-#
-# If you increase `replicas` again, the pod of a node that has left asks to join as a new member, with its old volume or with a new one.
+# To remove a node, have it leave first, and decrease `replicas` only once `cluster status` shows `left`. If
+# you scale up again, it asks to join as a new member, whether its volume is old or new.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -43,7 +45,7 @@ data:
     name = "cartwheel-2"
     peer = "cartwheel-2.cartwheel-peers:8099"
 ---
-# DNS names for peers. Nodes that are not ready need names too, because a node must find the others to become ready.
+# DNS names for peers. Unready nodes need them too, because nodes must find each other to become ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -56,7 +58,7 @@ spec:
   ports:
     - { name: peer, port: 8099 }
 ---
-# The service for clients. It consists of all nodes that are ready.
+# The client Service, which includes only ready nodes.
 apiVersion: v1
 kind: Service
 metadata:
@@ -68,8 +70,8 @@ spec:
     - { name: http, port: 8098 }
     - { name: pb, port: 8087 }
 ---
-# Other nodes are the only ones that need the port for peers. To admit clients or Prometheus from another namespace, add it to the
-# second rule with a namespaceSelector.
+# Only other nodes need the peer port. To admit clients or Prometheus from another namespace, add a
+# namespaceSelector to the second rule.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -107,7 +109,8 @@ metadata:
 spec:
   serviceName: cartwheel-peers
   replicas: 3
-  # All nodes start at the same time, because founders wait for each other. Upgrades still restart one node at a time.
+  # Start all pods together, because founding members wait for each other. Upgrades still restart one at a
+  # time.
   podManagementPolicy: Parallel
   updateStrategy: { type: RollingUpdate }
   minReadySeconds: 10
@@ -121,14 +124,14 @@ spec:
         prometheus.io/port: "8098"
         prometheus.io/path: /metrics
     spec:
-      # The hook `preStop` waits at most this long.
+      # Upper bound on the `preStop` hook.
       terminationGracePeriodSeconds: 3600
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
         fsGroup: 65532
-        # Otherwise, each start changes the mode of all files, and lets the group read them.
+        # Otherwise every start would make all files group-readable.
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
       affinity:
@@ -154,18 +157,19 @@ spec:
             - { name: http, containerPort: 8098 }
             - { name: pb, containerPort: 8087 }
             - { name: peer, containerPort: 8099 }
-          # A node is ready before it has fetched what it lacks. So the next one stops only when no key loses its quorum by that.
-          # When all pods are deleted, the first one that stops never returns. So the hook waits only a minute for a node that is down.
+          # A node becomes ready before it has caught up, so wait until stopping this one leaves every key its
+          # quorum. Wait only a minute for a node that is down: when all pods are deleted, the first to stop
+          # never returns.
           lifecycle:
             preStop:
               exec: { command: ["/cartwheel", "cluster", "ok-to-stop", "--wait", "--give-up-after", "60"] }
-          # A node with a large store needs some time to open it.
+          # Opening a large store takes time.
           startupProbe:
             httpGet: { path: /health, port: http }
             periodSeconds: 2
             failureThreshold: 300
-          # /health also answers while the node opens a large store, or waits for free disk space or for other nodes. A restart would not
-          # help in these cases.
+          # /health responds even while the node is opening its store or waiting for disk space or peers,
+          # where a restart would not help.
           livenessProbe:
             httpGet: { path: /health, port: http }
             periodSeconds: 10

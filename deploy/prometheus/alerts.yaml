@@ -1,7 +1,7 @@
-# Alerts for the metrics of Cartwheel, which Prometheus must collect in a job with the name `cartwheel`. docs/operate/monitoring.md explains
-# each alert, and what to do.
+# Cartwheel alerts. The scrape job must be named `cartwheel`. docs/operate/monitoring.md explains each alert
+# and how to respond.
 groups:
-  # The nodes decide these checks, and keep them from flapping. Only those that may fail for a while without harm wait with `for`.
+  # Nodes debounce these checks themselves, so `for` is used only where a brief failure is harmless.
   - name: cartwheel-health
     interval: 2s
     rules:
@@ -9,33 +9,33 @@ groups:
         expr: cartwheel_serves == 0 or up{job="cartwheel"} == 0
         for: 2m
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.instance }} takes no requests" }
+        annotations: { summary: "{{ $labels.instance }} is not serving requests" }
       - alert: CartwheelNoQuorum
         expr: cartwheel_health_check_failed{check="no_quorum"} == 1
         labels: { severity: critical }
-        annotations: { summary: "{{ $labels.instance }} reaches too few members for its requests" }
+        annotations: { summary: "{{ $labels.instance }} cannot reach a quorum" }
       - alert: CartwheelDiskHangs
         expr: cartwheel_health_check_failed{check="disk_hung"} == 1
         labels: { severity: critical }
-        annotations: { summary: "the disk of {{ $labels.instance }} completes no writes" }
+        annotations: { summary: "the disk of {{ $labels.instance }} is hung" }
       - alert: CartwheelStoreRefuses
         expr: cartwheel_health_check_failed{check=~"disk_full|disk_failing"} == 1
         labels: { severity: critical }
-        annotations: { summary: "the store of {{ $labels.instance }} takes no writes: {{ $labels.check }}" }
+        annotations: { summary: "the store of {{ $labels.instance }} is rejecting writes: {{ $labels.check }}" }
       - alert: CartwheelDiskFills
         expr: cartwheel_health_check_failed{check="disk_nearly_full"} == 1
         for: 10m
         labels: { severity: warning }
-        annotations: { summary: "less than a tenth of the disk of {{ $labels.instance }} is left for writes" }
+        annotations: { summary: "less than 10% of the disk of {{ $labels.instance }} is left for writes" }
       - alert: CartwheelClocksDisagree
         expr: cartwheel_health_check_failed{check="clock_off"} == 1
         labels: { severity: warning }
-        annotations: { summary: "the clock of {{ $labels.instance }} disagrees with those of the other members" }
+        annotations: { summary: "the clock of {{ $labels.instance }} disagrees with the other members" }
       - alert: CartwheelCatchesUp
         expr: cartwheel_health_check_failed{check="catching_up"} == 1
         for: 1h
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.instance }} has lacked some of its data for an hour" }
+        annotations: { summary: "{{ $labels.instance }} has been catching up for an hour" }
   - name: cartwheel
     rules:
       - alert: CartwheelRequestsFail
@@ -44,13 +44,13 @@ groups:
           / sum by (instance) (rate(cartwheel_requests_total[5m])) > 0.01
         for: 5m
         labels: { severity: critical }
-        annotations: { summary: "more than one request in a hundred fails at {{ $labels.instance }}" }
+        annotations: { summary: "more than 1% of requests are failing on {{ $labels.instance }}" }
       - alert: CartwheelRecordsDamaged
         expr: increase(cartwheel_records_damaged_total[1h]) > 0
         labels: { severity: warning }
-        annotations: { summary: "records on the disk of {{ $labels.instance }} fail their checksums" }
+        annotations: { summary: "records on the disk of {{ $labels.instance }} failed their checksums" }
       - alert: CartwheelFilesDamaged
-        # A process that finds damage while it starts never reports 0.
+        # A process that finds damage at startup never reports 0, so `increase` alone would miss it.
         expr: >
           increase(cartwheel_files_damaged_total[1h]) > 0
           or (cartwheel_files_damaged_total > 0 unless cartwheel_files_damaged_total offset 1h)
@@ -60,7 +60,7 @@ groups:
         expr: time() - cartwheel_scrub_end_timestamp_seconds > 7 * 86400
         for: 3d
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.instance }} has not checked its files for days" }
+        annotations: { summary: "{{ $labels.instance }} has not finished a scrub for days" }
       - alert: CartwheelStoreOutgrowsDisk
         expr: deriv(cartwheel_store_bytes[6h]) * 3 * 86400 > cartwheel_disk_free_bytes - cartwheel_disk_needed_bytes
         for: 1h
@@ -70,48 +70,48 @@ groups:
         expr: cartwheel_store_unmerged_flushes > 20
         for: 10m
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.instance }} slows down writes, because its merges are behind" }
+        annotations: { summary: "{{ $labels.instance }} is throttling writes because table merges are behind" }
       - alert: CartwheelHintsGrow
         expr: sum by (home) (cartwheel_hints) > 0 and sum by (home) (deriv(cartwheel_hints[15m])) > 0
         for: 30m
         labels: { severity: warning }
-        annotations: { summary: "hints for {{ $labels.home }} grow: it has been away for long" }
+        annotations: { summary: "hints for {{ $labels.home }} keep growing: it has been unavailable for a long time" }
       - alert: CartwheelMemberDown
         expr: max(cartwheel_peers_down) > 0
         for: 10m
         labels: { severity: warning }
-        annotations: { summary: "a member is held to be dead by all others" }
+        annotations: { summary: "the cluster considers a member down" }
       - alert: CartwheelSiblingsGrow
         expr: histogram_quantile(0.99, sum by (le, instance) (rate(cartwheel_siblings_bucket[15m]))) > 10
         for: 15m
         labels: { severity: warning }
-        annotations: { summary: "clients of {{ $labels.instance }} do not reconcile what they read" }
+        annotations: { summary: "clients of {{ $labels.instance }} are not resolving siblings" }
       - alert: CartwheelLastWriteWins
         expr: increase(cartwheel_last_write_wins_buckets_total[1h]) > 0
         labels: { severity: info }
-        annotations: { summary: "a bucket lets clocks decide: acknowledged writes are lost there" }
+        annotations: { summary: "a bucket was set to last_write_wins, which loses acknowledged writes" }
       - alert: CartwheelKeysDrop
         expr: cartwheel_keys < 0.5 * (max_over_time(cartwheel_keys[1h]) > 1000)
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.instance }} has less than half of the keys that it had within the last hour" }
+        annotations: { summary: "{{ $labels.instance }} has lost more than half of its keys within an hour" }
       - alert: CartwheelMemoryFills
         expr: cartwheel_memory_bytes > 0.9 * cartwheel_memory_limit_bytes
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.instance }} uses more than nine tenths of the memory that it can get" }
+        annotations: { summary: "{{ $labels.instance }} is using more than 90% of its memory limit" }
       - alert: CartwheelCertificateExpires
         expr: cartwheel_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.subject }} in {{ $labels.file }} on {{ $labels.instance }} has less than 30 days left" }
+        annotations: { summary: "{{ $labels.subject }} in {{ $labels.file }} on {{ $labels.instance }} expires within 30 days" }
       - alert: CartwheelCertificateExpiresNow
         expr: cartwheel_certificate_expiry_timestamp_seconds - time() < 3 * 86400
         labels: { severity: critical }
-        annotations: { summary: "{{ $labels.subject }} in {{ $labels.file }} on {{ $labels.instance }} has less than 3 days left" }
+        annotations: { summary: "{{ $labels.subject }} in {{ $labels.file }} on {{ $labels.instance }} expires within 3 days" }
       - alert: CartwheelRequestsSlow
         expr: >
           sum by (instance) (rate(cartwheel_slow_requests_total[5m]))
           / sum by (instance) (rate(cartwheel_requests_total[5m])) > 0.05
         for: 15m
         labels: { severity: warning }
-        annotations: { summary: "more than one request in twenty is slow at {{ $labels.instance }}" }
+        annotations: { summary: "more than 5% of requests are slow on {{ $labels.instance }}" }
