@@ -1,6 +1,5 @@
-//! Implements the memory allocator of the `cartwheel` command. It is used all the time, so it has to be optimized. It
-//! therefore has a crate of its own: the crate of the command is compiled without optimization.
+//! The memory allocator of the `cartwheel` command. It is a separate crate because it must be optimized, and the command's own crate is compiled without optimization.
 
-/// With the default allocator, a quarter of the cost of a request was allocation.
+/// With the default allocator, allocation accounts for a quarter of the cost of a request.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

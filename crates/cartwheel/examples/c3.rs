@@ -4,7 +4,7 @@
 //! cargo run --release --example c3 -- sweep replica-selection --vary read_policy=hedged,least_outstanding,c3 --seeds 5
 //! ```
 //!
-//! `docs/lab/studies.md` compares the result with the paper. C3 also limits the rate of requests to each replica, which this leaves out.
+//! `docs/lab/studies.md` compares the results with the paper. C3's per-replica rate limiting is not implemented here.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -16,7 +16,7 @@ use cartwheel::read_policy::{PlannedRead, ReadChoice, ReplicaReply, StatefulRead
 /// The weight of the latest sample in a moving average.
 const SMOOTHING: f64 = 0.5;
 
-/// Asks as many homes as the get needs, those with the lowest scores first. Chance breaks ties.
+/// Picks as many replicas as the get needs, lowest score first. Ties are broken at random.
 fn lowest_scores(get: &ReadChoice<'_>, score: impl Fn(NodeId) -> f64) -> Vec<PlannedRead> {
     let mut homes = get.homes.to_vec();
     homes.rotate_left(get.random as usize % get.homes.len());
@@ -24,7 +24,7 @@ fn lowest_scores(get: &ReadChoice<'_>, score: impl Fn(NodeId) -> f64) -> Vec<Pla
     homes.iter().take(get.needed).map(|home| PlannedRead { home: home.node, after: Duration::ZERO }).collect()
 }
 
-/// Prefers the replica for which this node has the fewest requests under way.
+/// Prefers the replica to which this node has the fewest requests in flight.
 #[derive(Default)]
 struct LeastOutstanding {
     outstanding: BTreeMap<NodeId, u32>,
@@ -44,13 +44,13 @@ impl StatefulReadPolicy for LeastOutstanding {
     }
 }
 
-/// Prefers the replica with the shortest expected response, and penalizes long queues by their cube.
+/// Prefers the replica with the lowest expected response time, with a cubic penalty for queue length.
 #[derive(Default)]
 struct C3 {
     replicas: BTreeMap<NodeId, Estimate>,
 }
 
-/// What one node knows of one replica. All but `outstanding` are moving averages, and times are in seconds.
+/// One node's statistics for one replica. All fields except `outstanding` are moving averages, and times are in seconds.
 #[derive(Default)]
 struct Estimate {
     outstanding: u32,
@@ -60,7 +60,7 @@ struct Estimate {
 }
 
 impl Estimate {
-    /// The score of section 3.1. Each of the `coordinators` is assumed to have as many requests under way as this one.
+    /// Computes the score from section 3.1, assuming that each of the `coordinators` has as many requests in flight as this one.
     fn score(&self, coordinators: usize) -> f64 {
         let queue = 1.0 + f64::from(self.outstanding) * coordinators as f64 + self.queue;
         self.response_time - self.service_time + queue * queue * queue * self.service_time

@@ -1,4 +1,4 @@
-//! Contains what the commands for all audiences share. It uses none of them.
+//! Code shared by all command groups. It must not depend on any of them.
 
 pub mod access;
 pub mod build;

@@ -1,4 +1,4 @@
-//! Implements the commands for the data of a cluster: single keys, buckets, exports and imports.
+//! Commands that work with data: single keys, buckets, export and import.
 
 mod bucket;
 mod doubts;
@@ -20,29 +20,37 @@ use crate::common::output::CommandResult;
 pub enum Command {
     /// Print the value of a key.
     ///
-    /// The exit status is 0 for one value, 1 if the request failed, 2 on bad input, 3 if the key has no value, and 4 if it has
-    /// siblings, which are then printed with their tags.
+    /// If the key has siblings, they are all printed with their tags.
+    ///
+    /// Exit status: 0 for a single value, 1 if the request failed, 2 on bad input, 3 if the key has no value, 4 if it has siblings.
     Get(Args<get::Args>),
-    /// Write a value. It replaces what the key has now, with its metadata and index entries.
+    /// Write a value to a key.
+    ///
+    /// Replaces the key's current value, including its metadata and index entries.
     Put(Args<write::PutArgs>),
-    /// Delete a key. The exit status is 3 if it had no value.
+    /// Delete a key.
+    ///
+    /// Exits with status 3 if the key had no value.
     Delete(Args<write::DeleteArgs>),
-    /// List the keys of a bucket, in order.
+    /// List the keys in a bucket, in sorted order.
     Keys(Args<bucket::KeysArgs>),
-    /// List buckets, count their keys and bytes, or delete one.
+    /// List, measure or delete buckets.
     Bucket(Args<bucket::Args>),
-    /// Show a key on each of its replicas: versions, vector clocks, hints, and who differs.
+    /// Show a key on each of its replicas: versions, vector clocks, hints and differences.
     ///
-    /// The command only reads, and repairs nothing. It needs the permission to get the key. The exit status is 0 if all homes
-    /// have answered and are up to date, and 1 otherwise.
+    /// This command is read-only and does not trigger read repair. It requires permission to get the key.
+    ///
+    /// Exit status: 0 if all primary replicas (homes) responded and are up to date, 1 otherwise.
     Object(replicas::Args),
-    /// Write a bucket, a bucket type or the whole cluster to a file.
+    /// Export a bucket, a bucket type or the whole cluster to a file.
     ///
-    /// The file has siblings, data types, indexes and properties.
+    /// The export includes siblings, data types, indexes and properties.
     Export(Args<export::Args>),
-    /// Merge the file of an export into a cluster. It is safe to repeat this.
+    /// Import an export file into a cluster.
     ///
-    /// The exit status is 0 if the whole file was merged, 1 if the cluster failed, and 2 if the file has a bad line.
+    /// The file is merged with the existing data, so it is safe to repeat an import.
+    ///
+    /// Exit status: 0 if the whole file was merged, 1 on a cluster error, 2 if the file contains an invalid line.
     Import(Args<import::Args>),
 }
 

@@ -1,4 +1,4 @@
-//! The `cartwheel` command as a library, for a program that adds its own read policies to it.
+//! The `cartwheel` command as a library, for programs that extend it with custom read policies.
 //!
 //! ```no_run
 //! use std::time::Duration;
@@ -23,7 +23,7 @@
 //! }
 //! ```
 //!
-//! This program has all commands, and its scenarios can set `read_policy = "round_robin"`.
+//! This program has all the usual subcommands, and its scenarios can set `read_policy = "round_robin"`.
 
 mod common;
 mod data;
@@ -59,14 +59,13 @@ enum Command {
     Operate(operate::Command),
     #[command(flatten)]
     Data(data::Command),
-    /// Print a script that lets a shell complete commands and options.
+    /// Generate a shell completion script.
     ///
-    /// For bash, write it to `/etc/bash_completion.d/cartwheel`. For fish, write it to `~/.config/fish/completions/cartwheel.fish`. For zsh,
-    /// write it to a file `_cartwheel` in a directory of `$fpath`.
+    /// For bash, save it as `/etc/bash_completion.d/cartwheel`. For fish, save it as `~/.config/fish/completions/cartwheel.fish`. For zsh, save it as `_cartwheel` in a directory on `$fpath`.
     Completions { shell: clap_complete::Shell },
-    /// Print the manual page, or write the pages of all commands.
+    /// Generate man pages.
     Man {
-        /// Write a page for each command to this directory, such as /usr/local/share/man/man1.
+        /// Write one page per command to this directory, such as /usr/local/share/man/man1, instead of printing the main page.
         #[arg(long)]
         dir: Option<PathBuf>,
     },
@@ -78,7 +77,7 @@ const AUDIENCES: [manual::Audience; 3] = [
     ("Work with data", data::Command::has_subcommand),
 ];
 
-/// Runs the command in the arguments of the process, and returns its exit status.
+/// Parses the process's arguments, runs the command, and returns its exit status.
 pub fn run() -> ExitCode {
     let matches = manual::with_groups(Cli::command(), &AUDIENCES).try_get_matches();
     let arguments = matches.and_then(|matches| Cli::from_arg_matches(&matches));
@@ -91,6 +90,6 @@ pub fn run() -> ExitCode {
     };
     let status = result.unwrap_or_else(|why| output::report_bad_input(&why));
     let status = output::unwritten_result().map_or(status, |why| output::report_bad_input(&why));
-    simulate::watch::end_by_signal();
+    simulate::watch::exit_by_signal();
     status
 }

@@ -1,4 +1,4 @@
-//! Describes the commands: in the overview of `--help`, in completions for shells, and in manual pages.
+//! The `--help` overview, shell completions and man pages.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -13,10 +13,10 @@ const FIRST_STEPS: &str = "\
   cartwheel put carts alice milk              write to them, from another terminal
   cartwheel help COMMAND                      show the options of a command";
 
-/// A heading, and the test for the names of its commands.
+/// A heading, and a predicate that selects its commands by name.
 pub type Audience = (&'static str, fn(&str) -> bool);
 
-/// Lists the commands by audience in the help, because clap has only one heading for them.
+/// Groups the commands in the help by audience. This needs a custom template, because clap supports only one subcommand heading.
 pub fn with_groups(root: Command, audiences: &[Audience]) -> Command {
     let heading = *root.get_styles().get_header();
     let literal = *root.get_styles().get_literal();

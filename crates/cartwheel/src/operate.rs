@@ -1,4 +1,4 @@
-//! Implements the commands that run a cluster.
+//! Commands for running a cluster.
 
 mod admin;
 mod backup;
@@ -16,43 +16,40 @@ use crate::common::output::CommandResult;
 
 #[derive(clap::Subcommand)]
 pub enum Command {
-    /// Run a test cluster on this machine, with one process for each node.
+    /// Run a local test cluster, with one process per node.
     ///
-    /// The exit status is 0 after SIGTERM, SIGHUP or Ctrl-C, 1 if all nodes that it started have died, and 2 if the
-    /// cluster could not be started.
+    /// Exit status: 0 after SIGTERM, SIGHUP or Ctrl-C, 1 if all the nodes that it started have died, 2 if the cluster could not be started.
     Dev(dev::Args),
     /// Run one node of a cluster.
     Serve(serve::Args),
-    /// Check and print configuration files of nodes.
+    /// Check and print node configuration files.
     #[command(subcommand)]
     Config(config::Command),
-    /// Show the state of a cluster, change its members, and make backups.
+    /// Show cluster status, change membership, and take backups.
     Cluster(cluster::Args),
-    /// Manage bucket types, users and members with the commands of `riak admin`.
+    /// Manage bucket types, users and members with `riak admin` syntax.
     Admin(admin::Args),
-    /// Check backups. `cartwheel cluster backup` makes them.
+    /// Verify backups taken with `cartwheel cluster backup`.
     #[command(subcommand)]
     Backup(backup::Command),
-    /// Restore the data of a node from a backup.
+    /// Restore a node's data from a backup.
     ///
-    /// The command copies a backup (from `cartwheel cluster backup`) into the data directory of a node. The node must
-    /// not run, and must not have any data. A backup with missing or damaged files is refused.
+    /// Copies a backup taken with `cartwheel cluster backup` into the node's data directory. The node must be stopped and must not have any data. A backup with missing or damaged files is rejected.
     ///
-    /// One node of a running cluster needs no backup: start it with an empty disk, and it fetches its data from the other nodes.
+    /// You do not need a backup to recover a single node of a running cluster: start it with an empty disk and it fetches its data from the other nodes.
     #[command(after_help = restore::WHOLE_CLUSTER)]
     Restore(restore::Args),
-    /// Merge the records of a directory that a node has put aside back into its data.
+    /// Merge records from a quarantined directory back into a node's data.
     ///
-    /// The node must not run. The records keep their vector clocks, so they replace nothing that is newer. But keys that were deleted
-    /// since return, so look at --dry-run first.
+    /// The node must be stopped. Records keep their vector clocks, so they never overwrite newer versions. However, keys that have since been deleted will reappear, so check with --dry-run first.
     ReadBack(read_back::Args),
     /// Create certificates for nodes and clients.
     #[command(subcommand)]
     Cert(cert::Command),
-    /// Hash a password for a file of users. `cartwheel admin security` manages users.
+    /// Hash a password for a security file (to manage users, see `cartwheel admin security`).
     #[command(subcommand)]
     Security(security::Command),
-    /// Measure the performance of a cluster, or compare two clusters.
+    /// Benchmark a cluster, or compare two clusters.
     Bench(Box<bench::Args>),
 }
 

@@ -1,4 +1,4 @@
-//! Implements the commands that run scenarios: in the simulator, on real nodes, and from recordings.
+//! Commands that run scenarios: in the simulator, on real nodes, and from recordings.
 
 mod app;
 mod arguments;
@@ -27,37 +27,35 @@ use crate::common::output::CommandResult;
 
 #[derive(clap::Subcommand)]
 pub enum Command {
-    /// Run one scenario with a seed, for example to replay a failure, or list the built-in scenarios.
+    /// Simulate one scenario with one seed, or list the built-in scenarios.
     #[command(subcommand)]
     Sim(sim::Command),
-    /// Open a run in the browser: see why it failed, and what other faults would have done.
+    /// Explore a run in the browser: see why it failed and try other faults.
     Explore(explore::Args),
-    /// Stop a scenario or a recording of real nodes at a given time, and show every node.
+    /// Replay a scenario or a flight recording up to a given time and show every node.
     ///
-    /// To run a failure to its end and see why it happened, use `cartwheel sim run`.
+    /// To run a failing scenario to the end and see why it failed, use `cartwheel sim run`.
     Replay(replay::Args),
-    /// Run a scenario, or random ones (the swarm), with many seeds, and shrink those that fail.
+    /// Run a scenario, or random scenarios (the swarm), with many seeds and shrink the failures.
     ///
     /// To fuzz your own application, call the simulator from an ordinary test: `cartwheel.fuzz` in the Python package
     /// (docs/use/testing-python.md), or `App::fuzz` in the crate cartwheel-app (docs/use/testing.md).
     Fuzz(fuzz::Args),
-    /// Reduce a failing seed to the smallest scenario file that fails in the same way.
+    /// Reduce a failing seed to the smallest scenario that fails in the same way.
     Shrink(shrink::Args),
-    /// Run a scenario with many settings and seeds, and write a table with one row for each run.
+    /// Run a scenario across many settings and seeds, and tabulate the results.
     Sweep(sweep::Args),
     /// Run scenarios on real nodes, with killed processes, network partitions and full disks.
     ///
-    /// Each node is a process of this binary with its own disk. The clients and the checker are those of the simulator.
+    /// Each node is a separate process of this binary with its own disk. The clients and the checker are the same as in the simulator.
     ///
-    /// As root on Linux, each node has its own network namespace, so that links can be cut. Otherwise, or with --loopback, network faults
-    /// are skipped. Faults that are not possible on a real machine are skipped too. The report says which faults were skipped, how often
-    /// and why.
+    /// When run as root on Linux, each node gets its own network namespace, so that links can be cut. Otherwise, or with --loopback, network faults are skipped, as are faults that cannot be injected on a real machine. The report lists which faults were skipped, how often and why.
     Real(real::Args),
-    /// Plant known bugs of real systems, and check that the simulator finds each of them.
+    /// Plant known bugs from real systems and check that the simulator finds them.
     Museum(museum::Args),
-    /// Reproduce published results, and print them beside ours.
+    /// Reproduce results from published papers and compare them with ours.
     Paper(paper::Args),
-    /// Simulate the visits of the program that has started this command. The Python package uses it.
+    /// Simulate the client actions (visits) of the parent process. Used by the Python package.
     #[command(hide = true)]
     App,
 }

@@ -1,4 +1,4 @@
-//! Adds tips to the error messages about wrong arguments.
+//! Tips for command-line usage errors.
 
 use std::error::Error as _;
 use std::num::{IntErrorKind, ParseIntError};
@@ -6,7 +6,7 @@ use std::num::{IntErrorKind, ParseIntError};
 use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, Error, ErrorKind};
 
-/// Adds no tip if the best advice is to read the help.
+/// Adds a tip to `error`, unless the best advice is to read the help.
 pub fn with_tip(mut error: Error) -> Error {
     if let Some(tip) = tip(&error) {
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![StyledStr::from(tip)]));
@@ -27,7 +27,7 @@ fn tip(error: &Error) -> Option<&'static str> {
         ErrorKind::ValueValidation => {
             let number = error.source()?.downcast_ref::<ParseIntError>()?;
             matches!(number.kind(), IntErrorKind::InvalidDigit | IntErrorKind::Empty)
-                .then_some("give a whole number, such as 42")
+                .then_some("use an integer, such as 42")
         }
         _ => None,
     }

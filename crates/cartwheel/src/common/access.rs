@@ -1,4 +1,4 @@
-//! Parses the options that all commands for a cluster share: the node, its certificate authority, and the credentials of the user.
+//! Connection options shared by all commands that talk to a cluster: node, certificate authority and credentials.
 
 use std::path::PathBuf;
 
@@ -11,7 +11,7 @@ use super::client::Client;
 #[derive(clap::Args)]
 #[group(id = "access")]
 pub struct Args {
-    /// The node that receives the command. It can be any node of the cluster.
+    /// Node to send the command to; any node in the cluster will do.
     #[arg(
         long,
         global = true,
@@ -20,23 +20,22 @@ pub struct Args {
         value_name = "URL"
     )]
     node: Client,
-    /// The certificate authority of the nodes (PEM file). It is required for https URLs.
+    /// CA certificate used to verify the nodes (PEM file); required for https URLs.
     #[arg(long, global = true, env = "CARTWHEEL_CA", value_name = "FILE")]
     ca: Option<PathBuf>,
-    /// The name of the user. The password is read from CARTWHEEL_PASSWORD.
+    /// User to authenticate as; the password is read from CARTWHEEL_PASSWORD.
     #[arg(long, global = true, env = "CARTWHEEL_USER", value_name = "NAME")]
     user: Option<String>,
-    /// The certificate of the user (PEM file).
+    /// Client certificate to authenticate with (PEM file).
     #[arg(long, global = true, requires = "key", value_name = "FILE")]
     certificate: Option<PathBuf>,
-    /// The private key of this certificate (PEM file).
+    /// Private key for --certificate (PEM file).
     #[arg(long, global = true, requires = "certificate", value_name = "FILE")]
     key: Option<PathBuf>,
 }
 
 impl Args {
-    /// Returns a client that sends the credentials of `--user`, if given. It fails if a file is invalid, or if a
-    /// password would be sent without TLS.
+    /// Returns a client that authenticates as `--user`, if given. Fails if a file is invalid or a password would be sent without TLS.
     pub fn client(&self) -> Result<Client, String> {
         let mut node = self.client_without_user()?;
         let Some(user) = &self.user else { return Ok(node) };
@@ -49,7 +48,7 @@ impl Args {
         Ok(node)
     }
 
-    /// Returns a client that sends no password, for pages that everybody may read.
+    /// Returns a client that sends no password, for public endpoints.
     pub fn client_without_user(&self) -> Result<Client, String> {
         let identity = self.certificate.as_deref().zip(self.key.as_deref());
         let mut node = self.node.clone();

@@ -1,4 +1,4 @@
-//! Warns before long or measured work if this binary is not optimized.
+//! The warning that an unoptimized binary prints before long-running or benchmarked work.
 
 use super::output::print_progress;
 
@@ -9,7 +9,7 @@ pub fn slowness() -> Option<&'static str> {
     (!cartwheel_sim::internal::IS_OPTIMIZED).then_some(warning)
 }
 
-/// Prints the warning to standard error. Call this after the input was checked, so that a refusal remains a single line.
+/// Prints the warning to standard error. Call this after validating the input, so that an input error stays a single line.
 pub fn warn_if_slow() {
     if let Some(warning) = slowness() {
         print_progress(&format!("warning: {warning}"));

@@ -1,4 +1,4 @@
-//! Sends requests to a node. Each request uses a new connection.
+//! An HTTP client for one node. Each request uses a new connection.
 
 use std::fmt;
 use std::io::Write;
@@ -21,18 +21,18 @@ use tokio::time::timeout;
 
 use super::output::report_failure;
 
-/// `cartwheel.fuzz` sets this variable for its subprocesses. It names a file for their complaints.
+/// Set by `cartwheel.fuzz` for its subprocesses. Holds the path of a file in which they report attempts to reach real nodes.
 const SIMULATING: &str = "CARTWHEEL_SIMULATING";
 const HTTP: &str = "http://";
 const HTTPS: &str = "https://";
-/// This default is longer than the time for which the node itself waits for its disk.
+/// Longer than the node's own disk timeout.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(35);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// The largest key fits, in a page of an export.
+/// Large enough for an export page that contains the largest possible key.
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
-/// A page needs several rounds of gets and puts, and each can wait for a slow node.
+/// Generous, because a page takes several rounds of gets and puts, each of which can wait for a slow node.
 const PAGE_TIMEOUT: Duration = Duration::from_mins(5);
-/// The pauses before a page is requested again, in seconds.
+/// Delays between retries of a page request, in seconds.
 const PAGE_PAUSES: [u64; 3] = [1, 2, 4];
 const OPENING_PAUSE: Duration = Duration::from_millis(200);
 const OPENING_ATTEMPTS_MAX: u32 = 150;
@@ -45,16 +45,16 @@ pub struct Client {
     /// The value of the `Authorization` header.
     pub credentials: Option<String>,
     pub response_timeout: Duration,
-    /// The next step for the operator if the node does not answer.
+    /// What to suggest to the operator if the node does not respond.
     advice: &'static str,
-    is_patient: bool,
+    retries_while_opening: bool,
 }
 
-/// A request has got no complete response.
+/// The error for a request that received no complete response.
 #[derive(Debug)]
 pub struct NoResponse {
     why: String,
-    /// The node may have received the request.
+    /// Whether the node may have received the request.
     pub is_sent: bool,
 }
 
@@ -64,7 +64,7 @@ impl From<NoResponse> for String {
     }
 }
 
-/// If the command fails, this prints the reason, which is one line.
+/// Runs `command` to completion, and prints a one-line reason if it fails.
 pub fn run_command(command: impl Future<Output = Result<ExitCode, String>>) -> ExitCode {
     match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime.block_on(command).unwrap_or_else(|why| report_failure(&why)),
@@ -101,7 +101,7 @@ impl FromStr for Client {
             credentials: None,
             response_timeout: RESPONSE_TIMEOUT,
             advice,
-            is_patient: false,
+            retries_while_opening: false,
         })
     }
 }
@@ -112,15 +112,15 @@ impl Client {
         let other_node: Self = format!("{}{address}", if self.uses_tls { HTTPS } else { HTTP }).parse()?;
         Ok(Self {
             authority: other_node.authority,
-            advice: "check whether that node runs",
-            is_patient: false,
+            advice: "check that the node is running",
+            retries_while_opening: false,
             ..self.clone()
         })
     }
 
-    /// Returns a client that repeats its requests while the node opens its store, which it does after it has found damage.
+    /// Returns a client that retries while the node is opening its store, as it does after detecting damage.
     pub fn patient(&self) -> Self {
-        Self { is_patient: true, ..self.clone() }
+        Self { retries_while_opening: true, ..self.clone() }
     }
 
     pub async fn cluster(&self) -> Result<ClusterReport, String> {
@@ -139,7 +139,7 @@ impl Client {
         self.decode(&self.send(Method::POST, path, to_json(body)).await?)
     }
 
-    /// Sends a request for a page of data, and repeats it a few times while the cluster is overloaded or misses a quorum.
+    /// Requests a page of data, retrying a few times while the cluster is overloaded or cannot reach a quorum.
     pub async fn post_repeatable<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -157,7 +157,7 @@ impl Client {
         self.decode(&response)
     }
 
-    /// Sends a request that the node can refuse. A refusal is not a failure: the inner result contains its message.
+    /// Sends a request that the node may reject. A rejection is returned as the inner error.
     pub async fn try_post(&self, path: &str, body: &impl Serialize) -> Result<Result<(), String>, String> {
         let response = self.send(Method::POST, path, to_json(body)).await?;
         match serde_json::from_slice::<AdminError>(response.body()) {
@@ -167,7 +167,7 @@ impl Client {
         }
     }
 
-    /// Returns the node's response if it takes client requests. Otherwise, the failure contains its reason.
+    /// Returns the node's response if it is accepting client requests, and otherwise the reason as an error.
     pub async fn ready(&self) -> Result<String, String> {
         let response = self.send(Method::GET, "/ready", Bytes::new()).await?;
         let text = String::from_utf8_lossy(response.body()).trim_end().to_owned();
@@ -186,9 +186,9 @@ impl Client {
         let headers = [(CONTENT_TYPE.as_str(), "application/json")];
         let send = || self.send_with(method.clone(), path, &headers, body.clone());
         let mut result = send().await;
-        if self.is_patient && result.as_ref().is_ok_and(has_no_store) {
+        if self.retries_while_opening && result.as_ref().is_ok_and(has_no_store) {
             let mut attempts = 0..OPENING_ATTEMPTS_MAX;
-            while !result.as_ref().is_ok_and(|it| it.status().is_success()) && attempts.next().is_some() {
+            while !result.as_ref().is_ok_and(|response| response.status().is_success()) && attempts.next().is_some() {
                 tokio::time::sleep(OPENING_PAUSE).await;
                 result = send().await;
             }
@@ -205,15 +205,15 @@ impl Client {
     ) -> Result<Response<Bytes>, NoResponse> {
         let failure = |why, is_sent| NoResponse { why: format!("{self}: {why}; {}", self.advice), is_sent };
         let stream = timeout(CONNECT_TIMEOUT.min(self.response_timeout), self.connect()).await;
-        let stream = stream.unwrap_or_else(|_| Err("cannot connect: no answer".to_owned()));
+        let stream = stream.unwrap_or_else(|_| Err("cannot connect: timed out".to_owned()));
         let stream = stream.map_err(|why| failure(why, false))?;
         let time_max = self.response_timeout;
         let result = timeout(time_max, self.exchange(stream, method, path, headers, body)).await;
-        let result = result.unwrap_or_else(|_| Err(format!("no answer within {} s", time_max.as_secs())));
+        let result = result.unwrap_or_else(|_| Err(format!("no response within {} s", time_max.as_secs())));
         result.map_err(|why| failure(why, true))
     }
 
-    /// Describes a response of Riak's API, whose errors are plain text.
+    /// Formats an error response from the Riak API, whose errors are plain text.
     pub fn failure_of_riak(&self, response: &Response<Bytes>) -> String {
         let numbers = response.headers().get("x-cartwheel-error").map(http::HeaderValue::as_bytes);
         let text = numbers.unwrap_or(response.body()).trim_ascii();
@@ -228,28 +228,28 @@ impl Client {
         let why = match (serde_json::from_slice::<AdminError>(response.body()), response.status().as_u16()) {
             (Ok(refused), _) => refused.message,
             (_, 401) if self.credentials.is_some() => {
-                "refused this user, or the password in CARTWHEEL_PASSWORD; the node's log says which"
+                "rejected the user or the password in CARTWHEEL_PASSWORD; see the node's log for details"
                     .to_owned()
             }
             (_, 401) => {
-                "requires authentication; give --user and CARTWHEEL_PASSWORD, or --certificate".to_owned()
+                "requires authentication; use --user and CARTWHEEL_PASSWORD, or --certificate".to_owned()
             }
             (_, 403) => String::from_utf8_lossy(response.body()).into_owned(),
             (_, 426) => "security is on; use --node with its https address, and --ca".to_owned(),
             (_, 503) if let Some(why) = one_line(response.body()) => why.to_owned(),
-            _ => format!("answered {}; is it a node of Cartwheel?", response.status()),
+            _ => format!("responded with {}; is it a Cartwheel node?", response.status()),
         };
         format!("{self}: {why}")
     }
 
     async fn connect(&self) -> Result<Stream, String> {
-        // The nodes may be those of production.
+        // A simulated application must not reach real nodes, which could be in production.
         if let Some(complaints) = std::env::var_os(SIMULATING).filter(|file| !file.is_empty()) {
             if let Ok(mut file) = std::fs::File::options().append(true).open(complaints) {
                 _ = writeln!(file, "the command cartwheel");
             }
             return Err(format!(
-                "a simulated application has started this command; unset {SIMULATING} to reach real nodes"
+                "this command was started by a simulated application; unset {SIMULATING} to reach real nodes"
             ));
         }
         let host = self.authority.host().trim_matches(['[', ']']);
@@ -257,7 +257,7 @@ impl Client {
         let stream = stream.map_err(|error| format!("cannot connect: {error}"))?;
         match &self.tls {
             _ if !self.uses_tls => Ok(Box::new(stream)),
-            None => Err("https needs a trusted certificate authority: pass --ca FILE".to_owned()),
+            None => Err("https requires a trusted certificate authority: pass --ca FILE".to_owned()),
             Some(tls) => tls.connect(host, stream).await.map_err(|error| format!("TLS: {error}")),
         }
     }
@@ -280,8 +280,8 @@ impl Client {
         let request = request.body(body).map_err(|error| error.to_string())?;
         let response = async { Connection::new(stream).await?.send(request, RESPONSE_BYTES_MAX).await };
         response.await.map_err(|error| match error {
-            Error::NoResponse(error) => format!("the connection broke: {error}"),
-            Error::Body(error) => format!("the response was cut off: {error}"),
+            Error::NoResponse(error) => format!("connection lost: {error}"),
+            Error::Body(error) => format!("truncated response: {error}"),
         })
     }
 }
@@ -291,15 +291,14 @@ fn has_no_store(response: &Response<Bytes>) -> bool {
         && matches!(ErrorCode::of_response(response), ErrorCode::Starting | ErrorCode::StorageFailed)
 }
 
-/// Returns the body if it is one line of text, as a node without an open store sends it. Other programs usually send a
-/// page of several lines.
+/// Returns the body if it is a single line of text, which is what a node without an open store sends. Other servers usually send a multi-line page.
 fn one_line(body: &[u8]) -> Option<&str> {
     let text = std::str::from_utf8(body).ok()?.trim();
     Some(text).filter(|text| !text.is_empty() && text.lines().count() == 1 && !text.starts_with('<'))
 }
 
 fn to_json(body: &impl Serialize) -> Bytes {
-    serde_json::to_vec(body).expect("requests consist of JSON's types").into()
+    serde_json::to_vec(body).expect("requests serialize to JSON").into()
 }
 
 #[cfg(test)]
@@ -307,7 +306,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_without_an_open_store_says_why() {
+    fn a_node_without_an_open_store_reports_the_reason() {
         let client: Client = "127.0.0.1:8098".parse().expect("an address");
         let failure = |body: &'static str| {
             let mut response = Response::new(Bytes::from_static(body.as_bytes()));
@@ -317,7 +316,7 @@ mod tests {
         let why = "degraded: the store failed; ask another node";
         assert_eq!(failure("degraded: the store failed; ask another node\n"), format!("{client}: {why}"));
         for page in ["", "<html>busy</html>", "busy\nproxy"] {
-            assert!(failure(page).ends_with("503 Service Unavailable; is it a node of Cartwheel?"), "{page}");
+            assert!(failure(page).ends_with("503 Service Unavailable; is it a Cartwheel node?"), "{page}");
         }
     }
 

@@ -1,4 +1,4 @@
-//! Writes files completely or not at all, where the file system allows this.
+//! Atomic file writes, where the file system allows them.
 
 use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, BufWriter, ErrorKind, Write};
@@ -8,18 +8,18 @@ use std::sync::{Mutex, PoisonError};
 
 use tempfile::{NamedTempFile, TempPath};
 
-/// The device and the inode of each file of requests that this process reads.
+/// The device and inode of each request file that this process reads.
 static REQUEST_FILES: Mutex<Vec<(u64, u64)>> = Mutex::new(Vec::new());
 
 /// The mode of a file, before the umask.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Readers {
     Anyone = 0o666,
-    /// This is for files with users' values.
+    /// For files that contain user data.
     Owner = 0o600,
 }
 
-/// Takes the place of an earlier file only when it is complete. Files that cannot be replaced, such as pipes, are written in place.
+/// A file that replaces its predecessor only once it is complete. Files that cannot be replaced, such as pipes, are written in place.
 pub struct NewFile {
     pub out: BufWriter<File>,
     temporary: Option<TempPath>,
@@ -29,7 +29,7 @@ pub struct NewFile {
 
 impl NewFile {
     pub fn create(path: &Path, readers: Readers) -> io::Result<Self> {
-        let path = behind_links(path);
+        let path = resolve_links(path);
         match is_replaceable(&path).then(|| temporary_for(&path, readers).map(NamedTempFile::into_parts)) {
             Some(Ok((file, temporary))) => {
                 Ok(Self { out: BufWriter::new(file), temporary: Some(temporary), path, readers })
@@ -55,7 +55,7 @@ impl NewFile {
     }
 }
 
-/// For example, a file that is mounted into a container can be written, but not replaced.
+/// Returns whether writing in place might still succeed. For example, a file mounted into a container can be written but not replaced.
 fn may_be_writable(error: &io::Error) -> bool {
     matches!(
         error.kind(),
@@ -63,9 +63,9 @@ fn may_be_writable(error: &io::Error) -> bool {
     )
 }
 
-/// Pipes and devices keep their mode.
+/// Opens and truncates `path`. Pipes and devices keep their mode.
 pub fn open_in_place(path: &Path, readers: Readers) -> io::Result<File> {
-    check_is_no_input(path)?;
+    check_is_not_input(path)?;
     let file = File::options().write(true).create(true).truncate(false).mode(readers as u32).open(path)?;
     if file.metadata()?.is_file() {
         if readers == Readers::Owner {
@@ -76,10 +76,10 @@ pub fn open_in_place(path: &Path, readers: Readers) -> io::Result<File> {
     Ok(file)
 }
 
-/// The file is in the directory of `path`. When it is complete, [`NamedTempFile::persist`] moves it to `path`.
+/// Creates a temporary file next to `path`, so that [`NamedTempFile::persist`] can move it there.
 pub fn temporary_for(path: &Path, readers: Readers) -> io::Result<NamedTempFile> {
     const NAME_BYTES_MAX: usize = 200;
-    check_is_no_input(path)?;
+    check_is_not_input(path)?;
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     tempfile::Builder::new()
         .prefix(&format!(".{}.", &name[..name.floor_char_boundary(NAME_BYTES_MAX)]))
@@ -88,8 +88,8 @@ pub fn temporary_for(path: &Path, readers: Readers) -> io::Result<NamedTempFile>
         .tempfile_in(directory(path))
 }
 
-/// Follows symbolic links, even to a missing file. It stops at one that stands for an open file, such as `/dev/stdout`.
-pub fn behind_links(path: &Path) -> PathBuf {
+/// Follows symbolic links, even dangling ones. Stops at a link that refers to an open file, such as `/dev/stdout`.
+pub fn resolve_links(path: &Path) -> PathBuf {
     const LINKS_MAX: usize = 40;
     let follow = |link: &PathBuf| {
         let target = fs::read_link(link).ok()?;
@@ -99,8 +99,7 @@ pub fn behind_links(path: &Path) -> PathBuf {
     std::iter::successors(Some(path.to_owned()), follow).take(LINKS_MAX).last().unwrap_or_default()
 }
 
-/// Lets only their owner access all files that this process creates from now on. The library that writes the tables of the
-/// store has no setting for their mode.
+/// Restricts every file that this process creates from now on to its owner. This uses the umask because the library that writes the store's tables has no setting for the file mode.
 pub fn keep_new_files_private() {
     rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
 }
@@ -109,10 +108,9 @@ pub fn directory(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// Checks that the file can be written later, and creates its parent directories if necessary. The function deletes an
-/// old file, because it could be mistaken for the result if this process is killed.
+/// Checks that the file can be written later, creating its parent directories if necessary. Deletes an existing file, which could be mistaken for the result if this process is killed.
 pub fn prepare(path: &Path) -> Result<(), String> {
-    let opened = check_is_no_input(path)
+    let opened = check_is_not_input(path)
         .and_then(|()| fs::create_dir_all(directory(path)))
         .and_then(|()| File::options().create(true).append(true).open(path));
     opened.map_err(|error| cannot_write(path, &error))?;
@@ -139,7 +137,7 @@ pub fn fill(
     written.map_err(|error| cannot_write(path, &error))
 }
 
-/// Refuses an output that is the scenario file, under any of its names.
+/// Rejects any output that is the same file as the scenario, even under another name.
 pub fn protect_scenario<'a>(
     scenario: &Path,
     outputs: impl IntoIterator<Item = &'a PathBuf>,
@@ -147,41 +145,40 @@ pub fn protect_scenario<'a>(
     let Some(input) = identity(scenario) else { return Ok(()) };
     match outputs.into_iter().find(|path| identity(path) == Some(input)) {
         Some(path) => {
-            Err(format!("{} is the scenario, and would be replaced; name another file", path.display()))
+            Err(format!("{} is the scenario and would be overwritten; choose another file", path.display()))
         }
         None => Ok(()),
     }
 }
 
-/// From now on, all functions of this module refuse to replace the file, under any of its names. The user names it in a scenario and not
-/// beside the outputs, so a command cannot compare the two.
+/// Prevents all functions in this module from overwriting the request file, under any name. Its path comes from the scenario rather than the command line, so a command cannot compare it with its outputs up front.
 pub fn protect_requests(path: &Path) {
     REQUEST_FILES.lock().unwrap_or_else(PoisonError::into_inner).extend(identity(path));
 }
 
-pub fn check_is_no_input(output: &Path) -> io::Result<()> {
+pub fn check_is_not_input(output: &Path) -> io::Result<()> {
     let inputs = REQUEST_FILES.lock().unwrap_or_else(PoisonError::into_inner);
     if identity(output).is_some_and(|output| inputs.contains(&output)) {
-        Err(io::Error::other("it has the requests of the scenario; name another file"))
+        Err(io::Error::other("it is the scenario's request file; choose another file"))
     } else {
         Ok(())
     }
 }
 
 fn identity(path: &Path) -> Option<(u64, u64)> {
-    fs::metadata(path).ok().filter(Metadata::is_file).map(|it| (it.dev(), it.ino()))
+    fs::metadata(path).ok().filter(Metadata::is_file).map(|metadata| (metadata.dev(), metadata.ino()))
 }
 
-/// Reports a path that will not work for a plot, before the work begins.
+/// Validates the `--plot` path before any work starts.
 pub fn check_plot(path: &Path) -> Result<(), String> {
     check_output("--plot", path, "svg")
 }
 
-/// Reports a path that will not work for `option`, before the work begins.
+/// Validates the path given for `option` before any work starts.
 pub fn check_output(option: &str, path: &Path, extension: &str) -> Result<(), String> {
-    if !path.extension().is_some_and(|own| own.eq_ignore_ascii_case(extension)) {
+    if !path.extension().is_some_and(|found| found.eq_ignore_ascii_case(extension)) {
         return Err(format!(
-            "{option} {}: the file extension is unknown; allowed: .{extension}",
+            "{option} {}: unknown file extension; expected .{extension}",
             path.display()
         ));
     }
@@ -196,13 +193,13 @@ pub fn write_plot(path: &Path, figure: &cartwheel_plot::Figure) -> Result<(), St
     Ok(())
 }
 
-/// Returns whether another file may take the place of `path`. Pipes, devices and links, such as `/dev/stdout`, must stay.
+/// Returns whether `path` may be replaced by another file. Pipes, devices and links, such as `/dev/stdout`, must not be.
 pub fn is_replaceable(path: &Path) -> bool {
     fs::symlink_metadata(path).map_or(true, |found| found.is_file())
 }
 
 pub fn cannot_write(path: &Path, error: &io::Error) -> String {
-    format!("{}: cannot write it: {error}", path.display())
+    format!("{}: cannot write: {error}", path.display())
 }
 
 /// Returns a file name for a run, without an extension. Characters that could lead to another directory, or that other operating systems do
@@ -220,7 +217,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_name_of_a_scenario_leads_to_no_other_directory() {
+    fn a_scenario_name_cannot_escape_the_directory() {
         for (scenario, name) in [
             ("shopping-cart", "shopping-cart-7"),
             ("../../x", "x-7"),
@@ -234,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_private_file_is_private_whatever_was_there() {
+    fn a_private_file_is_private_regardless_of_what_it_replaces() {
         let dir = tempfile::tempdir().unwrap();
         let [old, target, link, new] = ["old", "target", "link", "new"].map(|name| dir.path().join(name));
         for path in [&old, &target] {
@@ -252,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_replaced_as_a_whole_and_a_link_stays() {
+    fn a_file_is_replaced_atomically_and_a_link_is_kept() {
         let dir = tempfile::tempdir().unwrap();
         let [old, link, new] = ["old", "link", "sub/new"].map(|name| dir.path().join(name));
         fs::write(&old, "old").unwrap();
@@ -262,7 +259,7 @@ mod tests {
         std::os::unix::fs::symlink(&old, &link).unwrap();
         write(&link, "through the link").unwrap();
         fill(&link, Readers::Anyone, |_| Err(ErrorKind::StorageFull.into())).unwrap_err();
-        assert!(!is_replaceable(&behind_links(Path::new("/dev/stdout"))));
+        assert!(!is_replaceable(&resolve_links(Path::new("/dev/stdout"))));
         assert_eq!(fs::read_to_string(&old).unwrap(), "through the link");
         prepare(&new).expect("it creates the folder");
         write(&new, "new").unwrap();

@@ -1,4 +1,4 @@
-//! Prints results to standard output, and errors and progress to standard error.
+//! Terminal output. Results go to standard output, errors and progress to standard error.
 
 use std::borrow::Cow;
 use std::error::Error;
@@ -16,7 +16,7 @@ use serde::Serialize;
 /// The exit status for bad input, and for nodes and clusters that could not be started.
 pub const BAD_INPUT: u8 = 2;
 
-/// The exit status of a command. An error is one line about bad input, for which `main` has an exit status.
+/// The exit status of a command, or a one-line error that the caller reports with [`BAD_INPUT`].
 pub type CommandResult = Result<ExitCode, Box<dyn Error>>;
 
 /// The first error that occurred while printing a result.
@@ -31,8 +31,7 @@ pub fn print_line(message: &impl Display) {
     }
 }
 
-/// Escapes the control characters with which a name could steer a terminal. JSON and TOML keep their meaning, because they have
-/// the same escapes. Line feeds and tabs stay.
+/// Escapes control characters, so that a name cannot inject terminal escape sequences. Newlines and tabs are kept. JSON and TOML use the same escapes, so their meaning is unchanged.
 pub fn as_text(message: &impl Display) -> String {
     let mut text = String::new();
     for letter in message.to_string().replace("\r\n", "\n").chars() {
@@ -68,7 +67,7 @@ pub fn print_result<T: Serialize>(
 }
 
 pub fn to_json(report: &impl Serialize) -> String {
-    serde_json::to_string_pretty(report).expect("reports consist of JSON's types")
+    serde_json::to_string_pretty(report).expect("reports serialize to JSON")
 }
 
 pub fn report_bad_input(message: &impl Display) -> ExitCode {
@@ -87,14 +86,14 @@ pub fn report_failure(message: &impl Display) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Returns `path` as an argument of a printed command, so that the command can be pasted into a shell.
+/// Formats `path` as a command argument that can be pasted into a shell.
 pub fn shell_path(path: &Path) -> String {
     let text = path.display().to_string();
     // Without a directory, `-x.toml` would be an option.
     quoted(if text.starts_with('-') { format!("./{text}") } else { text })
 }
 
-/// Returns `word` as the user can paste it into a shell, as a part of a command.
+/// Quotes `word` for pasting into a shell.
 pub fn quoted(word: impl AsRef<OsStr>) -> String {
     let word = word.as_ref().to_string_lossy();
     // Only a NUL character cannot be quoted, and neither paths nor arguments contain one.
@@ -110,7 +109,7 @@ pub fn progress_bar(length: Option<u64>, template: &str) -> ProgressBar {
     ProgressBar::with_draw_target(length, ProgressDrawTarget::stderr()).with_style(style)
 }
 
-/// Returns a line that shows `template` and the elapsed time, until it is dropped.
+/// Returns a spinner that shows `template` and the elapsed time until it is dropped.
 pub fn spinner(template: &str) -> ProgressBar {
     let bar = progress_bar(None, &format!("{{spinner}} {template} ({{elapsed}})"));
     bar.enable_steady_tick(std::time::Duration::from_millis(200));

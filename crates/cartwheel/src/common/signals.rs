@@ -1,4 +1,4 @@
-//! Detects when a command must stop: after a signal, or when the process that started it has ended.
+//! Shutdown triggers: signals, and the exit of the parent process.
 
 use std::io;
 
@@ -29,8 +29,7 @@ pub fn terminal_closed() -> io::Result<impl Future<Output = ()>> {
     })
 }
 
-/// Returns whether this process was started with SIGHUP ignored. On systems other than Linux, the result is always
-/// `false`.
+/// Returns whether this process was started with SIGHUP ignored. Always `false` on systems other than Linux.
 fn is_hangup_ignored() -> bool {
     const HANGUP: u64 = 1;
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
@@ -38,7 +37,7 @@ fn is_hangup_ignored() -> bool {
     ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask & HANGUP != 0)
 }
 
-/// Keeps SIGHUP from ending the process, and logs each SIGHUP. Call this within the Tokio runtime.
+/// Logs SIGHUP instead of exiting. Must be called within the Tokio runtime.
 pub fn ignore_hangups() -> io::Result<()> {
     let mut hangup = signal(SignalKind::hangup())?;
     tokio::spawn(async move {
@@ -49,19 +48,18 @@ pub fn ignore_hangups() -> io::Result<()> {
     Ok(())
 }
 
-/// Keeps SIGXFSZ from ending the process. So a write beyond the limit for the size of a file (`ulimit -f`) returns an
-/// error, like a write to a full disk. Call this within the Tokio runtime.
+/// Keeps SIGXFSZ from killing the process, so that a write beyond the file size limit (`ulimit -f`) returns an error, like a write to a full disk. Must be called within the Tokio runtime.
 pub fn survive_file_size_limit() -> io::Result<()> {
     const FILE_SIZE_EXCEEDED: i32 = 25;
-    // The signal handler stays when the listener is dropped.
+    // The signal handler remains installed after the listener is dropped.
     signal(SignalKind::from_raw(FILE_SIZE_EXCEEDED)).map(drop)
 }
 
-/// The thread that reads standard input cannot be stopped: it runs until the input or the process ends.
+/// Returns a future that completes when standard input is closed. The reader thread cannot be cancelled and runs until then.
 pub fn input_closed() -> io::Result<impl Future<Output = ()>> {
     let (sender, receiver) = oneshot::channel::<()>();
     std::thread::Builder::new().name("input".to_owned()).spawn(move || {
-        // An error while reading also counts as the end of the input.
+        // A read error also counts as end of input.
         let _ignored = io::copy(&mut io::stdin().lock(), &mut io::sink());
         drop(sender);
     })?;

@@ -1,4 +1,4 @@
-//! Asks each member of a cluster for its status.
+//! Collection of status reports from all members of a cluster.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::client::Client;
 
-/// A member that hangs must not hold up the command for long.
+/// Short, so that a hung member does not hold up the command.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Serialize)]
@@ -20,7 +20,7 @@ pub struct Survey {
 pub struct NodeSurvey {
     pub name: String,
     pub http: Option<String>,
-    /// The reason why there is no report.
+    /// Why there is no report.
     pub silent: Option<String>,
     pub report: Option<Report>,
 }
@@ -43,12 +43,12 @@ pub async fn survey(client: &Client) -> Result<Survey, String> {
                 }
                 _ => Err("it has not announced a usable HTTP address".to_owned()),
             };
-            // For example, 127.0.0.1 leads to another node on every machine.
+            // The address may point to the wrong node. For example, 127.0.0.1 is a different node on every machine.
             let report = report.and_then(|report| {
                 if report.about.node == name {
                     Ok(report)
                 } else {
-                    Err(format!("its address leads to {}", report.about.node))
+                    Err(format!("its address points to {}", report.about.node))
                 }
             });
             let silent = report.as_ref().err().cloned();
@@ -60,11 +60,11 @@ pub async fn survey(client: &Client) -> Result<Survey, String> {
     Ok(Survey { cluster, nodes: nodes.into_iter().map(|(_, node)| node).collect() })
 }
 
-/// Refuses a node of another cluster, which may have the address and the name of a member.
+/// Fetches the node's status. Rejects a node from another cluster, which may have the same address and name as a member.
 async fn status_within(node: &Client, (name, identity): (String, Option<String>)) -> Result<Report, String> {
     let theirs = node.cluster().await?;
     if theirs.cluster != name || identity.zip(theirs.identity).is_some_and(|(ours, theirs)| ours != theirs) {
-        return Err(format!("its address leads to another cluster, named {}", theirs.cluster));
+        return Err(format!("its address points to another cluster, named {}", theirs.cluster));
     }
     node.get("/cartwheel/status").await
 }
@@ -74,6 +74,6 @@ pub async fn members(client: &Client) -> Result<Vec<NodeSurvey>, String> {
     let mut client = client.clone();
     client.response_timeout = STATUS_TIMEOUT;
     let Survey { cluster, mut nodes } = survey(&client).await?;
-    nodes.retain(|node| cluster.members.iter().any(|it| it.name == node.name && it.status != "joining"));
+    nodes.retain(|node| cluster.members.iter().any(|member| member.name == node.name && member.status != "joining"));
     Ok(nodes)
 }

@@ -2,7 +2,7 @@ use std::fmt;
 
 use super::output::as_text;
 
-/// Columns of numbers are aligned to the right.
+/// A plain-text table. Numeric columns are right-aligned.
 pub struct Table {
     rows: Vec<Vec<String>>,
 }

@@ -25,15 +25,17 @@ pub struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// List the buckets of a type that have keys.
+    /// List the non-empty buckets of a bucket type.
     List(NameArgs),
-    /// Count the keys of a bucket, and the bytes of their values. This reads every key.
+    /// Count the keys in a bucket and the total size of their values (reads every key).
     Size(BucketArgs),
-    /// Delete all keys of a bucket, and then its properties. Keys that are written meanwhile may stay.
+    /// Delete all keys in a bucket, then its properties.
+    ///
+    /// Keys that are written while the command runs may survive.
     Delete {
         #[command(flatten)]
         target: BucketArgs,
-        /// Do not ask.
+        /// Do not ask for confirmation.
         #[arg(long)]
         yes: bool,
     },
@@ -41,12 +43,12 @@ enum Command {
 
 #[derive(clap::Args)]
 struct BucketArgs {
-    /// The bucket: BUCKET or TYPE/BUCKET.
+    /// Bucket name, as BUCKET or TYPE/BUCKET.
     #[arg(value_parser = name())]
     bucket: UserBytes,
     #[command(flatten)]
     names: NameArgs,
-    /// Fail if the bucket has neither keys nor properties. Otherwise it counts as empty, with a warning.
+    /// Fail if the bucket has neither keys nor properties, instead of warning and treating it as empty.
     #[arg(long)]
     must_exist: bool,
 }
@@ -55,10 +57,10 @@ struct BucketArgs {
 pub struct KeysArgs {
     #[command(flatten)]
     target: BucketArgs,
-    /// List only the keys that begin with this.
+    /// Only list keys that start with this prefix.
     #[arg(long, value_parser = name())]
     prefix: Option<UserBytes>,
-    /// Print the exact bytes of each key, and a NUL after it, for `xargs -0`. Otherwise control characters are escaped.
+    /// Print each key unescaped and followed by a NUL byte, for use with `xargs -0`.
     #[arg(long, short = '0', conflicts_with = "json")]
     null: bool,
 }
@@ -85,7 +87,7 @@ impl Args {
         match &self.command {
             Command::Delete { target, yes: false } if !io::stdin().is_terminal() => {
                 let name = target.names.literal(&target.bucket);
-                Err(format!("this deletes all keys of {name} for good; add --yes to do that"))
+                Err(format!("this permanently deletes all keys in {name}; add --yes to confirm"))
             }
             _ => Ok(()),
         }
@@ -95,7 +97,7 @@ impl Args {
 fn is_confirmed(client: &Client, bucket: &Bucket) -> bool {
     let words = bucket.in_words();
     print_progress(&format!(
-        "This deletes all keys of {words} at {client} for good. To go on, type {bucket}"
+        "This permanently deletes all keys in {words} at {client}. To continue, type {bucket}"
     ));
     let mut answer = String::new();
     io::stdin().read_line(&mut answer).is_ok() && answer.trim_end_matches(['\r', '\n']) == bucket.to_string()
@@ -138,27 +140,27 @@ pub async fn run(client: &Client, Args { command }: Args, json: bool) -> Result<
             let name = target.to_string();
             let keys = counted(keys as usize, "key");
             let text = format!(
-                "{name} has {keys}, {keys_with_siblings} with siblings; the values take {}",
+                "{name} has {keys}, {keys_with_siblings} with siblings; the values total {}",
                 HumanBytes(bytes)
             );
             (target, size, None, text)
         }
         Command::Delete { target: args, yes } => {
             let target = args.find(client).await?;
-            // A deleted bucket leaves no trace, so the repetition of a command could delete a second one.
+            // A deleted bucket leaves no trace, so running the command twice could resolve the name to a second bucket and delete that too.
             if yes && args.names.reading.is_none() && target != args.names.literal(&args.bucket) {
                 let words = target.in_words();
                 return Err(format!("nothing was deleted; if you mean {words}, add --names printed"));
             }
             if !yes && !is_confirmed(client, &target) {
-                return Ok(report_bad_input(&"that is another name; nothing was deleted"));
+                return Ok(report_bad_input(&"the name does not match; nothing was deleted"));
             }
             let warnings = doubts::doubts_about_listings(client).await;
             let size = delete(client, &target).await?;
             let name = target.to_string();
             let keys = counted(size.keys as usize, "key");
             let text =
-                format!("deleted {keys} of {name} with {}, and reset its properties", HumanBytes(size.bytes));
+                format!("deleted {keys} ({}) from {name} and reset its properties", HumanBytes(size.bytes));
             (target, size, Some(warnings), text)
         }
     };
@@ -175,14 +177,14 @@ pub async fn run(client: &Client, Args { command }: Args, json: bool) -> Result<
     print_success(&if json { to_json(&report) } else { text })
 }
 
-/// The properties go last, because they say where the keys are.
+/// Deletes the keys first and the properties last, because the properties determine where the keys are stored.
 async fn delete(client: &Client, target: &Bucket) -> Result<BucketSize, String> {
     let mut size = BucketSize::default();
     let deleted = add_pages(Pages::new(client, "delete", target.request()), "deleted", &mut size).await;
     let keys = counted(size.keys as usize, "key");
     deleted.map_err(|why| match size.keys {
         0 => why,
-        _ => format!("{why}; at least {keys} were deleted, and the same command deletes the rest"),
+        _ => format!("{why}; at least {keys} were deleted, run the command again to delete the rest"),
     })?;
     let path = bucket_path(&target.bucket_type, &target.name) + "/props";
     let why = match client.send_with(Method::DELETE, &path, &[], Bytes::new()).await {
@@ -202,7 +204,7 @@ async fn add_pages(mut pages: Pages<'_>, verb: &str, size: &mut BucketSize) -> R
     Ok(())
 }
 
-/// Returns the number of names. After a failure, the JSON has no end, so that no program takes it for the whole list.
+/// Prints the names and returns their count. On failure the JSON array is left unterminated, so that it cannot be mistaken for the full list.
 async fn list(mut pages: Pages<'_>, form: ListForm) -> Result<u64, String> {
     let bar =
         if io::stdout().is_terminal() { ProgressBar::hidden() } else { spinner("{human_pos} names listed") };
@@ -219,7 +221,7 @@ async fn list(mut pages: Pages<'_>, form: ListForm) -> Result<u64, String> {
     }
 }
 
-/// `None` ends the list.
+/// Writes one page of names, or terminates the list if `names` is `None`.
 fn write_names(names: Option<&[UserBytes]>, form: ListForm, count: &mut u64) -> io::Result<()> {
     let mut out = BufWriter::new(io::stdout().lock());
     for name in names.unwrap_or_default() {

@@ -1,4 +1,4 @@
-//! Decides whether a listing can be trusted.
+//! Warnings about listings that may be incomplete.
 
 use std::time::{Duration, Instant};
 
@@ -6,23 +6,23 @@ use crate::common::client::Client;
 use crate::common::output::{counted, print_progress, spinner};
 use crate::common::survey::{NodeSurvey, members};
 
-/// The time that a listing waits for the delivery of hints to members that run.
+/// How long a listing waits for hints to be delivered to running members.
 const HINT_WAIT_MAX: Duration = Duration::from_secs(20);
 
-/// Returns the reasons why a listing may miss acknowledged keys now: it asks one home of each key, and that one may be behind.
+/// Returns the reasons why a listing could currently miss acknowledged keys. A listing queries only one replica of each key, which may be behind.
 pub async fn doubts_about_listings(client: &Client) -> Vec<String> {
     let began = Instant::now();
-    let bar = spinner("waiting for the delivery of hints");
+    let bar = spinner("waiting for hints to be delivered");
     loop {
         let nodes = match members(client).await {
             Ok(nodes) => nodes,
-            Err(why) => return vec![format!("the members cannot be asked for hints ({why})")],
+            Err(why) => return vec![format!("cannot query the members for hints ({why})")],
         };
         let mut doubts = Vec::new();
         for NodeSurvey { name, report, .. } in &nodes {
-            // A listing does not ask a home that is down.
+            // A listing does not query a replica that is down.
             let hints =
-                report.iter().flat_map(|it| it.hints.iter().filter(|hint| !it.down.contains(&hint.home)));
+                report.iter().flat_map(|report| report.hints.iter().filter(|hint| !report.down.contains(&hint.home)));
             doubts.extend(
                 hints.filter(|hint| hint.keys > 0).map(|hint| {
                     format!("{name} has {} for {}", counted(hint.keys as usize, "hint"), hint.home)
@@ -31,7 +31,7 @@ pub async fn doubts_about_listings(client: &Client) -> Vec<String> {
         }
         if doubts.is_empty() || began.elapsed() > HINT_WAIT_MAX {
             let silent = nodes.iter().filter(|node| node.report.is_none());
-            doubts.extend(silent.map(|node| format!("{} does not say whether it has hints", node.name)));
+            doubts.extend(silent.map(|node| format!("{} did not report whether it has hints", node.name)));
             return doubts;
         }
         bar.tick();
@@ -42,6 +42,6 @@ pub async fn doubts_about_listings(client: &Client) -> Vec<String> {
 pub fn warn_of_missed_keys(doubts: &[String]) {
     if !doubts.is_empty() {
         let doubts = doubts.join("; ");
-        print_progress(&format!("cartwheel: warning: keys that a home has missed may be left out: {doubts}"));
+        print_progress(&format!("cartwheel: warning: keys that a replica has missed may be omitted: {doubts}"));
     }
 }

@@ -18,15 +18,15 @@ use crate::common::signals::stop_signal;
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Args {
-    /// The file to write, or `-` for standard output. Only you can read it.
+    /// File to write, or `-` for standard output. The file is readable only by its owner.
     pub file: PathBuf,
-    /// Export only this bucket: BUCKET or TYPE/BUCKET. It must have keys or properties.
+    /// Only export this bucket (BUCKET or TYPE/BUCKET), which must have keys or properties.
     #[arg(long, short, value_parser = name())]
     bucket: Option<UserBytes>,
-    /// The type of that bucket. Without --bucket, export only the buckets of this type.
+    /// Bucket type of --bucket. Without --bucket, export all buckets of this type.
     #[arg(long = "type", short = 't', value_name = "TYPE", value_parser = name())]
     bucket_type: Option<UserBytes>,
-    /// How to read names. Without this, a name is literal, unless only what is printed so exists.
+    /// How to interpret names. By default a name is literal, unless only its printed interpretation exists.
     #[arg(long, value_name = "HOW")]
     names: Option<Reading>,
 }
@@ -34,7 +34,7 @@ pub struct Args {
 #[derive(Default, Serialize)]
 struct Exported {
     keys: u64,
-    /// The buckets that have keys.
+    /// The number of non-empty buckets.
     buckets: usize,
     types: usize,
     /// The size of the file.
@@ -45,7 +45,7 @@ struct Exported {
 
 pub async fn run(client: &Client, file: Writer, mut args: Args, json: bool) -> Result<ExitCode, String> {
     let exported = if file.is_temporary() {
-        // A signal would otherwise leave a hidden file with the values of clients.
+        // Without a handler, a signal would leave behind a hidden temporary file that contains user data.
         let stop = stop_signal().map_err(|error| error.to_string())?;
         let exported = tokio::select! {
             exported = export(client, &mut args, file) => exported,
@@ -60,7 +60,7 @@ pub async fn run(client: &Client, file: Writer, mut args: Args, json: bool) -> R
     let keys = counted(keys as usize, "key");
     let buckets = counted(buckets, "bucket");
     let text =
-        format!("exported {keys} of {buckets}, and {}: {}", counted(types, "bucket type"), HumanBytes(bytes));
+        format!("exported {keys} from {buckets}, and {}: {}", counted(types, "bucket type"), HumanBytes(bytes));
     let text = if json { to_json(&exported) } else { text };
     let is_output_taken = is_standard_stream(&args.file) || args.file.as_os_str() == "/dev/stdout";
     if is_output_taken {

@@ -1,5 +1,4 @@
-//! Writes and reads the file of an export, line by line. Each line is a JSON object:
-//! the header, then the properties, then the keys, and at last the number of keys.
+//! The export file format. Each line is a JSON object: first the header, then the properties, then the keys, and finally the key count.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, IsTerminal, Read, Write};
@@ -12,7 +11,7 @@ use serde_json::{Value, json};
 use tempfile::TempPath;
 
 use crate::common::files::{
-    Readers, behind_links, cannot_write, directory, is_replaceable, open_in_place, temporary_for,
+    Readers, resolve_links, cannot_write, directory, is_replaceable, open_in_place, temporary_for,
 };
 
 const FORMAT: u64 = 1;
@@ -25,7 +24,7 @@ pub fn is_standard_stream(path: &Path) -> bool {
 pub struct Writer {
     out: BufWriter<File>,
     path: PathBuf,
-    /// This file takes the place of `path` when it is complete, and is deleted otherwise.
+    /// Replaces `path` once it is complete, and is deleted otherwise.
     temporary: Option<TempPath>,
     pub bytes: u64,
 }
@@ -40,7 +39,7 @@ impl Writer {
         if is_standard_stream(path) {
             return Ok((io::stdout().as_fd().try_clone_to_owned()?.into(), None));
         }
-        let path = behind_links(path);
+        let path = resolve_links(path);
         if !is_replaceable(&path) {
             return Ok((open_in_place(&path, Readers::Owner)?, None));
         }
@@ -58,19 +57,19 @@ impl Writer {
     }
 
     pub fn write(&mut self, line: &impl Serialize) -> Result<(), String> {
-        let mut line = serde_json::to_vec(line).expect("lines consist of JSON's types");
+        let mut line = serde_json::to_vec(line).expect("lines serialize to JSON");
         line.push(b'\n');
         self.bytes += line.len() as u64;
         self.out.write_all(&line).map_err(|error| cannot_write(&self.path, &error))
     }
 
-    /// Returns the size of the file, which is on disk then.
+    /// Writes the trailer, makes the file durable, and returns its size.
     pub fn finish(mut self, keys: u64) -> Result<u64, String> {
         self.write(&json!({ "exported_keys": keys }))?;
         let saved = self.out.flush().and_then(|()| {
             let Some(temporary) = self.temporary else { return Ok(()) };
             self.out.get_ref().sync_all()?;
-            let path = behind_links(&self.path);
+            let path = resolve_links(&self.path);
             temporary.persist(&path)?;
             File::open(directory(&path))?.sync_all()
         });
@@ -91,7 +90,7 @@ pub struct Reader {
     pub bytes_read: u64,
     /// The number of the last line that was read.
     pub line: u64,
-    /// The number of keys since the header. `None`: a header must come next. Several exports can follow each other.
+    /// The number of keys since the header, or `None` if a header must come next. Exports can be concatenated.
     keys: Option<u64>,
     has_header: bool,
 }
@@ -100,13 +99,13 @@ impl Reader {
     pub fn open(path: &Path) -> Result<Self, String> {
         let (file, name) = if is_standard_stream(path) {
             if io::stdin().is_terminal() {
-                return Err("give the file, or pipe an export into `-`".into());
+                return Err("specify a file, or pipe an export into `-`".into());
             }
             (io::stdin().as_fd().try_clone_to_owned().map(File::from), "standard input".to_owned())
         } else {
             (File::open(path), path.display().to_string())
         };
-        let file = file.map_err(|error| format!("{name}: cannot read it: {error}"))?;
+        let file = file.map_err(|error| format!("{name}: cannot read: {error}"))?;
         let size = file.metadata().ok().filter(std::fs::Metadata::is_file).map(|found| found.len());
         Ok(Self {
             input: BufReader::new(file),
@@ -129,13 +128,13 @@ impl Reader {
             let mut bytes = Vec::new();
             let max = if self.keys.is_some() { LINE_BYTES_MAX } else { HEADER_BYTES_MAX };
             let read = self.input.by_ref().take(max as u64).read_until(b'\n', &mut bytes);
-            let length = read.map_err(|error| format!("{}: cannot read it: {error}", self.name))?;
+            let length = read.map_err(|error| format!("{}: cannot read: {error}", self.name))?;
             match (length, self.keys) {
                 (0, None) if self.has_header => return Ok(None),
                 (0, None) => return Err(format!("{} is empty", self.name)),
                 (0, Some(_)) => {
                     return Err(
-                        self.at(self.line, "the file ends here, without `exported_keys`: it was cut off")
+                        self.at(self.line, "the file is truncated: it ends without `exported_keys`")
                     );
                 }
                 _ => {}
@@ -150,7 +149,7 @@ impl Reader {
         }
     }
 
-    /// Returns `None` for the first and the last line of an export.
+    /// Parses one line. Returns `None` for the header and the trailer.
     fn parse(&mut self, text: &[u8]) -> Result<Option<Line>, String> {
         let Some(keys) = self.keys else {
             check_header(text)?;
@@ -160,13 +159,13 @@ impl Reader {
         };
         let value: Value = serde_json::from_slice(text).map_err(|error| {
             if error.is_eof() {
-                "it ends in the middle of its JSON: it was cut off, or broken into several lines".to_owned()
+                "incomplete JSON: the line was truncated or split across several lines".to_owned()
             } else {
-                format!("it is not valid JSON, at column {}", error.column())
+                format!("invalid JSON at column {}", error.column())
             }
         })?;
         let line = if value.get("cartwheel_export").is_some() {
-            return Err("another export begins here, so the one before was cut off".to_owned());
+            return Err("another export starts here, so the previous one is truncated".to_owned());
         } else if let Some(exported) = value.get("exported_keys") {
             self.keys = None;
             let why = || {
@@ -181,7 +180,7 @@ impl Reader {
             self.keys = Some(keys + 1);
             serde_json::from_value(value).map(Line::Key)
         } else {
-            return Err("it is not a JSON object".to_owned());
+            return Err("expected a JSON object".to_owned());
         };
         line.map(Some).map_err(|error| error.to_string())
     }
@@ -192,7 +191,7 @@ fn check_header(text: &[u8]) -> Result<(), String> {
     Err(match (&header["cartwheel_export"], text) {
         (format, _) if *format == FORMAT => return Ok(()),
         (Value::Number(format), _) => {
-            format!("the export has format {format}, and this release reads {FORMAT}")
+            format!("the export has format {format}, but this release reads format {FORMAT}")
         }
         (_, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [b'{', 0, ..] | [0, b'{', ..]) => {
             "the file is in UTF-16; save it as UTF-8".to_owned()
@@ -201,12 +200,12 @@ fn check_header(text: &[u8]) -> Result<(), String> {
             _,
             [0x1f, 0x8b, ..] | [0x28, 0xb5, 0x2f, 0xfd, ..] | [0xfd, b'7', b'z', ..] | [b'P', b'K', 3, ..],
         ) => {
-            "the file is compressed; unpack it, for example with `zcat FILE | cartwheel import -`".to_owned()
+            "the file is compressed; decompress it, for example with `zcat FILE | cartwheel import -`".to_owned()
         }
-        (_, b"{") => "each JSON object must be on one line; `jq -c .` writes them so".to_owned(),
+        (_, b"{") => "each JSON object must be on one line; reformat the file with `jq -c .`".to_owned(),
         (_, [b'{', ..]) if text.contains(&b'\r') => {
-            "its lines end with CR alone; allowed are LF and CRLF".to_owned()
+            "the lines end with a bare CR; expected LF or CRLF".to_owned()
         }
-        _ => "an export must begin here, with the line that has `cartwheel_export`".to_owned(),
+        _ => "expected an export header, the line that contains `cartwheel_export`".to_owned(),
     })
 }

@@ -20,10 +20,10 @@ const HAS_SIBLINGS: u8 = 4;
 pub struct Args {
     #[command(flatten)]
     target: KeyArgs,
-    /// Print only the sibling with this tag.
+    /// Only print the sibling with this tag.
     #[arg(long, value_name = "TAG")]
     vtag: Option<String>,
-    /// The number of nodes that must answer, or one, quorum or all. The default is that of the bucket.
+    /// Read quorum: a number of nodes, `one`, `quorum` or `all`. Defaults to the bucket's setting.
     #[arg(short, long, value_name = "QUORUM", value_parser = quorum)]
     r: Option<String>,
 }
@@ -45,7 +45,7 @@ pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -
             print_line(&if json { to_json(&target.json(all)) } else { to_json(&value) });
             return Ok(ExitCode::SUCCESS);
         }
-        // A data type may have been deleted meanwhile.
+        // The data type may have been deleted in the meantime.
         object = read().await?;
     }
     let Object { vclock, versions, homes } = object;
@@ -56,7 +56,7 @@ pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -
     match &versions[..] {
         [] => {
             let sibling = vtag.as_ref().map(|vtag| format!(" with the tag {vtag:?}")).unwrap_or_default();
-            let doubt = if homes == Some(1) { ", according to one home" } else { "" };
+            let doubt = if homes == Some(1) { ", according to a single replica" } else { "" };
             print_progress(&format!("cartwheel: {target} has no value{sibling}{doubt}"));
             Ok(NOT_FOUND.into())
         }
@@ -73,7 +73,7 @@ pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -
     }
 }
 
-/// `None`: the key has no data type. A plain value can have the media type of one.
+/// Reads the key as a data type. Returns `None` if it is not one, which can happen because a plain value may have a data type's content type.
 pub async fn read_data_type(
     client: &Client,
     target: &Target,
@@ -86,13 +86,13 @@ pub async fn read_data_type(
             Ok(Some((read["value"].take(), homes(&response))))
         }
         Ok(count) if response.status() == 200 => Ok(Some((count, homes(&response)))),
-        // Riak's API answers 403 for a bucket type without a data type.
+        // The Riak API returns 403 for a bucket type without a data type.
         _ if response.status() == 404 || (response.status() == 403 && target.is_typed()) => Ok(None),
         _ => Err(client.failure_of_riak(&response)),
     }
 }
 
-/// Only a file or a pipe gets the exact bytes, because they could steer a terminal.
+/// Writes the raw bytes to a file or pipe, but escapes them for a terminal, which could interpret them as control sequences.
 fn print_value(value: &[u8]) -> Result<(), String> {
     let mut out = io::stdout().lock();
     let written = if out.is_terminal() {
@@ -131,7 +131,7 @@ fn version_json(version: &Version) -> Value {
     let Version { headers, value } = version;
     let with_prefix = |prefix: &str| -> Map<String, Value> {
         let names = headers.keys().filter_map(|name| Some((name.as_str().strip_prefix(prefix)?, name)));
-        let values = |name| headers.get_all(name).iter().map(|it| it.as_bytes()).collect::<Vec<_>>();
+        let values = |name| headers.get_all(name).iter().map(|value| value.as_bytes()).collect::<Vec<_>>();
         names.map(|(short, name)| (short.into(), json!(UserBytes(values(name).join(&b", "[..]))))).collect()
     };
     json!({

@@ -1,5 +1,4 @@
-//! `cartwheel import` merges the file of an export into a cluster. It stops at the first bad line, when all lines before it
-//! are in the cluster.
+//! `cartwheel import` merges an export file into a cluster. It stops at the first invalid line, after importing all earlier lines.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -18,16 +17,17 @@ use crate::common::output::{
     BAD_INPUT, counted, print_line, print_progress, progress_bar, report_bad_input, spinner, to_json,
 };
 
-/// A request takes no further lines once they have this size.
+/// A batch is sent as soon as it reaches this size.
 const BATCH_BYTES_MAX: usize = 2 << 20;
 
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Args {
-    /// The file that `cartwheel export` has written, or `-` for standard input.
+    /// File written by `cartwheel export`, or `-` for standard input.
     pub file: PathBuf,
-    /// Also write the keys that were deleted here since the export. Otherwise they stay deleted, as long as the cluster still
-    /// has their tombstones.
+    /// Also restore keys that were deleted from this cluster since the export.
+    ///
+    /// By default they stay deleted, as long as the cluster still has their tombstones.
     #[arg(long)]
     undelete: bool,
 }
@@ -41,10 +41,10 @@ struct Summary {
     deleted: usize,
     undeleted: usize,
     expired: usize,
-    /// The bucket types and buckets that got their properties from the file.
+    /// The number of bucket types and buckets whose properties were set from the file.
     props_set: usize,
     warnings: Vec<String>,
-    /// The reason why the import has stopped early.
+    /// Why the import stopped early.
     error: Option<String>,
 }
 
@@ -63,7 +63,7 @@ struct Import<'a> {
     client: &'a Client,
     file: Reader,
     batch: ImportRequest,
-    /// The place in the file of each line of the batch.
+    /// The line number of each line in the batch.
     numbers: Vec<u64>,
     summary: Summary,
 }
@@ -140,19 +140,19 @@ impl Import<'_> {
                 Some(ImportOutcome::Undeleted) => &mut self.summary.undeleted,
                 Some(ImportOutcome::Expired) => &mut self.summary.expired,
                 Some(ImportOutcome::Refused(why)) => return Err(Stop::BadLine(self.file.at(number, &why))),
-                None => return Err(format!("{} says nothing of line {number}", self.client).into()),
+                None => return Err(format!("{} returned no result for line {number}", self.client).into()),
             } += 1;
         }
         Ok(())
     }
 
-    /// Gives a bucket or a bucket type the properties in the file, unless it has some: the clients here may rely on those.
+    /// Applies the properties from the file to a bucket or bucket type, unless it already has properties, which this cluster's clients may rely on.
     async fn merge_props(&mut self, line: PropsLine, known: &mut Vec<PropsLine>) -> Result<(), Stop> {
         let owner = match &line.bucket {
             Some(bucket) => format!("bucket {}", bucket_name(&line.bucket_type, bucket)),
             None => format!("bucket type {}", line.bucket_type),
         };
-        let own = known.iter().rfind(|it| (&it.bucket_type, &it.bucket) == (&line.bucket_type, &line.bucket));
+        let own = known.iter().rfind(|entry| (&entry.bucket_type, &entry.bucket) == (&line.bucket_type, &line.bucket));
         let refuse = |why: String| Stop::BadLine(self.file.at(self.file.line, &format!("{owner}: {why}")));
         let needs_activation = line.active == Some(true) && own.is_none_or(|own| own.active == Some(false));
         let needs_change = own.is_none() || needs_activation;
@@ -178,7 +178,7 @@ impl Import<'_> {
     }
 }
 
-/// The inner result has the reason if the cluster refuses the properties.
+/// Sets the properties. A rejection by the cluster is returned as the inner error.
 async fn set_props(client: &Client, line: &PropsLine) -> Result<Result<(), String>, String> {
     if let Some(bucket) = &line.bucket {
         let path = bucket_path(&line.bucket_type, bucket) + "/props";
@@ -210,9 +210,9 @@ impl Summary {
 
     fn text(&self) -> String {
         let others = [
-            (self.unchanged, "here already"),
-            (self.outdated, "replaced by later writes, which stay"),
-            (self.deleted, "deleted since the export; --undelete writes them again"),
+            (self.unchanged, "already present"),
+            (self.outdated, "superseded by later writes, which were kept"),
+            (self.deleted, "deleted since the export; use --undelete to restore them"),
             (self.undeleted, "undeleted"),
             (self.expired, "expired since the export"),
         ];
@@ -220,7 +220,7 @@ impl Summary {
         let mut lines = vec![format!("imported {}", counted(self.imported, "key"))];
         lines.extend(others.map(|(count, what)| format!("{} {what}", counted(*count, "key"))));
         if self.props_set > 0 {
-            lines.push(format!("buckets and bucket types that got their properties: {}", self.props_set));
+            lines.push(format!("buckets and bucket types whose properties were set: {}", self.props_set));
         }
         lines.join("\n")
     }

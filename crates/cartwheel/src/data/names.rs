@@ -1,5 +1,6 @@
-//! Finds the bucket or key that a user means. Commands print `TYPE/BUCKET` and escapes, but a name can contain slashes and
-//! backslashes too. So a name is literal, unless the cluster has nothing of that name, and has something that is printed so.
+//! Resolution of bucket and key names given on the command line.
+//!
+//! Commands print names as `TYPE/BUCKET` and with escapes, but a name can itself contain slashes and backslashes. A name is therefore taken literally, unless the cluster has nothing with that literal name and does have something that prints that way.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -15,19 +16,19 @@ use crate::common::output::{as_text, print_progress};
 
 #[derive(Clone, clap::Args)]
 pub struct NameArgs {
-    /// The bucket type, if it is not the default one.
+    /// Bucket type, if not the default type.
     #[arg(long = "type", short = 't', value_name = "TYPE", value_parser = name())]
     pub bucket_type: Option<UserBytes>,
-    /// How to read names. Without this, a name is literal, unless only what is printed so exists.
+    /// How to interpret names. By default a name is literal, unless only its printed interpretation exists.
     #[arg(long = "names", value_name = "HOW")]
     pub reading: Option<Reading>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Reading {
-    /// Byte for byte.
+    /// Take names byte for byte.
     Literal,
-    /// With TYPE/BUCKET, and escapes such as \n and \xff.
+    /// Parse names as commands print them, with TYPE/BUCKET and escapes such as \n and \xff.
     Printed,
 }
 
@@ -42,7 +43,7 @@ pub enum Presence {
     Present,
     Absent,
     NoType,
-    /// The user may not ask.
+    /// The user lacks permission to check.
     Hidden,
 }
 
@@ -52,7 +53,7 @@ impl NameArgs {
         Bucket { bucket_type, name: name.clone() }
     }
 
-    /// Returns the buckets that `name` can mean. The first one that exists is meant, or else the very first.
+    /// Returns the buckets that `name` could refer to. The first one that exists wins, with the first entry as the default.
     pub fn buckets(&self, name: &UserBytes) -> Vec<Bucket> {
         let literal = self.literal(name);
         let whole = Bucket { bucket_type: unescaped(&literal.bucket_type), name: unescaped(name) };
@@ -60,12 +61,12 @@ impl NameArgs {
         self.choose([literal, whole].into_iter().chain(split).collect())
     }
 
-    /// This is like [`Self::buckets`], for the name of anything else.
+    /// Like [`Self::buckets`], for any other kind of name.
     pub fn meanings(&self, name: &UserBytes) -> Vec<UserBytes> {
         self.choose(vec![name.clone(), unescaped(name)])
     }
 
-    /// A prefix can have doubled backslashes because of an odd byte that comes after it.
+    /// Like [`Self::meanings`], for a key prefix. A prefix can have doubled backslashes because of an unprintable byte later in the key.
     pub fn prefixes(&self, prefix: &UserBytes) -> Vec<UserBytes> {
         let printed = str::from_utf8(&prefix.0).ok().and_then(unescape).map(UserBytes);
         self.choose([prefix.clone()].into_iter().chain(printed).collect())
@@ -93,10 +94,10 @@ impl NameArgs {
     }
 }
 
-/// Chooses among the meanings of a name, of which the first is the literal one. In doubt, that stays.
+/// Chooses among the interpretations of a name. The first is the literal one, which wins in case of doubt.
 pub async fn find<T>(mut meanings: Vec<T>, presence: impl AsyncFn(&T) -> Result<Presence, String>) -> T {
     let search = async {
-        // The literal meaning is asked last, because an unknown type answers without a listing.
+        // The literal interpretation is checked last, because a query for an unknown type returns without running a listing.
         for (index, printed) in meanings.iter().enumerate().skip(1) {
             if presence(printed).await? == Presence::Present {
                 let is_free = matches!(presence(&meanings[0]).await?, Presence::Absent | Presence::NoType);
@@ -106,13 +107,13 @@ pub async fn find<T>(mut meanings: Vec<T>, presence: impl AsyncFn(&T) -> Result<
         Ok(0)
     };
     let index = search.await.unwrap_or_else(|why: String| {
-        warn(&format!("a name is taken literally, because it could not be looked up: {why}"));
+        warn(&format!("taking the name literally because the lookup failed: {why}"));
         0
     });
     meanings.swap_remove(index)
 }
 
-/// `what` is `keys` or `buckets`.
+/// Checks whether a listing is non-empty. `what` is `keys` or `buckets`.
 pub async fn listed(client: &Client, what: &str, request: &PageRequest) -> Result<Presence, String> {
     let path = format!("/cartwheel/data/{what}");
     let body = json!(request).to_string();
@@ -130,11 +131,11 @@ pub fn warn(text: &str) {
 }
 
 impl Bucket {
-    /// No command prints the default type, or an empty name.
+    /// Splits the name at the first slash. Returns `None` for the default type or an empty name, which no command prints.
     fn split(&self) -> Option<Self> {
-        let at = self.name.0.iter().position(|byte| *byte == b'/')?;
-        let split = Self { bucket_type: self.name.0[..at].into(), name: self.name.0[at + 1..].into() };
-        (at > 0 && split.is_typed() && !split.name.0.is_empty()).then_some(split)
+        let slash = self.name.0.iter().position(|byte| *byte == b'/')?;
+        let split = Self { bucket_type: self.name.0[..slash].into(), name: self.name.0[slash + 1..].into() };
+        (slash > 0 && split.is_typed() && !split.name.0.is_empty()).then_some(split)
     }
 
     pub fn is_typed(&self) -> bool {
@@ -153,18 +154,18 @@ impl Bucket {
         }
         let response = client.send(Method::GET, "/cartwheel/props", bytes::Bytes::new()).await?;
         let is_own =
-            |it: &PropsLine| it.bucket_type == self.bucket_type && it.bucket.as_ref() == Some(&self.name);
+            |line: &PropsLine| line.bucket_type == self.bucket_type && line.bucket.as_ref() == Some(&self.name);
         let has_props = response.status() != 403 && client.decode::<Vec<_>>(&response)?.iter().any(is_own);
         Ok(if has_props { Presence::Present } else { found })
     }
 
-    /// Unlike the printed name, this tells the type from a part of the name.
+    /// Describes the bucket unambiguously. Unlike the printed name, this distinguishes the type from a part of the name.
     pub fn in_words(&self) -> String {
-        format!("the bucket {} of the type {}", self.name, self.bucket_type)
+        format!("bucket {} of type {}", self.name, self.bucket_type)
     }
 
     pub fn no_keys(&self) -> String {
-        format!("there is no bucket {self} with keys; `cartwheel bucket list` shows those of each --type")
+        format!("there is no bucket {self} with keys; `cartwheel bucket list` lists the buckets of a --type")
     }
 }
 
@@ -174,16 +175,16 @@ impl fmt::Display for Bucket {
     }
 }
 
-/// A name that no command can have escaped stays as it is.
+/// Reverses the escaping in a printed name. A name that no command could have printed with escapes is returned unchanged.
 fn unescaped(name: &UserBytes) -> UserBytes {
-    let is_printed_so = |it: &UserBytes| {
-        [it.to_string(), it.0.escape_ascii().to_string(), as_text(&String::from_utf8_lossy(&it.0))]
+    let is_printed_so = |raw: &UserBytes| {
+        [raw.to_string(), raw.0.escape_ascii().to_string(), as_text(&String::from_utf8_lossy(&raw.0))]
             .iter()
             .any(|text| text.as_bytes() == name.0)
     };
-    let has_odd_byte = |it: &UserBytes| it.0.iter().any(|byte| !matches!(byte, b' '..=b'~'));
+    let has_odd_byte = |raw: &UserBytes| raw.0.iter().any(|byte| !matches!(byte, b' '..=b'~'));
     let bytes = str::from_utf8(&name.0).ok().and_then(unescape).map(UserBytes);
-    bytes.filter(|it| has_odd_byte(it) && is_printed_so(it)).unwrap_or_else(|| name.clone())
+    bytes.filter(|raw| has_odd_byte(raw) && is_printed_so(raw)).unwrap_or_else(|| name.clone())
 }
 
 fn unescape(mut text: &str) -> Option<Vec<u8>> {
@@ -213,7 +214,7 @@ fn unescape(mut text: &str) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
-/// Parses the name of a bucket or a key, which can be any bytes.
+/// Returns a parser for bucket and key names, which can be arbitrary bytes.
 pub fn name() -> impl TypedValueParser<Value = UserBytes> {
     OsStringValueParser::new().try_map(|name: OsString| match name.into_vec() {
         bytes if bytes.is_empty() => Err("a name must not be empty"),
@@ -221,7 +222,7 @@ pub fn name() -> impl TypedValueParser<Value = UserBytes> {
     })
 }
 
-/// Returns the name of a bucket for people.
+/// Formats a bucket name for display.
 pub fn bucket_name(bucket_type: &UserBytes, bucket: &UserBytes) -> String {
     if *bucket_type == UserBytes::default_type() {
         bucket.to_string()
@@ -235,7 +236,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_printed_form_leads_back_to_its_name() {
+    fn printed_names_round_trip() {
         for byte in 0..=u8::MAX {
             let name = UserBytes(["C:\\new ä\u{9b}\\".as_bytes(), &[byte], b"0"].concat());
             for printed in [name.to_string(), name.0.escape_ascii().to_string()] {

@@ -1,4 +1,4 @@
-//! Reads one key through Riak's HTTP API, so that a user needs only Riak's permissions.
+//! Single-key reads. They use the Riak HTTP API, so that only Riak's permissions are required.
 
 use bytes::Bytes;
 use cartwheel_http::{Version, versions};
@@ -16,10 +16,10 @@ pub const NOT_FOUND: u8 = 3;
 
 #[derive(clap::Args)]
 pub struct KeyArgs {
-    /// The bucket: BUCKET or TYPE/BUCKET.
+    /// Bucket name, as BUCKET or TYPE/BUCKET.
     #[arg(value_parser = name())]
     bucket: UserBytes,
-    /// The key.
+    /// Key name.
     #[arg(value_name = "KEY", value_parser = name())]
     name: UserBytes,
     #[command(flatten)]
@@ -36,7 +36,7 @@ pub struct Object {
     /// A deleted key can have one too.
     pub vclock: Option<String>,
     pub versions: Vec<Version>,
-    /// The number of homes that have answered, if the node says it.
+    /// The number of primary replicas that responded, if the node reports it.
     pub homes: Option<u8>,
 }
 
@@ -52,11 +52,11 @@ pub fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     std::str::from_utf8(headers.get(name)?.as_bytes()).ok()
 }
 
-/// Accepts the forms of a quorum, which then need no escapes in a URL.
+/// Validates a quorum. Valid quorums need no escaping in a URL.
 pub fn quorum(text: &str) -> Result<String, &'static str> {
     let is_valid = text.parse::<u8>().is_ok_and(|count| count > 0) && !text.starts_with('+');
     let is_valid = is_valid || ["one", "quorum", "all"].contains(&text);
-    is_valid.then(|| text.to_owned()).ok_or("allowed are a number of nodes, one, quorum and all")
+    is_valid.then(|| text.to_owned()).ok_or("expected a number of nodes, one, quorum or all")
 }
 
 pub fn query(name: &str, quorum: Option<&str>) -> String {
@@ -88,27 +88,27 @@ impl KeyArgs {
         find(keys.collect(), async |key: &Target| key.presence(client).await).await
     }
 
-    /// Says so if the write goes elsewhere than to the literal name.
+    /// Like [`Self::find`], but warns if the result is not the literal name.
     pub async fn find_for_write(&self, client: &Client) -> Target {
         let found = self.find(client).await;
         if self.names.reading.is_none() && found != self.literal() {
             let key = &found.name;
             let bucket = found.bucket.in_words();
             warn(&format!(
-                "the names are read as printed: {key} in {bucket}; --names chooses how they are read"
+                "the names are read as printed: {key} in {bucket}; use --names to override"
             ));
         }
         found
     }
 
-    /// A new bucket whose name begins with a type is rarely meant, and hides the bucket of that type from then on.
+    /// Warns before creating a bucket whose name starts with a type. That is rarely intended, and it shadows the typed bucket from then on.
     pub async fn warn_of_new_lookalike(&self, client: &Client, Target { bucket, .. }: &Target) {
         if let Some(typed) = self.names.buckets(&self.bucket).pop()
             && typed.bucket_type != bucket.bucket_type
             && matches!(typed.presence(client).await, Ok(Presence::Absent | Presence::Present))
             && bucket.presence(client).await == Ok(Presence::Absent)
         {
-            warn(&format!("this begins {}; --names printed selects {}", bucket.in_words(), typed.in_words()));
+            warn(&format!("this creates {}; --names printed selects {}", bucket.in_words(), typed.in_words()));
         }
     }
 }
@@ -128,12 +128,12 @@ impl Target {
         bucket_path(&self.bucket.bucket_type, &self.bucket.name)
     }
 
-    /// `kind` is `keys`, `datatypes` or `counters`.
+    /// Returns the key's URL path. `kind` is `keys`, `datatypes` or `counters`.
     pub fn path(&self, kind: &str) -> String {
         format!("{}/{kind}/{}", self.bucket_path(), percent_encode(&self.name.0, NON_ALPHANUMERIC))
     }
 
-    /// Returns `fields` with the names of the key.
+    /// Adds the type, bucket and key to `fields`.
     pub fn json(&self, mut fields: Value) -> Value {
         fields["type"] = json!(self.bucket.bucket_type);
         fields["bucket"] = json!(self.bucket.name);
@@ -145,8 +145,7 @@ impl Target {
         Object::of(client, &self.send_get(client, query).await?)
     }
 
-    /// Reads what a delete must replace. A delete is a write, so one copy is enough while R nodes cannot be reached. `None`: the
-    /// node does not show the key, for example because the user may only delete.
+    /// Reads the versions that a delete must replace. A delete is a write, so one replica suffices if R nodes are unreachable. Returns `None` if the node does not return the key, for example because the user only has permission to delete.
     pub async fn read_for_delete(&self, client: &Client) -> Result<Option<Object>, String> {
         let mut response = self.send_get(client, "?fill=never").await?;
         if response.status() == 503 && ErrorCode::of_response(&response) == ErrorCode::QuorumUnmet {
@@ -158,7 +157,7 @@ impl Target {
         }
     }
 
-    /// A tombstone counts, so that the repetition of a delete does not move on to another key.
+    /// A tombstone counts as present, so that a repeated delete does not resolve to a different key.
     async fn presence(&self, client: &Client) -> Result<Presence, String> {
         let response = self.send_get(client, "?fill=never").await?;
         Ok(match response.status().as_u16() {
@@ -178,7 +177,7 @@ pub fn homes(response: &Response<Bytes>) -> Option<u8> {
     header(response.headers(), "x-cartwheel-homes")?.parse().ok()
 }
 
-/// An unknown bucket type has the same status, but another text.
+/// Returns whether the key was not found. An unknown bucket type has the same status but a different body.
 pub fn is_not_found(response: &Response<Bytes>) -> bool {
     response.status() == 404 && response.body().trim_ascii() == b"not found"
 }

@@ -1,4 +1,4 @@
-//! Asks a node for one page after the other, so that neither side holds more than a page.
+//! Paginated requests, so that neither side holds more than one page in memory.
 
 use cartwheel_node::data::{Page, PageRequest};
 use serde::de::DeserializeOwned;
@@ -8,7 +8,7 @@ use crate::common::client::Client;
 pub struct Pages<'a> {
     client: &'a Client,
     path: String,
-    /// `None`: the last page has come.
+    /// The next request, or `None` after the last page.
     request: Option<PageRequest>,
 }
 

@@ -14,15 +14,15 @@ use crate::data::names::NameArgs;
 
 #[derive(clap::Args)]
 pub struct Args {
-    /// The bucket: BUCKET or TYPE/BUCKET.
+    /// Bucket name, as BUCKET or TYPE/BUCKET.
     #[arg(value_parser = name())]
     bucket: UserBytes,
-    /// The key in that bucket.
+    /// Key name.
     #[arg(value_name = "KEY", value_parser = name())]
     name: UserBytes,
     #[command(flatten)]
     names: NameArgs,
-    /// Print JSON.
+    /// Print the result as JSON.
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -38,7 +38,7 @@ pub fn run(args: &Args) -> CommandResult {
     }))
 }
 
-/// Reports the first meaning of the names that has versions. It sends no get, which would repair the replicas.
+/// Returns the report for the first interpretation of the names that has versions. Avoids gets, which would trigger read repair.
 async fn find(
     node: &client::Client,
     Args { bucket, name, names, .. }: &Args,
@@ -57,7 +57,7 @@ async fn find(
             }
         }
     }
-    first.expect("a name has a meaning")
+    first.expect("a name has at least one interpretation")
 }
 
 fn text(report: &ObjectReport) -> String {
@@ -78,7 +78,7 @@ fn text(report: &ObjectReport) -> String {
         versions.row(&[&format!("v{number}"), &state, dot, &list(past), written_at, bytes, &value(version)]);
     }
     let errors =
-        report.replicas.iter().filter_map(|it| Some(format!("\n  {}: {}", it.node, it.error.as_ref()?)));
+        report.replicas.iter().filter_map(|replica| Some(format!("\n  {}: {}", replica.node, replica.error.as_ref()?)));
     let versions = if versions.is_empty() { String::new() } else { format!("{versions}\n\n") };
     format!("{key}, partition {partition}\n\n{replicas}\n\n{versions}{verdict}{}", errors.collect::<String>())
 }

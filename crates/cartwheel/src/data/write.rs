@@ -1,4 +1,4 @@
-//! `cartwheel put` and `delete` change a key. They replace what they have read, so a concurrent write survives.
+//! `cartwheel put` and `cartwheel delete`. Both replace only the versions that they have read, so a concurrent write survives.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -17,7 +17,7 @@ use super::object::{KeyArgs, NOT_FOUND, Target, is_not_found, query, quorum};
 use crate::common::client::{Client, NoResponse};
 use crate::common::output::{counted, print_line, print_progress, print_success, to_json};
 
-/// No node can be configured to take more.
+/// The largest value that a node can be configured to accept.
 const VALUE_BYTES_MAX: u64 = 512 << 20;
 
 #[derive(clap::Args)]
@@ -25,25 +25,25 @@ const VALUE_BYTES_MAX: u64 = 512 << 20;
 pub struct PutArgs {
     #[command(flatten)]
     target: KeyArgs,
-    /// The value.
+    /// Value to write.
     #[arg(required_unless_present = "file", conflicts_with = "file", allow_negative_numbers = true)]
     value: Option<OsString>,
-    /// Take the value from this file, or from standard input with `-`.
+    /// Read the value from this file, or from standard input if `-`.
     #[arg(long, short)]
     file: Option<PathBuf>,
-    /// The media type. The default is text/plain, and application/octet-stream with --file.
+    /// Content type of the value. Defaults to text/plain, or application/octet-stream with --file.
     #[arg(long, value_name = "TYPE", value_parser = header_value)]
     content_type: Option<String>,
-    /// An index entry, such as owner_bin=alice or age_int=7. This can be repeated.
+    /// Add an index entry, such as owner_bin=alice or age_int=7 (can be repeated).
     #[arg(long, value_name = "NAME=TERM", value_parser = index_entry)]
     index: Vec<(String, String)>,
-    /// A field of metadata. This can be repeated.
+    /// Add a metadata field (can be repeated).
     #[arg(long, value_name = "NAME=VALUE", value_parser = pair)]
     meta: Vec<(String, String)>,
-    /// Let the value expire after this many seconds; 0 stands for ever. The default is that of the bucket.
+    /// Expire the value after this many seconds; 0 means no expiry. Defaults to the bucket's setting.
     #[arg(long, value_name = "SECONDS")]
     ttl: Option<u32>,
-    /// Do not read the key first. If it has a value, and its bucket keeps siblings, both stay.
+    /// Write without reading the key first. If the bucket allows siblings, an existing value is kept as a sibling.
     #[arg(long, conflicts_with = "vclock")]
     blind: bool,
     #[command(flatten)]
@@ -61,10 +61,10 @@ pub struct DeleteArgs {
 
 #[derive(clap::Args)]
 struct WriteArgs {
-    /// Replace only the versions of an earlier `get --json`, which has printed this.
+    /// Only replace the versions covered by this vclock, as printed by `get --json`.
     #[arg(long, value_parser = header_value)]
     vclock: Option<String>,
-    /// The number of nodes that must store the write, or one, quorum or all. The default is that of the bucket.
+    /// Write quorum: a number of nodes, `one`, `quorum` or `all`. Defaults to the bucket's setting.
     #[arg(short, long, value_name = "QUORUM", value_parser = quorum)]
     w: Option<String>,
 }
@@ -74,8 +74,8 @@ fn header_value(text: &str) -> Result<String, &'static str> {
 }
 
 fn pair(text: &str) -> Result<(String, String), &'static str> {
-    let (name, value) = text.split_once('=').ok_or("an = must follow the name")?;
-    HeaderName::try_from(name).map_err(|_| "the name must be allowed in an HTTP header")?;
+    let (name, value) = text.split_once('=').ok_or("expected = after the name")?;
+    HeaderName::try_from(name).map_err(|_| "the name must be a valid HTTP header name")?;
     Ok((name.to_owned(), header_value(value)?))
 }
 
@@ -100,9 +100,9 @@ impl PutArgs {
         } else {
             File::open(path).and_then(|file| file.take(VALUE_BYTES_MAX + 1).read_to_end(&mut value))
         };
-        match read.map_err(|error| format!("{}: cannot read it: {error}", path.display()))? as u64 {
+        match read.map_err(|error| format!("{}: cannot read: {error}", path.display()))? as u64 {
             ..=VALUE_BYTES_MAX => Ok(value.into()),
-            _ => Err(format!("{}: no value can have more than {VALUE_BYTES_MAX} bytes", path.display())),
+            _ => Err(format!("{}: value is too large: the limit is {VALUE_BYTES_MAX} bytes", path.display())),
         }
     }
 }
@@ -128,7 +128,7 @@ pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> R
     if let Some(kind) = datatype {
         let path = target.path(if target.is_typed() { "datatypes" } else { "counters" });
         return Err(format!(
-            "{target} is a {kind}, and takes no plain value; POST a change to {client}{path}"
+            "{target} is a {kind} and cannot hold a plain value; POST an update to {client}{path}"
         ));
     }
     let named =
@@ -153,11 +153,11 @@ pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> R
         return print_success(&to_json(&target.json(json!({ "bytes": bytes, "replaced": replaced }))));
     }
     let replaced =
-        replaced.filter(|count| *count > 0).map(|it| format!(" in place of {}", counted(it, "version")));
+        replaced.filter(|count| *count > 0).map(|count| format!(", replacing {}", counted(count, "version")));
     print_success(&format!("wrote {} to {target}{}", counted(bytes, "byte"), replaced.unwrap_or_default()))
 }
 
-/// Returns `None` also if the user may not read the properties.
+/// Returns the bucket's data type, or `None` if it has none or the user may not read its properties.
 async fn datatype_of_bucket(client: &Client, target: &Target) -> Result<Option<String>, String> {
     if !target.is_typed() {
         return Ok(None);
@@ -183,7 +183,7 @@ pub async fn delete(client: &Client, args: &DeleteArgs, json: bool) -> Result<Ex
     if json {
         print_line(&to_json(&target.json(json!({ "deleted": is_deleted }))));
     } else if is_deleted {
-        let part = if vclock.is_some() { "the versions of this vclock of " } else { "" };
+        let part = if vclock.is_some() { "the versions covered by the vclock from " } else { "" };
         print_line(&format!("deleted {part}{target}"));
     } else {
         print_progress(&format!("cartwheel: {target} has no value"));
@@ -191,7 +191,7 @@ pub async fn delete(client: &Client, args: &DeleteArgs, json: bool) -> Result<Ex
     Ok(if is_deleted { ExitCode::SUCCESS } else { NOT_FOUND.into() })
 }
 
-/// Returns `false` if the node has read the key itself, and found no value.
+/// Returns `false` if the node read the key itself and found no value.
 async fn send_delete(
     client: &Client,
     target: &Target,
@@ -216,6 +216,6 @@ fn failure(client: &Client, response: &http::Response<Bytes>) -> String {
     with_doubt(ErrorCode::of_response(response).may_be_done(), client.failure_of_riak(response))
 }
 
-fn with_doubt(may_be_done: bool, why: String) -> String {
-    if may_be_done { format!("{why}; the write may still take effect") } else { why }
+fn with_doubt(may_be_applied: bool, why: String) -> String {
+    if may_be_applied { format!("{why}; the write may still take effect") } else { why }
 }

@@ -1,8 +1,6 @@
-//! `cartwheel admin` offers the commands of `riak admin`, for scripts and for users who know them.
+//! `cartwheel admin` provides the commands of `riak admin`, for existing scripts and for users who know them.
 //!
-//! Arguments, output and exit status are the same as in Riak: results are printed to standard output, and the exit status is 0 after
-//! success and 1 after a failure. Riak runs these commands on the machine of the node. Here they are sent to a node over HTTP, as with
-//! `cartwheel cluster`.
+//! Arguments, output and exit status match Riak's: results go to standard output, and the exit status is 0 on success and 1 on failure. Riak runs these commands on the node's machine, whereas here they are sent over HTTP, as with `cartwheel cluster`.
 
 mod arguments;
 mod bucket_type;
@@ -26,19 +24,19 @@ pub struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Manage bucket types. Each type is a set of properties for buckets.
+    /// Manage bucket types, which are named sets of bucket properties.
     #[command(subcommand)]
     BucketType(bucket_type::Command),
     /// Manage users, groups, permissions, and the networks that users can connect from.
     #[command(subcommand)]
     Security(security::Command),
-    /// Show and change the members with the commands of Riak. `cartwheel cluster` has more functions.
+    /// Show and change membership with Riak's commands (`cartwheel cluster` offers more).
     #[command(subcommand)]
     Cluster(cluster::Command),
-    /// Show the statistics of the node, one per line.
+    /// Show the node's statistics, one per line.
     #[command(alias = "stats")]
     Status,
-    /// Show the members, and how many partitions each of them owns.
+    /// Show the members and how many partitions each one owns.
     MemberStatus,
     /// Show the owner of each partition.
     RingStatus,

@@ -8,11 +8,11 @@ use crate::common::output::{CommandResult, counted, print_success, progress_bar,
 
 #[derive(clap::Subcommand)]
 pub enum Command {
-    /// Read a whole backup, and check that no file is missing or damaged.
+    /// Read a whole backup and check that no file is missing or damaged.
     ///
-    /// The exit status is 0 if the backup can be restored, 1 if not, and 2 if the directory does not exist.
+    /// Exit status: 0 if the backup can be restored, 1 if not, 2 if the directory does not exist.
     Verify {
-        /// The directory that contains the backup.
+        /// Directory that contains the backup.
         backup: PathBuf,
     },
 }
@@ -21,7 +21,7 @@ pub fn run(Command::Verify { backup }: &Command) -> CommandResult {
     let path = backup.display();
     if !backup.is_dir() {
         return Err(
-            format!("{path} is no directory; name one that `cartwheel cluster backup` has made").into()
+            format!("{path} is not a directory; specify one created by `cartwheel cluster backup`").into()
         );
     }
     let bar = progress_bar(None, "{spinner} {human_pos} records checked ({elapsed})");
@@ -41,7 +41,7 @@ fn describe(
 ) -> String {
     let mut text = format!("is a backup of node {:?} of cluster {:?}. ", owner.node, owner.cluster);
     text += &match records {
-        Some(records) => format!("Its files are intact, and have {}.", counted(*records as usize, "record")),
+        Some(records) => format!("Its files are intact and contain {}.", counted(*records as usize, "record")),
         None => "Its tables are intact. It has format 1, so only `cartwheel restore` checks the rest.".into(),
     };
     if *damaged_records > 0 {
@@ -51,7 +51,7 @@ fn describe(
         );
     }
     if !has_cluster_state {
-        text += " It has no file `cluster`, and so no members, bucket types or users.";
+        text += " It has no `cluster` file, and therefore no members, bucket types or users.";
     }
     text
 }

@@ -1,4 +1,4 @@
-//! `cartwheel bench` measures the performance of a cluster, or compares two clusters.
+//! `cartwheel bench` benchmarks a cluster, or compares two clusters.
 
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
@@ -15,104 +15,102 @@ use crate::common::files;
 use crate::common::output::{CommandResult, print_line, print_progress, report_failure, to_json};
 
 const ABOUT: &str = "\
-The cluster can be Cartwheel or Riak. Name all of its nodes: the CPU time of those that run on this machine is measured too. First,
-records are loaded into a new bucket, which remains in the cluster. With --rate, requests are due at fixed times, and their latency
-counts from these times. If a node pauses, the requests that were due meanwhile are therefore slow.
+Works with both Cartwheel and Riak. List all nodes of the cluster: CPU time is also measured for those on this machine. Records are
+first loaded into a new bucket, which is left in the cluster. With --rate, requests are scheduled at fixed times and latency is
+measured from the scheduled time, so requests that fall due while a node is paused count as slow.
 
 Examples:
   cartwheel bench pb://127.0.0.1:8087,127.0.0.1:8097,127.0.0.1:8107
   cartwheel bench http://127.0.0.1:8098 --workload b --rate 2000 --duration 1m --svg bench.svg
   cartwheel bench --compare pb://127.0.0.1:8087 http://127.0.0.1:8098 --workload read=90,insert=10
 
-Exit status: 0 if the requests succeeded, 1 if more of them failed than --allow-failed allows, 2 on bad input or if no node answers.";
+Exit status: 0 if the requests succeeded, 1 if more failed than --allow-failed permits, 2 on bad input or if no node responds.";
 
 #[derive(clap::Args)]
 #[command(after_help = ABOUT)]
 pub struct Args {
-    /// The nodes: pb://HOST:PORT,HOST:PORT,... or http://HOST:PORT,...
+    /// Nodes to benchmark, as pb://HOST:PORT,HOST:PORT,... or http://HOST:PORT,...
     #[arg(required_unless_present = "compare")]
     target: Option<Target>,
-    /// Measure two clusters, or one cluster over two protocols, in turn, and print the ratios of the results.
+    /// Benchmark two clusters, or one cluster over two protocols, in alternating bursts and print the ratios.
     #[arg(long, num_args = 2, value_names = ["A", "B"], conflicts_with = "target")]
     compare: Vec<Target>,
-    /// The number of bursts for each of the two clusters. The bursts share --duration.
+    /// Number of bursts per target with --compare; --duration is divided among them.
     #[arg(long, default_value_t = 5, requires = "compare", value_parser = value_parser!(u32).range(1..=1_000))]
     rounds: u32,
     #[command(flatten)]
     requests: RequestOptions,
     #[command(flatten)]
     pace: Pace,
-    /// The bucket for the records. Records that already exist are not written again. By default, a new bucket is used.
+    /// Bucket for the records; existing records are not rewritten. Defaults to a new bucket.
     #[arg(long, value_parser = url_safe_name)]
     bucket: Option<String>,
-    /// The bucket type whose properties apply to the records.
+    /// Bucket type for the records.
     #[arg(long, value_parser = url_safe_name)]
     bucket_type: Option<String>,
-    /// Do not load records, because --bucket contains them since an earlier run.
+    /// Skip the load phase and use the records that an earlier run left in --bucket.
     #[arg(long, requires = "bucket")]
     no_load: bool,
-    /// The maximum time for loading the records. The run then uses the records that were loaded.
+    /// Time limit for the load phase; the run uses whatever has been loaded by then.
     #[arg(long, value_name = "TIME", default_value = "1m", value_parser = parse_duration)]
     load_time_max: Duration,
-    /// The ids of the server processes whose CPU time is measured. By default, these are the processes that listen at
-    /// the target's ports.
+    /// Process IDs of the servers whose CPU time to measure. Defaults to the processes listening on the target's ports.
     #[arg(long, value_delimiter = ',', conflicts_with = "compare", value_parser = value_parser!(i32).range(1..))]
     pid: Vec<i32>,
-    /// The percentage of operations that may fail. If more fail, the exit status is 1.
+    /// Exit with status 1 if more than this percentage of operations fail.
     #[arg(long, value_name = "PERCENT", default_value_t = 0.0, value_parser = percent)]
     allow_failed: f64,
     /// Print the result as JSON.
     #[arg(long)]
     json: bool,
-    /// Draw the latencies and the results over time into this SVG file. An existing file is replaced.
+    /// Plot the latencies and the results over time to this SVG file, overwriting it if it exists.
     #[arg(long, value_name = "FILE")]
     svg: Option<PathBuf>,
 }
 
 #[derive(clap::Args)]
 struct RequestOptions {
-    /// The mix of operations: a YCSB workload from a to f, or shares of read, update, insert, scan and modify, such as read=90,update=10.
+    /// Operation mix: a YCSB workload (a to f), or weights for read, update, insert, scan and modify, such as read=90,update=10.
     #[arg(long, short, default_value = "a")]
     workload: Workload,
-    /// The distribution of requests over the records: uniform, zipfian, latest or sequential. By default, the workload
-    /// decides.
+    /// Key distribution: uniform, zipfian, latest or sequential. Defaults to the workload's distribution.
     #[arg(long)]
     keys: Option<Popularity>,
-    /// The size of values in bytes: 1024, 100..=2000 (evenly distributed), or 100:9,100000:1 (nine of ten values have 100 bytes).
+    /// Value size in bytes: fixed (1024), uniform (100..=2000) or weighted (100:9,100000:1 makes nine in ten values 100 bytes).
     #[arg(long, value_name = "BYTES", default_value = "1024")]
     value_size: Sizes,
-    /// The number of records at the start.
+    /// Initial number of records.
     #[arg(long, default_value_t = 10_000, value_parser = value_parser!(u64).range(1..))]
     records: u64,
-    /// The seed for all random choices.
+    /// Random seed.
     #[arg(long, default_value_t = 1)]
     seed: u64,
 }
 
 #[derive(clap::Args)]
 struct Pace {
-    /// The number of connections, distributed over the nodes.
+    /// Number of connections, spread across the nodes.
     #[arg(long, short, default_value_t = 64, value_parser = value_parser!(u32).range(1..=100_000))]
     clients: u32,
-    /// The maximum number of unanswered requests on each connection.
+    /// Maximum number of requests in flight per connection.
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u32).range(1..=10_000))]
     pipeline: u32,
-    /// The number of operations that are due per second. By default, each client sends its next request when it receives a response.
+    /// Target rate in operations per second (open loop). By default each client sends its next request as soon as it gets a response.
     #[arg(long, value_parser = rate)]
     rate: Option<f64>,
-    /// The time for which requests are measured, after the warm-up.
+    /// How long to measure, after the warm-up.
     #[arg(long, short, value_name = "TIME", default_value = "10s", value_parser = parse_duration)]
     duration: Duration,
-    /// The duration of the warm-up, which is not measured. With --compare, each burst has a warm-up.
+    /// How long to warm up before measuring. With --compare, each burst has its own warm-up.
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = parse_duration)]
     warmup: Duration,
-    /// End the measurement after this number of operations.
+    /// Stop measuring after this many operations.
     #[arg(long, value_name = "NUMBER", value_parser = value_parser!(u64).range(1..))]
     operations: Option<u64>,
-    /// The maximum time that a node may take for a request.
+    /// Request timeout.
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = parse_duration)]
     timeout: Duration,
-    /// The number of threads of the load generator.
+    /// Number of load generator threads.
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u16).range(1..=256))]
     threads: u16,
 }
@@ -132,7 +130,7 @@ pub fn run(args: &Args) -> CommandResult {
     let percent = failed_share * 100.0;
     let allowed = args.allow_failed;
     if percent > allowed {
-        let why = format!("{percent:.3} % of the operations failed, and --allow-failed is {allowed}");
+        let why = format!("{percent:.3} % of the operations failed, but --allow-failed is {allowed}");
         return Ok(report_failure(&why));
     }
     Ok(ExitCode::SUCCESS)
@@ -158,7 +156,7 @@ fn measure(args: &Args) -> Result<Outcome, String> {
             figure,
             failed_share: report.failed_share(),
         }),
-        (None, _) => return Err("a target is missing".to_owned()),
+        (None, _) => return Err("no target specified".to_owned()),
     };
     bar.finish_and_clear();
     results.map_err(|error| error.to_string())
@@ -190,7 +188,7 @@ fn plan(args: &Args) -> Result<Plan, String> {
     })
 }
 
-/// Without a terminal for the progress bar, this prints a line after each tenth of the run.
+/// Updates the progress bar. Without a terminal, prints a line after each tenth of the run instead.
 fn show_event(bar: &ProgressBar, last_tenth: &Cell<u32>, event: Event) {
     match event {
         Event::Note(note) => bar.suspend(|| print_progress(&note)),
@@ -204,7 +202,7 @@ fn show_event(bar: &ProgressBar, last_tenth: &Cell<u32>, event: Event) {
     }
 }
 
-/// Checks the path for a file before the run, so that a wrong path does not cost the user the results.
+/// Validates an output path before the run, so that a typo does not lose the results.
 fn check_writable(file: &Path) -> Result<(), String> {
     if files::directory(file).is_dir() && !file.is_dir() {
         return Ok(());
@@ -213,7 +211,7 @@ fn check_writable(file: &Path) -> Result<(), String> {
 }
 
 fn url_safe_name(text: &str) -> Result<String, String> {
-    let is_safe = |it: char| it.is_ascii_alphanumeric() || "-_.".contains(it);
+    let is_safe = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
     if text.is_empty() || text.starts_with('.') || !text.chars().all(is_safe) {
         return Err("use only letters, digits and - _ . and do not start with a dot".to_owned());
     }

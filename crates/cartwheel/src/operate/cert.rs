@@ -1,7 +1,6 @@
-//! `cartwheel cert` creates a certificate authority for tests and small clusters, and certificates that are signed by this authority.
+//! `cartwheel cert` creates a certificate authority for tests and small clusters, and issues certificates from it.
 //!
-//! The certificate of a node contains the node's name, which peers check, and the hosts that clients use for the node. The certificate of a
-//! client contains the user's name but no DNS name, so a client cannot pretend to be a node.
+//! A node certificate contains the node's name, which peers verify, and the hosts that clients use to reach it. A client certificate contains the user's name but no DNS name, so a client cannot impersonate a node.
 
 mod authority;
 mod verify;
@@ -12,9 +11,9 @@ use std::process::ExitCode;
 pub use self::authority::Authority;
 use crate::common::output::{CommandResult, print_line};
 
-/// The default validity of certificates: 13 months, so that there is some time for a yearly renewal.
+/// The default validity of certificates: 13 months, which leaves some slack for a yearly renewal.
 pub const CERTIFICATE_DAYS: u32 = 397;
-/// The default validity of certificate authorities. It is longer, because they are harder to replace.
+/// The default validity of certificate authorities, which is longer because they are harder to replace.
 pub const AUTHORITY_DAYS: u32 = 3_650;
 
 #[derive(clap::Subcommand)]
@@ -22,27 +21,27 @@ pub const AUTHORITY_DAYS: u32 = 3_650;
     after_help = "Exit status: 0 if the files were written, 2 if not. Existing files are never overwritten."
 )]
 pub enum Command {
-    /// Create a certificate authority: `ca.pem`, which is public, and `ca.key`, which must stay secret.
+    /// Create a certificate authority: `ca.pem` (public) and `ca.key` (secret).
     Authority {
-        /// The directory for the files of the authority.
+        /// Directory to write the files to.
         dir: PathBuf,
-        /// The number of days until the certificate of the authority expires.
+        /// Validity period in days.
         #[arg(long, default_value_t = AUTHORITY_DAYS, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=36_500))]
         days: u32,
     },
-    /// Create a certificate for a node: `NAME.pem` and `NAME.key`.
+    /// Create a node certificate: `NAME.pem` and `NAME.key`.
     Node {
-        /// The name of the node, as in its configuration.
+        /// Name of the node, as in its configuration.
         name: String,
-        /// A host name or an IP address that clients use for the node. The option can be repeated.
+        /// Host name or IP address that clients use to reach the node (can be repeated).
         #[arg(long = "host", value_name = "HOST")]
         hosts: Vec<String>,
         #[command(flatten)]
         files: Files,
     },
-    /// Create a certificate for a client: `NAME.pem` and `NAME.key`.
+    /// Create a client certificate: `NAME.pem` and `NAME.key`.
     Client {
-        /// The user as whom the client authenticates with this certificate.
+        /// User that the certificate authenticates as.
         name: String,
         #[command(flatten)]
         files: Files,
@@ -51,13 +50,13 @@ pub enum Command {
 
 #[derive(clap::Args)]
 pub struct Files {
-    /// The directory with the files of the certificate authority.
+    /// Directory that contains the certificate authority.
     #[arg(long, value_name = "DIR")]
     ca: PathBuf,
-    /// The number of days until the certificate expires. It expires with its authority at the latest.
+    /// Validity period in days, capped at the expiry of the certificate authority.
     #[arg(long, default_value_t = CERTIFICATE_DAYS, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=36_500))]
     days: u32,
-    /// The directory for the new files.
+    /// Directory to write the files to.
     #[arg(short, long, default_value = ".", value_name = "DIR")]
     output: PathBuf,
 }

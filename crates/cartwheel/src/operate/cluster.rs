@@ -1,4 +1,4 @@
-//! `cartwheel cluster` shows the state of a cluster, and changes its members.
+//! `cartwheel cluster` shows the state of a cluster and changes its membership.
 
 mod backup;
 mod ok_to_stop;
@@ -21,116 +21,130 @@ use crate::common::output::{CommandResult, print_line, print_result, quoted};
 use crate::common::survey::survey;
 use crate::common::{access, client};
 
-/// A backup can take long, because the node reads its whole disk.
+/// Generous, because the node reads its whole disk.
 const BACKUP_TIMEOUT: Duration = Duration::from_hours(6);
 
 #[derive(clap::Args)]
 #[command(
-    after_help = "Exit status: 0 if the command succeeded, 1 if the cluster refused it or could not be reached, 2 on bad input."
+    after_help = "Exit status: 0 if the command succeeded, 1 if the cluster rejected it or could not be reached, 2 on bad input."
 )]
 pub struct Args {
     #[command(subcommand)]
     command: Command,
     #[command(flatten)]
     access: access::Args,
-    /// Print the response of the node as JSON.
+    /// Print the node's response as JSON.
     #[arg(long, global = true)]
     json: bool,
 }
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Show the members: their status, how many partitions they own, whether they answer, and their health.
+    /// Show each member's status, partition count, reachability and health.
     Status,
-    /// Check whether the node takes client requests, for health checks. This needs no user. The exit status is 0 if the
-    /// node takes them, and 1 if not.
-    Ready,
-    /// Check that no key loses its quorum or its last copy if a member is stopped now. The exit status is 0 if so. Otherwise it is 1,
-    /// and the output says what to wait for.
+    /// Check whether the node is accepting client requests.
     ///
-    /// The check assumes the default quorum, a majority of the homes of a key.
+    /// Intended for health checks; requires no authentication.
+    ///
+    /// Exit status: 0 if the node is ready, 1 if not.
+    Ready,
+    /// Check whether a member can be stopped safely.
+    ///
+    /// A member is safe to stop if no key would lose its quorum or its last copy. The check assumes the default quorum, a majority of a key's primary replicas.
+    ///
+    /// Exit status: 0 if the member can be stopped, 1 if not, in which case the output says what to wait for.
     OkToStop(ok_to_stop::Args),
-    /// Stage a new node to join the cluster. The node must be running and must have contacted the cluster.
+    /// Stage a node to join the cluster.
+    ///
+    /// The node must be running and must have contacted the cluster.
     Join {
-        /// The new node.
+        /// Name of the joining node.
         name: String,
         #[command(flatten)]
         share: Share,
     },
-    /// Stage a member to leave. It then hands its data over to the other members.
+    /// Stage a member to hand off its data and leave the cluster.
     Leave {
-        /// The member that is to leave the cluster.
+        /// Name of the leaving member.
         name: String,
     },
-    /// Stage the replacement of a member by a new node, which takes over exactly the partitions of the member.
+    /// Stage the replacement of a member by a new node, which takes over exactly its partitions.
     Replace {
-        /// The member that is replaced.
+        /// Name of the member to replace.
         name: String,
-        /// The new node.
+        /// Name of the replacement node.
         with: String,
-        /// The member is dead: the cluster does not wait for it, and its data never returns. The new node fetches the data from the other
-        /// members.
+        /// Declare the member dead: do not wait for it, and never accept its data again. The replacement fetches the data from the other members.
         #[arg(long)]
         dead: bool,
     },
-    /// Stage the removal of a dead member, whose data never returns. Its partitions go to the other members.
+    /// Stage the permanent removal of a dead member.
+    ///
+    /// Its partitions are reassigned to the other members, and its data is never accepted again.
     Remove {
-        /// The dead member.
+        /// Name of the dead member.
         name: String,
     },
     /// Stage a new weight or zone for a member.
     Set {
-        /// The member whose weight or zone is to change.
+        /// Name of the member.
         name: String,
         #[command(flatten)]
         share: Share,
     },
-    /// Show the staged changes, how much they would move, and whether the data fits on the disks.
+    /// Show the staged changes, how much data they would move, and whether it fits on the disks.
     Plan,
-    /// Commit the staged changes. This shows the plan first, and commits exactly this plan, unless the data will not fit.
+    /// Commit the staged changes.
+    ///
+    /// Prints the plan and then commits exactly that plan, unless the data would not fit on the disks.
     Commit {
-        /// Commit only if the current plan has this id, which `plan` prints.
+        /// Only commit if the current plan has this ID, as printed by `plan`.
         #[arg(long, value_name = "PLAN")]
         plan: Option<String>,
-        /// Commit even if a node that the change needs cannot be reached, or if the data will not fit. The change then waits for
-        /// that node, or for space. While n is being raised, this also allows the removal of a partition's last home.
+        /// Commit even if a required node is unreachable or the data would not fit.
+        ///
+        /// The change then waits for that node or for disk space. While n is being raised, this also allows removing a partition's last primary replica.
         #[arg(long)]
         force: bool,
     },
-    /// Stage a higher n, the number of copies of each key. It cannot be lowered again.
+    /// Stage an increase of n, the number of replicas per key (cannot be lowered again).
     RaiseN {
-        /// The new n. The cluster needs at least this many members, together with the staged joins.
+        /// New value of n. The cluster needs at least this many members, counting staged joins.
         n: u8,
     },
-    /// Take back the change that is copying data. The nodes that it adds leave again, leaving members stay, and n stays as it was.
+    /// Cancel the membership change that is currently copying data.
+    ///
+    /// Nodes that it added leave again, leaving members stay, and n keeps its old value.
     Cancel {
-        /// A node that the change adds, and that will not run again. It is removed with whatever it holds.
+        /// Node added by the change that will never run again; it is removed along with any data that it holds.
         #[arg(long, value_name = "NAME")]
         dead: Vec<String>,
     },
     /// Discard the staged changes.
     Clear,
-    /// Show the data transfers between nodes: their size and rate, the time left, and what they wait for.
+    /// Show data transfers between nodes: size, rate, time left, and what they are waiting for.
     Transfers {
-        /// Continue until all transfers have finished.
+        /// Keep watching until all transfers have finished.
         #[arg(long)]
         watch: bool,
     },
-    /// Show the hints that nodes store for members that were not available.
+    /// Show the hints that nodes hold for members that were unavailable.
     Hints,
-    /// Show which nodes compare data, and how many differences they have repaired.
+    /// Show which nodes are running anti-entropy and how many differences they have repaired.
     AntiEntropy,
     /// Show the owner of each partition, now and after the current change.
     Ring,
-    /// Check all files of the node now, and repair those that are damaged. The exit status is 1 if there were any.
+    /// Check all of the node's files now and repair any damage.
+    ///
+    /// Exits with status 1 if any file was damaged.
     Scrub,
-    /// Free the space of the node's deleted and replaced values now.
+    /// Reclaim the disk space of the node's deleted and overwritten values now.
     Compact,
-    /// Copy the data of the node into its directory for backups. The node keeps serving requests.
+    /// Copy the node's data to its backup directory while it keeps serving requests.
     Backup {
-        /// The name under which the copy is stored in the directory for backups.
+        /// Name of the backup within the backup directory.
         name: String,
-        /// Back up every member, at the same time. The exit status is 1 unless all of them succeed.
+        /// Back up all members concurrently. Exits with status 1 unless all of them succeed.
         #[arg(long)]
         all: bool,
     },
@@ -138,17 +152,17 @@ enum Command {
 
 #[derive(clap::Args)]
 struct Share {
-    /// The share of the data that the node gets, relative to the other nodes.
+    /// The node's share of the data, relative to the other nodes.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     weight: Option<u16>,
-    /// The zone of the node. Nodes in the same zone can fail together, so replicas are spread over zones.
+    /// The node's failure zone; replicas are spread across zones.
     #[arg(long)]
     zone: Option<String>,
 }
 
 pub fn run(args: Args) -> CommandResult {
     if let Command::Set { share: Share { weight: None, zone: None }, .. } = args.command {
-        return Err("cluster set: nothing to set; give --weight, --zone or both".into());
+        return Err("cluster set: nothing to set; specify --weight, --zone or both".into());
     }
     let client = match &args.command {
         Command::Ready => args.access.client_without_user()?,
@@ -226,7 +240,7 @@ pub async fn print_staged(client: &Client, json: bool, response: &AdminAnswer) -
     print_result(json, response, |response| show::admin_response(response, &alive))
 }
 
-/// Returns the members that the staged changes treat as dead, but that answer the node.
+/// Returns the members that the staged changes treat as dead although the node can still reach them.
 async fn alive_members_to_remove(client: &Client, changes: &[ChangeReport]) -> Result<Vec<String>, String> {
     let dead = changes.iter().filter(|change| change.dead || change.change == ChangeKind::Remove);
     let dead: Vec<&String> = dead.map(|change| &change.node).collect();
@@ -238,7 +252,7 @@ async fn alive_members_to_remove(client: &Client, changes: &[ChangeReport]) -> R
     Ok(alive.map(|member| member.name).filter(|name| dead.contains(&name)).collect())
 }
 
-/// Shows the plan, and then commits exactly this plan. It fails if the user expected another one.
+/// Prints the plan and then commits exactly that plan. Fails if it is not the `expected` one.
 async fn commit(
     client: &Client,
     json: bool,

@@ -1,4 +1,4 @@
-//! `cartwheel config` checks and prints configuration files of nodes.
+//! `cartwheel config` checks and prints node configuration files.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -10,21 +10,22 @@ use crate::common::output::{CommandResult, print_line, print_success, report_bad
 
 #[derive(clap::Subcommand)]
 pub enum Command {
-    /// Check whether a node would start with each of these files, and print the errors.
+    /// Check whether a node would start with each file, and print any errors.
     ///
-    /// A certificate that peers or clients would refuse is an error too. Settings from the environment, such as CARTWHEEL_SET_HTTP, apply in
-    /// the same way as for a node. The exit status is 0 if all files are valid, and 2 if any file is not.
+    /// A certificate that peers or clients would reject is also an error. Environment overrides, such as CARTWHEEL_SET_HTTP, apply as they do for a node.
+    ///
+    /// Exit status: 0 if all files are valid, 2 otherwise.
     Check {
-        /// The configuration files (TOML).
+        /// Configuration files (TOML).
         #[arg(required = true)]
         files: Vec<PathBuf>,
     },
-    /// Print the effective settings: those of the file, with the overrides from the environment, and the defaults of all others.
+    /// Print the effective settings, including environment overrides and defaults.
     Show {
-        /// The configuration file (TOML).
+        /// Configuration file (TOML).
         file: PathBuf,
     },
-    /// Print an example file with every setting, its default and its meaning.
+    /// Print an example file that documents every setting and its default.
     Example,
 }
 
@@ -56,8 +57,8 @@ fn check(path: &Path) -> Result<String, String> {
     let node = &file.node;
     let cluster = &file.cluster;
     let founders = file.members.len();
-    let role = if file.is_founder() { "a founder" } else { "a newcomer" };
-    Ok(format!("{path}: good; node {node}, {role} of cluster {cluster}, which has {founders} founders"))
+    let role = if file.is_founder() { "a founding member" } else { "a joining node" };
+    Ok(format!("{path}: good; node {node}, {role} of cluster {cluster}, which has {founders} founding members"))
 }
 
 /// Returns the example file from the documentation.

@@ -1,4 +1,4 @@
-//! `cartwheel dev` runs a cluster on this machine. Each node is a separate process, so that each of them can be killed.
+//! `cartwheel dev` runs a local cluster. Each node is a separate process, so that it can be killed individually.
 
 mod child;
 mod layout;
@@ -24,40 +24,42 @@ use crate::common::signals::{stop_signal, terminal_closed};
 pub struct Args {
     #[command(subcommand)]
     command: Option<Command>,
-    /// The number of nodes. The default is 3, or the number of nodes in the existing cluster.
+    /// Number of nodes. Defaults to 3, or to the size of the existing cluster.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=64))]
     nodes: Option<u16>,
     #[command(flatten)]
     data: Data,
-    /// The HTTP port of the first node. The default is 8098, or the port of the existing cluster. The ports of the next
-    /// nodes follow in steps of 10. The port for protocol buffers is 11 below the HTTP port.
+    /// HTTP port of the first node. Defaults to 8098, or to the port of the existing cluster.
+    ///
+    /// Each subsequent node's ports are 10 higher. A node's protocol buffers port is 11 below its HTTP port.
     #[arg(long)]
     http_port: Option<u16>,
-    /// Use TLS between nodes and for clients, with a certificate authority for this cluster. A cluster that was created with TLS always
-    /// uses it.
+    /// Use TLS between nodes and for clients, with a generated certificate authority.
+    ///
+    /// A cluster that was created with TLS always uses it.
     #[arg(long)]
     tls: bool,
-    /// Restart nodes that have died.
+    /// Restart nodes that die.
     #[arg(long)]
     restart: bool,
 }
 
 #[derive(clap::Args)]
 struct Data {
-    /// The directory for the configurations, data and logs of the nodes. Without a subcommand, a cluster in it is started again.
+    /// Directory for the nodes' configuration, data and logs. Without a subcommand, an existing cluster there is restarted.
     #[arg(long, default_value = "cartwheel-dev")]
     data: PathBuf,
 }
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Write the configuration for one more node, and print the commands that start it and add it to the cluster.
+    /// Configure an additional node, and print the commands to start it and join it to the cluster.
     Add(Data),
 }
 
 const READY_MAX: Duration = Duration::from_secs(60);
 const STOP_MAX: Duration = Duration::from_secs(15);
-/// The pause avoids a busy loop if a node dies at once after each restart.
+/// Avoids a busy loop if a node dies immediately after each restart.
 const RESTART_PAUSE: Duration = Duration::from_secs(1);
 
 pub fn run(args: Args) -> CommandResult {
@@ -127,7 +129,7 @@ fn stop() -> std::io::Result<impl Future<Output = ()>> {
 
 struct Cluster<'a> {
     nodes: &'a [Node],
-    /// The processes that run, by the index of their node.
+    /// The running processes, by node index.
     children: BTreeMap<usize, Child>,
     exits: JoinSet<Exit>,
 }
@@ -142,7 +144,7 @@ impl Cluster<'_> {
                 ready = child::wait_until_ready(node.http, READY_MAX) => ready.map_err(|why| format!("{} {why}", node.name))?,
                 Some(exit) = self.next_exit() => {
                     let node = &self.nodes[exit.index];
-                    return Err(format!("{} {}: {}", node.name, exit.how, node.last_log_line()));
+                    return Err(format!("{} {}: {}", node.name, exit.description, node.last_log_line()));
                 }
             }
             print_line(&format!("{}  http://{}  pid {}", node.name, node.http, self.children[&index].pid));
@@ -150,7 +152,7 @@ impl Cluster<'_> {
         Ok(())
     }
 
-    /// Returns the id of the node's process.
+    /// Starts the node and returns its process ID.
     fn spawn(&mut self, index: usize) -> Result<u32, String> {
         let node = &self.nodes[index];
         let child =
@@ -158,34 +160,34 @@ impl Cluster<'_> {
         Ok(self.children.entry(index).or_insert(child).pid)
     }
 
-    /// Returns `None` if no node runs.
+    /// Waits for the next node to exit. Returns `None` if none is running.
     async fn next_exit(&mut self) -> Option<Exit> {
         let exit = self.exits.join_next().await?.ok()?;
         self.children.remove(&exit.index);
         Some(exit)
     }
 
-    /// Reports nodes that die, and restarts them if `restart` is true. It returns when no node is left.
+    /// Reports nodes that die, and restarts them if `restart` is set. Returns when no node is left.
     async fn watch_exits(&mut self, restart: bool) {
-        while let Some(Exit { index, pid, how }) = self.next_exit().await {
+        while let Some(Exit { index, pid, description }) = self.next_exit().await {
             let node = &self.nodes[index];
-            print_line(&format!("{} (pid {pid}) {how}; its log is {}", node.name, node.log.display()));
+            print_line(&format!("{} (pid {pid}) {description}; its log is {}", node.name, node.log.display()));
             if !restart {
                 print_line(&format!("  start it again with: {}", node.command()));
                 continue;
             }
             tokio::time::sleep(RESTART_PAUSE).await;
             match self.spawn(index) {
-                Ok(pid) => print_line(&format!("{} is started again, pid {pid}", node.name)),
+                Ok(pid) => print_line(&format!("{} restarted, pid {pid}", node.name)),
                 Err(error) => print_line(&format!("{error}; start it with: {}", node.command())),
             }
         }
         print_line(
-            &"all nodes that this command started have ended; nodes that you started yourself keep running",
+            &"all nodes started by this command have exited; nodes that you started yourself keep running",
         );
     }
 
-    /// Waits until all nodes have stopped, and kills those that take too long.
+    /// Stops all nodes, and kills those that take too long.
     async fn stop(&mut self) {
         self.children.values().for_each(|child| child.signal(Signal::TERM));
         let all_stopped = async { while self.next_exit().await.is_some() {} };

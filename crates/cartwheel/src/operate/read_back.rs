@@ -1,4 +1,4 @@
-//! `cartwheel read-back` merges the records of a directory that was put aside into the data of a stopped node.
+//! `cartwheel read-back` merges the records of a quarantined directory into the data of a stopped node.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -12,15 +12,15 @@ use crate::data::names::{Bucket, NameArgs, warn};
 
 #[derive(clap::Args)]
 pub struct Args {
-    /// The old directory, such as `data.old-1` or `data/engine.damaged-1`. It is not changed.
+    /// Quarantined directory, such as `data.old-1` or `data/engine.damaged-1`; it is not modified.
     old: PathBuf,
     /// The node's configuration file (TOML).
     #[arg(long)]
     config: PathBuf,
-    /// Take only the keys of buckets with this name, or of TYPE/BUCKET. This can be given several times.
+    /// Only merge keys from buckets with this name, or from TYPE/BUCKET (can be repeated).
     #[arg(long, value_name = "NAME")]
     bucket: Vec<String>,
-    /// List the keys that would change, and merge nothing.
+    /// List the keys that would change, without merging anything.
     #[arg(long)]
     dry_run: bool,
 }
@@ -36,7 +36,7 @@ pub fn run(Args { old, config, bucket, dry_run }: &Args) -> CommandResult {
         bar.inc(1);
         records += 1;
         let is_chosen = bucket.is_empty()
-            || chosen.iter().any(|it| it.bucket_type.0 == key.bucket_type() && it.name.0 == key.bucket());
+            || chosen.iter().any(|wanted| wanted.bucket_type.0 == key.bucket_type() && wanted.name.0 == key.bucket());
         let (count, what) = match novelty {
             Novelty::NewKey if is_chosen => (&mut new_keys, "missing"),
             Novelty::NewVersion if is_chosen => (&mut new_versions, "differs"),
@@ -58,22 +58,22 @@ pub fn run(Args { old, config, bucket, dry_run }: &Args) -> CommandResult {
         "{} has {}. The node {} {}, and versions of {}.",
         old.display(),
         counted(records, "readable record"),
-        if *dry_run { "lacks" } else { "has got" },
+        if *dry_run { "lacks" } else { "received" },
         counted(new_keys, "key"),
         counted(new_versions, "other key"),
     );
     if unreadable > 0 {
-        text += &format!(" {} could not be read.", counted(unreadable as usize, "place"));
+        text += &format!(" {} could not be read.", counted(unreadable as usize, "region"));
     }
     text += if *dry_run {
         " Nothing was merged."
     } else {
-        " Start it; anti-entropy takes them to the other homes."
+        " Start the node; anti-entropy will copy them to the other replicas."
     };
     print_success(&text)
 }
 
-/// Returns the buckets in `old` that the names mean. A name without a type stands for the buckets of all types.
+/// Returns the buckets in `old` that match `names`. A name without a type matches buckets of all types.
 fn choose(names: &[String], settings: &Settings, old: &Path) -> Result<Vec<Bucket>, String> {
     let mut present = BTreeSet::new();
     let mut chosen = Vec::new();
@@ -87,7 +87,7 @@ fn choose(names: &[String], settings: &Settings, old: &Path) -> Result<Vec<Bucke
         let all = present
             .iter()
             .map(|(bucket_type, name)| Bucket { bucket_type: bucket_type[..].into(), name: name[..].into() });
-        all.filter(|it| it == meant || (!meant.is_typed() && it.name == meant.name)).collect()
+        all.filter(|bucket| bucket == meant || (!meant.is_typed() && bucket.name == meant.name)).collect()
     };
     for name in names {
         let meanings = NameArgs { bucket_type: None, reading: None }.buckets(&name.as_bytes().into());

@@ -8,7 +8,7 @@ use super::serve::environment;
 use crate::common::output::{CommandResult, print_success};
 
 pub const WHOLE_CLUSTER: &str = "\
-To restore a whole cluster, stop all nodes, and restore each of them before you start any. That undoes
+To restore a whole cluster, stop all nodes and restore each of them before starting any. This undoes
 all writes and deletes since the backups. For the nodes of `cartwheel dev --data carts`:
 
   for node in carts/n1 carts/n2 carts/n3; do
@@ -19,16 +19,14 @@ all writes and deletes since the backups. For the nodes of `cartwheel dev --data
 
 #[derive(clap::Args)]
 pub struct Args {
-    /// The directory that contains the backup.
+    /// Directory that contains the backup.
     backup: PathBuf,
     /// The node's configuration file (TOML).
     #[arg(long)]
     config: PathBuf,
-    /// Restore as a node of a new cluster with this name, for example for trials.
+    /// Restore into a new cluster with this name, for example for testing.
     ///
-    /// NAME must be the `cluster` in the configuration file. Restore each node with the same NAME; node names stay the same. The new
-    /// cluster has its own identity, so its nodes and those of the original cluster never accept each other. They connect only to the
-    /// members in their configuration.
+    /// NAME must match `cluster` in the configuration file. Restore every node with the same NAME; node names stay the same. The new cluster gets its own identity, so its nodes and those of the original cluster never accept each other. They connect only to the members in their configuration.
     #[arg(long = "as", value_name = "NAME")]
     as_another: Option<String>,
 }
@@ -41,6 +39,6 @@ pub fn run(Args { backup, config, as_another }: &Args) -> CommandResult {
     let backup = backup.display();
     let data = settings.file.data.display();
     print_success(&format!(
-        "{backup} was restored to {data}; start the node, or if the whole cluster is restored, first restore all others"
+        "{backup} was restored to {data}; start the node, or, if you are restoring the whole cluster, restore all others first"
     ))
 }

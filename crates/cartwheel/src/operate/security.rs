@@ -1,10 +1,10 @@
-//! `cartwheel security` hashes passwords for a file with users.
+//! `cartwheel security` hashes passwords for a security file.
 
 use crate::common::output::{CommandResult, print_success};
 
 #[derive(clap::Subcommand)]
 pub enum Command {
-    /// Read a password from standard input (one line), and print its hash.
+    /// Read a password (one line) from standard input and print its hash.
     Hash,
 }
 
@@ -15,7 +15,7 @@ pub fn hash() -> CommandResult {
         .map_err(|error| format!("security hash: standard input: {error}"))?;
     let password = line.trim_end_matches(['\r', '\n']);
     if password.is_empty() {
-        return Err("security hash: no password; give one line on standard input".into());
+        return Err("security hash: no password; expected one line on standard input".into());
     }
     print_success(&cartwheel_node::hash_password(password))
 }

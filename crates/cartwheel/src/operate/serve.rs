@@ -17,14 +17,13 @@ use crate::common::signals::{ignore_hangups, input_closed, stop_signal, survive_
 #[derive(clap::Args)]
 #[command(
     after_help = "Exit status: 0 after SIGTERM or Ctrl-C, 1 if the node failed, 2 if it did not start. If its disk fails or is full, \
-                  the node does not end: it logs the error and tries again."
+                  the node does not exit: it logs the error and retries."
 )]
 pub struct Args {
     /// The node's configuration file (TOML).
     #[arg(long)]
     config: PathBuf,
-    /// Stop the node when standard input ends, as after SIGTERM. `cartwheel dev` holds the other end, so that its nodes also stop if it
-    /// crashes.
+    /// Stop the node, as on SIGTERM, when standard input is closed. `cartwheel dev` holds the other end of the pipe, so that its nodes stop even if it crashes.
     #[arg(long, hide = true)]
     stop_with_input: bool,
 }
@@ -41,7 +40,7 @@ pub fn run(Args { config, stop_with_input }: Args) -> CommandResult {
     let mut runtime = Builder::new_multi_thread();
     if std::env::var_os(NETWORK_THREADS).is_none() {
         match network_threads() {
-            // This scheduler runs tasks strictly in turn, which makes the rounds of the server task larger.
+            // This scheduler runs tasks strictly in turn, so the server task processes larger batches.
             1 => runtime = Builder::new_current_thread(),
             threads => _ = runtime.worker_threads(threads),
         }
@@ -53,19 +52,18 @@ pub fn run(Args { config, stop_with_input }: Args) -> CommandResult {
 /// The environment variable that sets the number of threads that serve connections.
 const NETWORK_THREADS: &str = "TOKIO_WORKER_THREADS";
 
-/// Returns the number of threads that serve connections. Two cores are left for the threads of the store and of the flight
-/// recorder. With fewer threads, more requests stay on one thread, which makes them cheaper.
+/// Returns the number of threads that serve connections, leaving two cores for the store and the flight recorder. With fewer threads, more requests stay on one thread, which makes them cheaper.
 fn network_threads() -> usize {
     std::thread::available_parallelism().map_or(1, |cores| cores.get().saturating_sub(2).max(1))
 }
 
-/// Raises the limit for open files to the maximum that the system allows, because each connection is an open file.
+/// Raises the open file limit to the system's maximum, because each connection uses a file descriptor.
 fn raise_file_limit(connections_max: u32) {
-    /// The number of open files for other purposes than client connections: peer connections, and the files of the store.
+    /// File descriptors reserved for peer connections and the store.
     const OTHER_FILES: u64 = 2_000;
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
-    // If the limit cannot be raised, it stays as it was.
+    // If the limit cannot be raised, it is left unchanged.
     _ = setrlimit(Resource::Nofile, limit);
     let wanted = u64::from(connections_max) + OTHER_FILES;
     if let Some(allowed) = getrlimit(Resource::Nofile).current.filter(|allowed| *allowed < wanted) {
@@ -78,7 +76,7 @@ fn raise_file_limit(connections_max: u32) {
 }
 
 async fn serve(settings: Settings, stop_with_input: bool) -> ExitCode {
-    // The signal handlers are installed first, so that no signal is missed while the store opens.
+    // Install the signal handlers first, so that no signal is missed while the store opens.
     let stop = match stop(stop_with_input) {
         Ok(stop) => stop,
         Err(error) => return report_bad_input(&format!("cannot install the signal handlers: {error}")),
@@ -97,21 +95,21 @@ async fn serve(settings: Settings, stop_with_input: bool) -> ExitCode {
                 tracing::info!(node, http = %running.http, https, pb, peer = %running.peer, "started");
                 match running.run_until(stop.as_mut()).await {
                     Ok(()) => break,
-                    Err(RunError::Outdated { seen, number }) => match set_data_aside(&settings, seen, number)
+                    Err(RunError::Outdated { seen, number }) => match quarantine_data(&settings, seen, number)
                     {
                         Ok(()) => continue,
                         Err(error) => return stopped_with_error(&node, &error),
                     },
                     Err(RunError::Gone { name, members }) => match cartwheel_node::set_aside(&settings) {
                         Ok(old) => {
-                            tracing::info!(node, name, old = %old.display(), "this name has left the cluster; the node asks to join as a new member");
+                            tracing::info!(node, name, old = %old.display(), "this name has left the cluster; requesting to join as a new member");
                             settings.rejoin_as(&name, members);
                             continue;
                         }
                         Err(error) => {
                             return stopped_with_error(
                                 &node,
-                                &format!("its old data directory cannot be put aside: {error}"),
+                                &format!("its old data directory cannot be quarantined: {error}"),
                             );
                         }
                     },
@@ -123,7 +121,7 @@ async fn serve(settings: Settings, stop_with_input: bool) -> ExitCode {
                 Ok(what) => {
                     tracing::error!(
                         node,
-                        "its data is damaged: {what}; the node continues, and fetches the missing data from the other nodes"
+                        "its data is damaged: {what}; the node continues and fetches the missing data from the other nodes"
                     );
                     continue;
                 }
@@ -138,7 +136,7 @@ async fn serve(settings: Settings, stop_with_input: bool) -> ExitCode {
             node,
             error = degraded,
             ?pause,
-            "degraded: the node is out of service, and will retry"
+            "degraded: the node is out of service and will retry"
         );
         tokio::select! {
             () = degraded::serve_unavailable(&settings, &degraded, tokio::time::sleep(pause)) => {}
@@ -149,11 +147,11 @@ async fn serve(settings: Settings, stop_with_input: bool) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Copies the readable part of damaged data. Meanwhile, the node tells clients why it cannot serve them.
+/// Copies whatever is readable out of a damaged store. In the meantime, the node tells clients why it is unavailable.
 async fn rebuild(settings: &Settings) -> Result<String, StartError> {
     let stopped_node = settings.clone();
     let rebuild = tokio::task::spawn_blocking(move || cartwheel_node::rebuild(&stopped_node));
-    let why = "the data is damaged, and the node copies what can be read";
+    let why = "the data is damaged; the node is copying what can be read";
     let rebuilt = degraded::serve_unavailable(settings, why, rebuild).await;
     rebuilt.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
 }
@@ -163,15 +161,15 @@ fn stopped_with_error(node: &str, error: &str) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Renames the data directory, because it is an old copy. After the next start, the node fetches its data from the others.
-fn set_data_aside(settings: &Settings, seen: u64, number: u64) -> Result<(), String> {
+/// Quarantines a stale data directory. On its next start, the node fetches its data from its peers.
+fn quarantine_data(settings: &Settings, seen: u64, number: u64) -> Result<(), String> {
     let data = settings.file.data.display();
     let aside = cartwheel_node::set_aside(settings)
-        .map_err(|error| format!("{data} is an old copy, and cannot be put aside: {error}"))?;
+        .map_err(|error| format!("{data} is a stale copy and cannot be quarantined: {error}"))?;
     let aside = aside.display();
     tracing::warn!(
-        "{data} lacks writes that, according to its peers, it had at start {seen}: it is an old copy, or its disk has lost data. This \
-         was start {number}. The directory is put aside as {aside}, and the node fetches its data from the others"
+        "{data} lacks writes that, according to its peers, it had at start {seen}: it is a stale copy, or its disk has lost data. This \
+         was start {number}. The directory is quarantined as {aside}, and the node will fetch its data from its peers"
     );
     Ok(())
 }
@@ -190,20 +188,19 @@ fn stop(with_input: bool) -> std::io::Result<impl Future<Output = ()>> {
         let Some(input) = input else { return signal.await };
         tokio::select! {
             () = signal => {}
-            () = input => tracing::info!("the process that started this node has ended"),
+            () = input => tracing::info!("the process that started this node has exited"),
         }
     })
 }
 
-/// The log goes to standard error. `RUST_LOG` overrides the default filter. A thread of its own writes the lines, so that a
-/// reader that stalls cannot stop the node. The remaining lines are written when the result is dropped.
+/// Starts logging to standard error. `RUST_LOG` overrides the default filter. A dedicated thread writes the lines, so that a stalled reader cannot block the node. Dropping the guard flushes the remaining lines.
 fn start_log(format: LogFormat) -> WorkerGuard {
     const WAITING_LINES_MAX: usize = 10_000;
     let filter =
         EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(format!("info,{LOG_FILTER}")));
     let writer = NonBlockingBuilder::default().buffered_lines_limit(WAITING_LINES_MAX).thread_name("log");
     let (writer, guard) = writer.finish(std::io::stderr());
-    // A line that cannot be written, for example because the disk is full, is lost. Reporting the error on standard error too would panic.
+    // A line that cannot be written, for example because the disk is full, is dropped. Reporting that error on standard error would panic.
     let log =
         tracing_subscriber::fmt().with_env_filter(filter).with_writer(writer).log_internal_errors(false);
     match format {

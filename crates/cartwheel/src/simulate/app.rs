@@ -1,4 +1,4 @@
-//! `cartwheel app` simulates the visits of the program that has started it.
+//! `cartwheel app` simulates the client actions (visits) of its parent process.
 
 use std::process::{self, ExitCode};
 

@@ -1,4 +1,4 @@
-//! Parses the arguments that several commands of the simulator share.
+//! Arguments shared by several simulator commands.
 
 use std::ops::Range;
 
@@ -11,10 +11,10 @@ use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 #[derive(clap::Args)]
 #[group(id = "swarm", multiple = false)]
 pub struct SwarmArgs {
-    /// Let the clients of the swarm use data types: a counter, a set and a map in turn.
+    /// Make the swarm's clients use data types: a counter, a set and a map in turn.
     #[arg(long)]
     data_types: bool,
-    /// Let the clients of the swarm use sets and maps that are so large that peers and journals get their differences.
+    /// Make the swarm's clients use sets and maps large enough to be replicated and journaled as deltas.
     #[arg(long)]
     large_data_types: bool,
 }
@@ -28,7 +28,7 @@ impl SwarmArgs {
         }
     }
 
-    /// Returns the name of the swarm, and the arguments of `cartwheel sim` that choose it.
+    /// Returns the name of the swarm, and the `cartwheel sim` arguments that select it.
     pub fn name_and_command(&self) -> (&'static str, &'static str) {
         match self {
             Self { data_types: true, .. } => ("the swarm of data types", "swarm --data-types"),
@@ -40,28 +40,28 @@ impl SwarmArgs {
     }
 }
 
-/// `--help` lists the names that this parser accepts.
+/// Returns the parser for `--flaw`. It accepts all planted bugs, but `--help` omits those that only tests use.
 pub fn flaws() -> impl TypedValueParser<Value = PlantedBug> {
     let shown = PlantedBug::shown().map(|bug| PossibleValue::new(bug.name()));
     let hidden = Flaw::NOT_SHOWN.iter().map(|flaw| PossibleValue::new(flaw.name()).hide(true));
     PossibleValuesParser::new(shown.chain(hidden)).try_map(|name| name.parse().map_err(|_| "no such flaw"))
 }
 
-/// Returns the end of a printed command that plants `flaw`, with its leading space.
+/// Returns the `--flaw` option for a printed command, with a leading space, or an empty string.
 pub fn flaw_option(flaw: Option<PlantedBug>) -> String {
     flaw.map(|flaw| format!(" --flaw {flaw}")).unwrap_or_default()
 }
 
-/// `what` is a command or an option that needs Cartwheel's own core.
+/// Rejects a leader-based scenario. `what` is the command or option that requires Cartwheel's own core.
 pub fn refuse_leader(scenario: &Scenario, what: &str) -> Result<(), String> {
     if scenario.has_leader() {
-        Err(format!("{}: cluster.replication: leader; allowed with {what}: leaderless", scenario.name))
+        Err(format!("{}: cluster.replication: leader; {what} requires leaderless", scenario.name))
     } else {
         Ok(())
     }
 }
 
-/// The default is the number of cores.
+/// Returns the requested number of threads, defaulting to the number of cores.
 pub fn threads(requested: Option<u16>) -> usize {
     let cores = || std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     requested.map_or_else(cores, usize::from)
@@ -73,15 +73,15 @@ pub fn shard(text: &str) -> Result<Shard, String> {
         let of = of.parse().ok()?;
         (1..=of).contains(&shard).then_some(Shard { shard, of })
     });
-    shard.ok_or_else(|| "allowed: I/N with 1 <= I <= N, such as 3/20".into())
+    shard.ok_or_else(|| "expected I/N with 1 <= I <= N, such as 3/20".into())
 }
 
-/// Parses a range in the form `FROM..TO`, or a number of seeds from 0 on. An empty range is an error.
+/// Parses `FROM..TO`, or a count of seeds starting at 0. An empty range is an error.
 pub fn seeds(text: &str) -> Result<Range<u64>, String> {
     let (from, to) = text.split_once("..").unwrap_or(("0", text));
     match (from.parse(), to.parse()) {
         (Ok(from), Ok(to)) if from < to => Ok(from..to),
-        _ => Err("allowed: FROM..TO with FROM below TO, such as 0..1000, or how many, such as 200".into()),
+        _ => Err("expected FROM..TO with FROM below TO, such as 0..1000, or a count, such as 200".into()),
     }
 }
 

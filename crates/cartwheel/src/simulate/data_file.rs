@@ -1,4 +1,4 @@
-//! Writes tables as Parquet and CSV. The file name determines the format. A table is written completely or not at all.
+//! Atomic output of tables as Parquet or CSV, depending on the file extension.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use tempfile::NamedTempFile;
 
 use self::frame::{Cell, Column, Frame, Metadata};
 use crate::common::files::{
-    Readers, behind_links, cannot_write, check_is_no_input, directory, temporary_for,
+    Readers, resolve_links, cannot_write, check_is_not_input, directory, temporary_for,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,15 +23,15 @@ impl Format {
         match path.extension().and_then(|extension| extension.to_str()) {
             Some("parquet") => Ok(Self::Parquet),
             Some("csv") => Ok(Self::Csv),
-            _ => Err(format!("{}: the file extension is unknown; allowed: .parquet, .csv", path.display())),
+            _ => Err(format!("{}: unknown file extension; expected .parquet or .csv", path.display())),
         }
     }
 }
 
-/// Reports a wrong path before the runs. An existing file is wrong, unless `force` is true.
+/// Validates the path before any runs. An existing file is an error unless `force` is set.
 pub fn check(path: &Path, force: bool) -> Result<(), String> {
     Format::of(path)?;
-    check_is_no_input(path).map_err(|error| cannot_write(path, &error))?;
+    check_is_not_input(path).map_err(|error| cannot_write(path, &error))?;
     if !force && path.exists() {
         return Err(already_exists(path));
     }
@@ -51,7 +51,7 @@ pub fn write(frame: &Frame, path: &Path, force: bool) -> Result<(), String> {
     file.finish(force)
 }
 
-/// The rows go to a temporary file in the same directory, which at the end replaces the file at `path`.
+/// A table that is being written. Rows go to a temporary file in the same directory, which finally replaces the file at `path`.
 pub struct TableFile {
     path: PathBuf,
     file: NamedTempFile,
@@ -69,7 +69,7 @@ impl TableFile {
         check(path, true)?;
         let format = Format::of(path)?;
         let create = || {
-            let file = temporary_for(&behind_links(path), Readers::Anyone)?;
+            let file = temporary_for(&resolve_links(path), Readers::Anyone)?;
             let out = file.as_file().try_clone()?;
             let writer = match format {
                 Format::Parquet => {
@@ -98,7 +98,7 @@ impl TableFile {
             Writer::Csv(writer) => writer.finish(),
         };
         written.and_then(|()| file.as_file().sync_all()).map_err(|error| cannot_write(&path, &error))?;
-        let target = behind_links(&path);
+        let target = resolve_links(&path);
         match if force { file.persist(target) } else { file.persist_noclobber(target) } {
             Ok(_) => Ok(()),
             Err(failed) if failed.error.kind() == io::ErrorKind::AlreadyExists => Err(already_exists(&path)),
@@ -108,5 +108,5 @@ impl TableFile {
 }
 
 fn already_exists(path: &Path) -> String {
-    format!("{}: the file already exists; --force replaces it", path.display())
+    format!("{}: the file already exists; use --force to overwrite it", path.display())
 }

@@ -1,4 +1,4 @@
-//! `cartwheel explore` serves the page of a run, and runs it again with the changes that the page asks for.
+//! `cartwheel explore` serves the page for a run, and reruns the scenario with the changes that the page requests.
 
 mod changes;
 mod explorer;
@@ -22,18 +22,20 @@ use crate::common::output::{CommandResult, print_line};
 #[derive(clap::Args)]
 #[command(after_help = "Exit status: 0 after Ctrl-C, 2 on bad input.")]
 pub struct Args {
-    /// The scenario file (TOML), or the name of a built-in scenario; `cartwheel sim list` shows these.
+    /// Scenario file (TOML), or the name of a built-in scenario (see `cartwheel sim list`).
     scenario: PathBuf,
-    /// The seed for all random choices. The default is the seed in the file, or 1.
+    /// Random seed. Defaults to the seed in the file, or 1.
     #[arg(long)]
     seed: Option<u64>,
-    /// Plant a bug in every node, to see its effects. Real systems of this family had these bugs.
+    /// Plant a known bug in every node to see its effects.
+    ///
+    /// The values listed here are bugs that real systems have had. The additional bugs that tests use are accepted too; see crates/core/src/flaw.rs for their names.
     #[arg(long, value_parser = flaws())]
     flaw: Option<PlantedBug>,
-    /// The port on 127.0.0.1. By default, any free one is used.
+    /// Port to listen on at 127.0.0.1. Defaults to any free port.
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     port: u16,
-    /// The directory in which changed runs are saved. No file is replaced.
+    /// Directory to save modified runs in; existing files are never overwritten.
     #[arg(long, value_name = "DIR", default_value = ".")]
     save: PathBuf,
 }
@@ -43,7 +45,7 @@ pub fn run(args: Args) -> CommandResult {
     refuse_leader(&scenario, "`cartwheel explore`")?;
     let seed = args.seed.or(scenario.seed).unwrap_or(1);
     if args.save.exists() && !args.save.is_dir() {
-        return Err(format!("--save {}: this is a file; allowed: a directory", args.save.display()).into());
+        return Err(format!("--save {}: not a directory", args.save.display()).into());
     }
     let listener = server::bind(args.port)?;
     let report = with_progress(&scenario, |now_ns| {
@@ -57,7 +59,7 @@ pub fn run(args: Args) -> CommandResult {
         let recorded = scenario.run_recorded(seed);
         (listed.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), recorded)
     });
-    let faults = listed.fault.iter().map(|it| json!({ "name": fault_name(it), "at": it.at().ns() / 1_000 }));
+    let faults = listed.fault.iter().map(|fault| json!({ "name": fault_name(fault), "at": fault.at().ns() / 1_000 }));
     let mut page = Vec::new();
     Page {
         window: &format!("{}, seed {seed}", report.scenario),

@@ -1,4 +1,4 @@
-//! `cartwheel replay --flight` executes recordings of real nodes again.
+//! `cartwheel replay --flight` re-executes recordings of real nodes.
 
 mod key_state;
 mod page;
@@ -24,7 +24,7 @@ pub use self::time_arg::TimeArg;
 use super::record::{Trace, write_private_file};
 use crate::common::output::{print_line, print_progress, to_json};
 
-/// The options of `cartwheel replay` that concern recordings.
+/// The options of `cartwheel replay` that apply to recordings.
 pub struct Query<'a> {
     pub flight: &'a [PathBuf],
     pub until: Option<TimeArg>,
@@ -39,7 +39,7 @@ pub fn replay(query: &Query<'_>, trace: Option<Trace<'_>>) -> Result<ExitCode, S
     let found = find(query.flight).map_err(|error| error.to_string())?;
     found.unreadable.iter().for_each(|line| print_progress(&format!("note          {line}")));
     if found.boots.is_empty() {
-        return Err("--flight: none of the recordings can be read; the notes above say why".into());
+        return Err("--flight: none of the recordings can be read; see the notes above".into());
     }
     let mut recordings = Recordings::new(found);
     let keys = query.key.map(possible_keys).transpose()?.unwrap_or_default();
@@ -57,7 +57,7 @@ pub fn replay(query: &Query<'_>, trace: Option<Trace<'_>>) -> Result<ExitCode, S
         writes_files.then(|| recordings.merger(from_ns, until.unwrap_or(u64::MAX), keys.clone()));
     // Each node has one `RecordedKey` for each of `keys`.
     let mut recorded_keys: BTreeMap<NodeId, Vec<RecordedKey>> = BTreeMap::new();
-    // This map contains the state of each node after its last boot, if this boot could be executed again.
+    // Each node's state after its last boot, if that boot could be re-executed.
     let mut cores: BTreeMap<NodeId, Node> = BTreeMap::new();
     let mut all = Vec::new();
     for boot in &recordings.boots {
@@ -100,7 +100,7 @@ pub fn replay(query: &Query<'_>, trace: Option<Trace<'_>>) -> Result<ExitCode, S
     Ok(ExitCode::from(u8::from(all.iter().any(ReplayedBoot::differs))))
 }
 
-/// Returns the keys that the argument can mean. `carts/cart-1` is a bucket and a key, and can have a bucket type in front.
+/// Returns the keys that the argument could refer to. `carts/cart-1` is a bucket and a key, optionally preceded by a bucket type.
 fn possible_keys(query: &str) -> Result<Vec<Key>, String> {
     let words: Vec<&[u8]> = query.splitn(3, '/').map(str::as_bytes).collect();
     match words[..] {
@@ -109,6 +109,6 @@ fn possible_keys(query: &str) -> Result<Vec<Key>, String> {
             let key = &query.as_bytes()[first.len() + 1..];
             Ok(vec![Key::new(first, key), Key::typed(first, second, third)])
         }
-        _ => Err(format!("--key {query}: allowed: a bucket and a key, such as carts/cart-1")),
+        _ => Err(format!("--key {query}: expected a bucket and a key, such as carts/cart-1")),
     }
 }

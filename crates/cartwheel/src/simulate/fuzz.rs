@@ -1,4 +1,4 @@
-//! `cartwheel fuzz` runs many seeds, to find one that breaks a promise.
+//! `cartwheel fuzz` runs many seeds in search of one that violates a guarantee or invariant.
 
 mod findings;
 mod github;
@@ -31,61 +31,69 @@ use crate::common::output::{CommandResult, print_line, print_progress, shell_pat
 
 #[derive(clap::Args)]
 #[command(
-    after_help = "Exit status: 0 if all seeds are as expected, 1 if a seed fails or nothing was checked, 2 on bad input. On SIGINT or \
-                  SIGTERM, the command writes what it has found, and then ends by that signal."
+    after_help = "Exit status: 0 if all seeds behave as expected, 1 if a seed fails or nothing was checked, 2 on bad input. On SIGINT or \
+                  SIGTERM, the command writes its findings so far and then terminates with that signal."
 )]
 pub struct Args {
-    /// Run this scenario (a file, or a built-in name) with each seed. By default, each seed determines its own cluster, network, workload
-    /// and faults (the general swarm).
+    /// Scenario to run with each seed (a file or a built-in name).
+    ///
+    /// By default, each seed generates its own cluster, network, workload and faults (the general swarm).
     #[arg(long, conflicts_with = "swarm")]
     scenario: Option<PathBuf>,
     #[command(flatten)]
     swarm: SwarmArgs,
-    /// The seeds, as FROM..TO (without TO), or as a number of seeds from 0 on.
+    /// Seeds to run, as FROM..TO (excluding TO) or as a count starting from 0.
     #[arg(long, default_value = "0..100", value_parser = seeds)]
     seeds: Range<u64>,
-    /// Run only every Nth seed, starting with the Ith, so that N machines can share the work.
+    /// Only run every Nth seed, starting with the Ith, to split the work across N machines.
     #[arg(long, value_name = "I/N", value_parser = shard)]
     shard: Option<Shard>,
-    /// Start no further seed after this time, such as 10m.
+    /// Do not start new seeds after this much time, such as 10m.
     #[arg(long, value_parser = humantime::parse_duration)]
     budget: Option<Duration>,
-    /// The number of threads. By default, all cores are used. The number does not affect the findings.
+    /// Number of threads; does not affect the findings. Defaults to the number of cores.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     threads: Option<u16>,
-    /// Continue after a seed has failed, and group the seeds that fail by check and kind of cause.
+    /// Continue after a failure, and group the failing seeds by check and kind of cause.
     #[arg(long)]
     keep_going: bool,
-    /// Plant a bug in every node, to check that the simulator finds it. Real systems of this family had these bugs.
+    /// Plant a known bug in every node to check that the simulator finds it.
+    ///
+    /// The values listed here are bugs that real systems have had. The additional bugs that tests use are accepted too; see crates/core/src/flaw.rs for their names.
     #[arg(long, value_parser = flaws())]
     flaw: Option<PlantedBug>,
-    /// Learn from earlier runs: save each run that reached something new as a scenario file in this directory, and mutate the faults,
-    /// settings and workloads of saved runs for half of the seeds after the first 64. The run of a seed then depends on the runs before it.
+    /// Use coverage-guided fuzzing, with the corpus in this directory.
+    ///
+    /// Each run that reaches something new is saved as a scenario file. After the first 64 seeds, half of the seeds mutate the faults, settings and workload of a saved run, so a seed's run depends on the runs before it.
     #[arg(long, value_name = "DIR", conflicts_with = "swarm")]
     corpus: Option<PathBuf>,
-    /// The directory for failures. The first seed of each group is shrunk to a small scenario file there.
+    /// Directory for failures; the first seed of each group is shrunk to a small scenario file there.
     #[arg(long, default_value = "fuzz-failures")]
     failures: PathBuf,
-    /// The maximum time for shrinking, for all groups together; 0s turns it off.
+    /// Total time limit for shrinking, across all groups; 0s disables shrinking.
     #[arg(long, default_value = "1m", value_parser = humantime::parse_duration)]
     shrink: Duration,
-    /// The maximum time for the other work on failures: grouping them by cause, explaining them, and counting how often they recur.
+    /// Total time limit for grouping failures by cause, explaining them, and measuring how often they recur.
     #[arg(long, default_value = "1m", value_parser = humantime::parse_duration)]
     triage: Duration,
     #[command(flatten)]
     why: WhyArgs,
-    /// Write a JUnit report with a test case for each seed that fails, and one for the whole campaign.
+    /// Write a JUnit report with one test case per failing seed and one for the whole campaign.
     #[arg(long, value_name = "FILE")]
     junit: Option<PathBuf>,
-    /// Print annotations of failures for GitHub's log. This is the default if GITHUB_ACTIONS is set. With --json or --digests, they go to
-    /// standard error.
+    /// Print failures as GitHub Actions annotations; on by default if GITHUB_ACTIONS is set.
+    ///
+    /// With --json or --digests, annotations go to standard error.
     #[arg(long)]
     github: bool,
-    /// Print only a line `SEED DIGEST` for each seed, in the order of the seeds. The sum of each exemption goes to standard error.
+    /// Only print one `SEED DIGEST` line per seed, in seed order.
+    ///
+    /// The total number of uses of each exemption (a known limit that excuses a violation) goes to standard error.
     #[arg(long, conflicts_with = "json")]
     digests: bool,
-    /// Also print the ruling of each judge, the speed, the counters that stayed at 0 in all runs, the states of the protocol that no run
-    /// reached, and the pairs of features that never met on one key or at one moment.
+    /// Also print each checker's verdict, the speed, and coverage gaps.
+    ///
+    /// Coverage gaps are counters that stayed at 0 in all runs, protocol states that no run reached, and pairs of features that never coincided on one key or at one moment.
     #[arg(long)]
     details: bool,
     /// Print the findings as JSON.
@@ -99,11 +107,11 @@ pub fn run(args: &Args) -> CommandResult {
         scenario.iter().filter(|_| is_given).try_for_each(|scenario| refuse_leader(scenario, option))?;
     }
     args.scenario.iter().try_for_each(|path| files::protect_scenario(path, &args.junit))?;
-    // The file is checked now, so that a wrong path is not reported only after hours of work.
+    // Check the path now, rather than reporting a typo after hours of work.
     args.junit.as_deref().map_or(Ok(()), files::prepare)?;
     let mut corpus = args.corpus.as_deref().map(load_corpus).transpose()?;
     for mistake in corpus.iter().flat_map(Corpus::skipped) {
-        print_progress(&format!("skipped       a damaged file of the corpus: {mistake}"));
+        print_progress(&format!("skipped       a damaged corpus file: {mistake}"));
     }
     watch::catch_signals()?;
     warn_if_slow();
@@ -123,7 +131,7 @@ pub fn run(args: &Args) -> CommandResult {
         }
     }
     if args.github || std::env::var_os("GITHUB_ACTIONS").is_some() {
-        // GitHub reads both streams. Programs that read the results read only standard output.
+        // GitHub reads both streams, whereas programs that parse the results read only standard output.
         let print: fn(&String) = if args.prints_data() { print_progress } else { print_line };
         github::annotations(&findings).iter().for_each(print);
     }
@@ -139,7 +147,7 @@ impl Args {
         self.json || self.digests
     }
 
-    /// Returns the scenario that `seed` has unless it is a mutant. `scenario` is the loaded `--scenario`.
+    /// Returns the unmutated scenario for `seed`. `scenario` is the loaded `--scenario`.
     fn scenario_of_seed(&self, scenario: Option<&Scenario>, seed: u64) -> Scenario {
         scenario.cloned().unwrap_or_else(|| self.swarm.scenario(seed)).with_bug(self.flaw)
     }
@@ -159,7 +167,7 @@ impl Args {
 
 /// Completes the findings, writes their files, and prints each part of the summary as soon as it is known.
 ///
-/// After an error, the function still does the rest, so that no finding is lost. It returns the first error.
+/// Continues after an error, so that no finding is lost, and returns the first error.
 fn triage_and_write(
     args: &Args,
     scenario: Option<&Scenario>,
@@ -170,7 +178,7 @@ fn triage_and_write(
         |findings: &Findings<'_>| args.junit.as_deref().map_or(Ok(()), |path| junit::write(path, findings));
     let saved_corpus = corpus.zip(args.corpus.as_deref()).map(|(corpus, dir)| save_corpus(corpus, dir));
     let mut written = write_mutants(args, findings.campaign);
-    // A CI system may kill this process during the triage, so the report is written before it too. A pipe gets only the final report.
+    // A CI system may kill this process during triage, so the report is also written beforehand. A pipe gets only the final report.
     if !findings.failures.is_empty() && args.junit.as_deref().is_some_and(files::is_replaceable) {
         written = written.and(write_junit(findings));
     }
@@ -213,7 +221,7 @@ fn load_corpus(dir: &Path) -> Result<Corpus, String> {
     })
 }
 
-/// Returns a row for the summary.
+/// Saves the corpus and returns a row for the summary.
 fn save_corpus(corpus: &Corpus, dir: &Path) -> Result<String, String> {
     let new = corpus.write_new(dir)?;
     let mut checks = corpus.check_new(dir);

@@ -1,4 +1,4 @@
-//! Writes the requests of a run as a Jepsen history.
+//! Export of a run's requests as a Jepsen history.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use super::record::write_file;
 use crate::common::files;
 use crate::common::output::print_progress;
 
-/// Reports a wrong path before the run.
+/// Validates the path before the run.
 pub fn check(path: &Path) -> Result<(), String> {
     files::check_output("--history", path, "edn")
 }

@@ -1,4 +1,4 @@
-//! `cartwheel museum` plants known bugs, and checks that the simulator finds them.
+//! `cartwheel museum` plants known bugs and checks that the simulator finds them.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -20,20 +20,21 @@ use crate::common::output::{CommandResult, print_line, print_progress, progress_
     after_help = "Exit status: 0 if the expected oracles and the swarm find each planted bug, 1 if not, 2 on bad input."
 )]
 pub struct Args {
-    /// The directory with the scenarios of the planted bugs, or the built-in folder `judges`. The default is the
-    /// built-in folder `museum`.
+    /// Directory of planted-bug scenarios, or the built-in folder `judges`. Defaults to the built-in folder `museum`.
     #[arg(long, value_name = "DIR")]
     scenarios: Option<PathBuf>,
-    /// Plant only this bug.
+    /// Only plant this bug.
+    ///
+    /// The values listed here are bugs that real systems have had. The additional bugs that tests use are accepted too, if a scenario demonstrates them; see crates/core/src/flaw.rs for their names.
     #[arg(long, value_parser = flaws())]
     flaw: Option<PlantedBug>,
-    /// The maximum number of seeds that the general swarm may use to find a bug.
+    /// Maximum number of random scenarios (the general swarm) to try per bug.
     #[arg(long, default_value_t = 2_000)]
     seeds_max: u64,
-    /// Run only the scenarios, without the general swarm.
+    /// Only run the scenarios, and skip the general swarm.
     #[arg(long)]
     no_fuzz: bool,
-    /// Draw the successful requests over time, without the bug and with it. An existing file is replaced.
+    /// Plot successful requests over time, with and without the bug, overwriting the file if it exists.
     #[arg(long, value_name = "FILE.svg", requires = "flaw")]
     plot: Option<PathBuf>,
     /// Print the rows as JSON.
@@ -64,7 +65,7 @@ pub fn run(args: &Args) -> CommandResult {
         args.flaw.is_none_or(|only| flaw == Some(&only.to_string()))
     };
     warn_if_slow();
-    // The scenarios take seconds, and the swarm can take minutes. So all scenarios run first.
+    // Run all scenarios first, because they take seconds whereas the swarm can take minutes.
     let timed_show = |scenario: &Scenario| {
         let began = Instant::now();
         Some((scenario.show_planted_bug()?, began.elapsed()))
@@ -135,8 +136,7 @@ fn search(args: &Args, result: &PlantedBugResult) -> Option<SearchResult> {
 const HEADER: [&str; 7] =
     ["flaw", "oracle", "green without", "red with", "fuzz seeds", "fuzz sim s", "wall s"];
 
-/// Rows are printed one by one, when the swarm has found the bug or has given up, so only the widths of names are
-/// calculated.
+/// Returns the column widths. Each row is printed as soon as its swarm search ends, so only the widths of names can be computed in advance.
 fn widths(results: &[TimedResult]) -> [usize; 7] {
     let width = |column: usize, cell: fn(&PlantedBugResult) -> usize| {
         results.iter().map(|(result, _)| cell(result)).fold(HEADER[column].len(), usize::max)
@@ -147,7 +147,7 @@ fn widths(results: &[TimedResult]) -> [usize; 7] {
     [flaw, oracle, 13, red_with, 10, 10, 6]
 }
 
-/// The last three columns contain numbers, which are aligned to the right.
+/// Prints one row. The last three columns are numeric and right-aligned.
 fn print_row(widths: [usize; 7], cells: &[String; 7]) {
     let cells = cells.iter().zip(widths).enumerate().map(|(column, (cell, width))| {
         if column < 4 { format!("{cell:<width$}") } else { format!("{cell:>width$}") }

@@ -1,4 +1,4 @@
-//! Defines the columns of the table with a row for each operation of a run.
+//! The columns of the `--operations` table, which has one row per operation.
 
 use std::path::Path;
 
@@ -22,16 +22,16 @@ const FIELDS: [Field; 18] = [
     ("attempts", Kind::Int, |row| row.attempts.into()),
     ("outcome", Kind::Text, |row| row.outcome.into()),
     ("versions", Kind::Int, |row| row.versions.into()),
-    ("behind_versions", Kind::Int, |row| row.staleness.map(|it| it.versions).into()),
-    ("behind_us", Kind::Int, |row| row.staleness.map(|it| it.time_us).into()),
-    // As plain numbers, a single write and a list would give the columns of a CSV file different types in different rows.
+    ("behind_versions", Kind::Int, |row| row.staleness.map(|staleness| staleness.versions).into()),
+    ("behind_us", Kind::Int, |row| row.staleness.map(|staleness| staleness.time_us).into()),
+    // Text, because as plain numbers a single write and a list of writes would give a CSV column different types in different rows.
     ("write", Kind::Text, |row| row.write.map(|write| write.to_string()).into()),
     ("returned", Kind::Text, |row| {
         row.returned.iter().map(ToString::to_string).reduce(|all, write| all + " " + &write).into()
     }),
     ("sent_us", Kind::Int, |row| (row.attempts > 0).then_some(row.sent_us).into()),
-    ("behind_own_writes", Kind::Int, |row| row.staleness.map(|it| it.own_writes).into()),
-    ("behind_own_reads", Kind::Int, |row| row.staleness.map(|it| it.own_reads).into()),
+    ("behind_own_writes", Kind::Int, |row| row.staleness.map(|staleness| staleness.own_writes).into()),
+    ("behind_own_reads", Kind::Int, |row| row.staleness.map(|staleness| staleness.own_reads).into()),
 ];
 
 pub fn create(path: &Path, scenario: &Scenario, seed: u64) -> Result<TableFile, String> {

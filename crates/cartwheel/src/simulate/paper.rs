@@ -1,4 +1,4 @@
-//! `cartwheel paper` prints published results beside those of the simulator.
+//! `cartwheel paper` compares published results with the simulator's.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -18,12 +18,12 @@ use crate::common::files;
 use crate::common::output::{CommandResult, print_line, print_progress, progress_bar, to_json};
 use crate::common::table::Table;
 
-/// Without a terminal, the progress is a line at this interval.
+/// How often progress is printed when there is no terminal.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(clap::Args)]
 #[command(
-    after_help = "Exit status: 0 if each number is within its tolerance or the table says why not, 1 if not, 2 on bad input."
+    after_help = "Exit status: 0 if each number is within its tolerance or the deviation is explained, 1 if not, 2 on bad input."
 )]
 pub struct Args {
     #[command(subcommand)]
@@ -31,49 +31,49 @@ pub struct Args {
     /// Print the results as JSON.
     #[arg(long, global = true)]
     json: bool,
-    /// Draw the results into this SVG file. For `all`, this is a directory, which gets a file for each paper.
+    /// Plot the results to this SVG file. With `all`, a directory that gets one file per paper.
     #[arg(long, global = true, value_name = "FILE.svg")]
     plot: Option<PathBuf>,
-    /// The seed for all random choices.
+    /// Random seed.
     #[arg(long, global = true, default_value_t = 1)]
     seed: u64,
-    /// The number of threads. By default, all cores are used. The number does not affect the results.
+    /// Number of threads; does not affect the results. Defaults to the number of cores.
     #[arg(long, global = true, value_parser = clap::value_parser!(u16).range(1..))]
     threads: Option<u16>,
 }
 
 #[derive(clap::Subcommand)]
 enum Paper {
-    /// Run all four with their published parameters. This takes some minutes.
+    /// Run all four experiments with their published parameters (takes several minutes).
     All,
-    /// Figure 8 of the Dynamo paper: how evenly three ways to partition the keys spread the load.
+    /// Figure 8 of the Dynamo paper: how evenly three partitioning strategies spread the load.
     Fig8 {
-        /// S, the number of nodes.
+        /// Number of nodes.
         #[arg(long, value_name = "S", default_value_t = fig8::Parameters::PAPER.nodes)]
         nodes: u32,
-        /// The number of homes of each key.
+        /// Number of replicas per key.
         #[arg(short, default_value_t = fig8::Parameters::PAPER.n)]
         n: u8,
-        /// T, the number of tokens of each node. By default, the ten values of the figure are used.
+        /// Number of tokens per node. Defaults to the ten values in the figure.
         #[arg(long, value_name = "T")]
         tokens: Option<u32>,
-        /// Q, the number of partitions in strategy 2. Strategy 3 has S times T.
+        /// Number of partitions in strategy 2; strategy 3 uses S times T.
         #[arg(long, value_name = "Q", default_value_t = fig8::Parameters::PAPER.partitions)]
         partitions: u32,
     },
-    /// "Probabilistically Bounded Staleness": latencies, and the time until reads return a write.
+    /// "Probabilistically Bounded Staleness": latencies, and the time until a write becomes visible.
     ///
-    /// Without parameters, this reproduces the tables of the paper, which takes some minutes.
+    /// Without parameters, reproduces the paper's tables, which takes several minutes.
     Pbs(PbsArgs),
     /// Dotted version vectors: 101 writes leave 101 siblings without dots, and 2 with them.
     Siblings {
-        /// The number of writes. The default is 101.
+        /// Number of writes. Defaults to 101.
         #[arg(long)]
         writes: Option<u32>,
     },
     /// Jepsen's four runs on Riak: how many acknowledged writes last-write-wins loses.
     JepsenRiak {
-        /// The number of clients. The default is 5.
+        /// Number of clients. Defaults to 5.
         #[arg(long)]
         clients: Option<u32>,
     },
@@ -81,29 +81,28 @@ enum Paper {
 
 #[derive(clap::Args)]
 struct PbsArgs {
-    /// The number of replicas. The default is 3.
+    /// Number of replicas. Defaults to 3.
     #[arg(short)]
     n: Option<u8>,
-    /// The number of replicas that a read waits for. The default is 1.
+    /// Number of replicas that a read waits for. Defaults to 1.
     #[arg(short)]
     r: Option<u8>,
-    /// The number of replicas that a write waits for. The default is 1.
+    /// Number of replicas that a write waits for. Defaults to 1.
     #[arg(short)]
     w: Option<u8>,
-    /// A published set of latencies. The default is lnkd-disk.
+    /// Published latency distribution to use. Defaults to lnkd-disk.
     #[arg(long, value_name = "SET", value_parser = latency_sets(), conflicts_with = "w_exp")]
     latencies: Option<PublishedLatencies>,
-    /// Writes have exponential latencies with this rate per millisecond: 0.1 gives a mean of 10 ms.
+    /// Use exponential write latencies with this rate per millisecond; 0.1 gives a mean of 10 ms.
     #[arg(long, value_name = "RATE", requires = "ars_exp")]
     w_exp: Option<f64>,
-    /// Acks, reads and responses have exponential latencies with this rate per millisecond.
+    /// Use exponential ack, read and response latencies with this rate per millisecond.
     #[arg(long, value_name = "RATE", requires = "w_exp")]
     ars_exp: Option<f64>,
-    /// The times after the acknowledgement, in milliseconds, for which to print the probability of a consistent read. The default is
-    /// 0,1,10.
+    /// Times after the acknowledgement, in milliseconds, at which to report the probability of a consistent read. Defaults to 0,1,10.
     #[arg(long, value_name = "MS", value_delimiter = ',')]
     at: Vec<f64>,
-    /// The number of writes for each setting. The tolerances of the paper's tables assume the default.
+    /// Number of writes per setting; the tolerances for the paper's tables assume the default.
     #[arg(long, default_value_t = pbs::TRIALS)]
     trials: usize,
 }
@@ -125,7 +124,7 @@ pub fn run(args: &Args) -> CommandResult {
         bar.set_length(parts as u64);
         bar.set_position(done as u64);
         bar.set_message(step.to_owned());
-        let mut last_line = last_line.lock().expect("no thread panics with the lock");
+        let mut last_line = last_line.lock().expect("the lock is not poisoned");
         if bar.is_hidden() && last_line.elapsed() >= PROGRESS_INTERVAL {
             *last_line = Instant::now();
             print_progress(&format!("{step}: {} %", 100 * done / parts));
@@ -143,7 +142,7 @@ pub fn run(args: &Args) -> CommandResult {
         _ if args.json => print_line(&to_json(&serde_json::json!({ "papers": comparisons }))),
         _ => print_line(&comparisons.iter().map(text).collect::<Vec<_>>().join("\n\n")),
     }
-    for (path, comparison) in args.plot.iter().flat_map(|path| comparisons.iter().map(move |it| (path, it))) {
+    for (path, comparison) in args.plot.iter().flat_map(|path| comparisons.iter().map(move |comparison| (path, comparison))) {
         files::write_plot(&plot_file(path, comparison.name), &comparison.figure)?;
     }
     Ok(ExitCode::from(u8::from(!comparisons.iter().all(Comparison::is_explained))))
@@ -211,7 +210,7 @@ fn text(comparison: &Comparison) -> String {
         (0, _) => text + "result        nothing was published for these parameters",
         (judged, kinds) => {
             let by_check =
-                if kinds.contains(&false) { "; without a published number, the check counts" } else { "" };
+                if kinds.contains(&false) { "; where none is published, the check is used" } else { "" };
             format!(
                 "{text}result        {} of {judged} numbers are within their tolerance{by_check}",
                 judged - outside.len()

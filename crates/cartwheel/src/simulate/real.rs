@@ -20,42 +20,40 @@ use crate::common::output::{CommandResult, print_progress, print_report};
 
 #[derive(clap::Args)]
 #[command(
-    after_help = "Exit status: 0 if all runs are green, 1 if one is red, 2 if a scenario could not be played."
+    after_help = "Exit status: 0 if all runs pass, 1 if any fails, 2 if a scenario could not be run."
 )]
 pub struct Args {
-    /// The scenario files (TOML), or the names of built-in scenarios. They run one after the other.
+    /// Scenario files (TOML) or names of built-in scenarios, run one after another.
     #[arg(required = true)]
     scenarios: Vec<PathBuf>,
-    /// The seed for clients and faults. The default is the seed in the file, or 1.
+    /// Random seed for clients and faults. Defaults to the seed in the file, or 1.
     #[arg(long)]
     seed: Option<u64>,
-    /// The number of runs of each scenario. Each run uses the next seed.
+    /// Number of runs per scenario, with consecutive seeds.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     times: u64,
-    /// The directory for the configurations, logs and data of the nodes, which must be empty or new. The default is a
-    /// temporary directory, which is kept if a run fails.
+    /// New or empty directory for the nodes' configuration, logs and data. Defaults to a temporary directory, which is kept if a run fails.
     #[arg(long)]
     dir: Option<PathBuf>,
-    /// Run clients and faults for this time instead of the duration in the scenario. The run then does not check whether the expected
-    /// events have happened.
+    /// Override the scenario's duration. This disables the check that the expected events happened.
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     duration: Option<std::time::Duration>,
     /// Run all nodes on 127.0.0.1, without network namespaces.
     #[arg(long)]
     loopback: bool,
-    /// The binary for the nodes. The default is this binary.
+    /// Binary to run the nodes with. Defaults to this binary.
     #[arg(long, value_name = "BINARY")]
     binary: Option<PathBuf>,
-    /// Start the nodes with this binary first, to test an upgrade. Nodes that restart then use the other binary.
+    /// Test an upgrade: start the nodes with this binary, and switch each to --binary when it restarts.
     #[arg(long, value_name = "BINARY")]
     upgrade_from: Option<PathBuf>,
-    /// Also simulate each run, and print the figures of both side by side. The exit status stays that of the real runs.
+    /// Also simulate each run and print both sets of results side by side; does not affect the exit status.
     #[arg(long)]
     compare: bool,
-    /// Write a table with a row for each operation of a client to this file, .parquet or .csv. An existing file is replaced.
+    /// Write one row per client operation to this .parquet or .csv file, overwriting it if it exists.
     #[arg(long, value_name = "FILE")]
     operations: Option<PathBuf>,
-    /// Write all requests, their responses and the final reads to this file, as a Jepsen history. An existing file is replaced.
+    /// Write all requests, responses and final reads to this file as a Jepsen history, overwriting it if it exists.
     #[arg(long, value_name = "FILE.edn")]
     history: Option<PathBuf>,
     /// Print each report as JSON.
@@ -65,10 +63,10 @@ pub struct Args {
 
 pub fn run(args: &Args) -> CommandResult {
     if args.operations.is_some() && (args.times > 1 || args.scenarios.len() > 1) {
-        return Err("--operations holds the rows of one run; name one scenario, without --times".into());
+        return Err("--operations requires a single run; specify one scenario, without --times".into());
     }
     if args.history.is_some() && (args.times > 1 || args.scenarios.len() > 1) {
-        return Err("--history holds the requests of one run; name one scenario, without --times".into());
+        return Err("--history requires a single run; specify one scenario, without --times".into());
     }
     protect_scenario(&args.scenarios[0], args.operations.iter().chain(&args.history))?;
     args.history.iter().try_for_each(|path| history::check(path))?;
@@ -111,7 +109,7 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
         }
         Some(dir) => dir.clone(),
         None => {
-            let created = tempfile::tempdir().map_err(|error| format!("a temporary directory: {error}"))?;
+            let created = tempfile::tempdir().map_err(|error| format!("cannot create a temporary directory: {error}"))?;
             temporary.insert(created).path().to_owned()
         }
     };
@@ -135,7 +133,7 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
         && has_begun
         && let Some(temporary) = temporary
     {
-        // The directory is kept, because the user needs the logs and the data to find the cause.
+        // Keep the directory, because the user needs the logs and data to find the cause.
         let kept = temporary.keep();
         print_progress(&format!("logs and data are kept in {}", kept.display()));
     }
@@ -157,7 +155,7 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
     Ok(green)
 }
 
-/// The table of `--operations`, if there is one. An error takes its place, and the run goes on.
+/// The `--operations` table, if any. After a write error it holds that error instead, and the run continues.
 struct Rows(Mutex<Result<Option<TableFile>, String>>);
 
 impl Rows {

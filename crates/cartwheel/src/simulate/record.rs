@@ -1,4 +1,4 @@
-//! Writes traces of runs, in formats for other tools.
+//! Export of run traces in formats for other tools.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -11,10 +11,10 @@ use crate::common::output::print_progress;
 
 #[derive(clap::Args, Clone, Debug, Default)]
 pub struct TraceArgs {
-    /// Write a trace of all events to this file. This does not change the run.
+    /// Write a trace of all events to this file; does not affect the run.
     #[arg(long, value_name = "FILE")]
     pub trace: Option<PathBuf>,
-    /// The format of the trace. By default, the file name determines it: .jsonl, .json (chrome), .shiviz or .log (shiviz).
+    /// Trace format. Inferred from the extension by default: .jsonl, .json (chrome), .shiviz or .log (shiviz).
     #[arg(long, value_name = "FORMAT", requires = "trace", value_parser = formats())]
     trace_format: Option<Format>,
 }
@@ -31,7 +31,7 @@ impl TraceArgs {
         match self.trace_format.or_else(|| Format::of_file(path)) {
             Some(format) => Ok(Some(Trace { path, format })),
             None => Err(format!(
-                "--trace {}: the file extension is unknown; allowed: .jsonl, .json, .shiviz, .log, or --trace-format",
+                "--trace {}: unknown file extension; use .jsonl, .json, .shiviz or .log, or pass --trace-format",
                 path.display()
             )),
         }
@@ -43,12 +43,12 @@ impl<'a> Trace<'a> {
         self.begin(NewFile::create(self.path, Readers::Anyone))?.write_whole(recording)
     }
 
-    /// Writes the trace of real nodes, which has users' values.
+    /// Writes a trace of real nodes. It contains user data, so only the owner can read it.
     pub fn write_private(&self, recording: &Recording) -> Result<(), String> {
         self.begin(NewFile::create(self.path, Readers::Owner))?.write_whole(recording)
     }
 
-    /// The file can be read while the run goes on, and after it was interrupted.
+    /// Creates the file in place, so that it can be read during the run and after an interruption.
     pub fn create(self) -> Result<TraceFile<'a>, String> {
         self.begin(NewFile::in_place(self.path.into(), Readers::Anyone))
     }
@@ -59,7 +59,7 @@ impl<'a> Trace<'a> {
     }
 }
 
-/// The file gets the parts of a recording as they come.
+/// A trace file to which the parts of a recording are written as they arrive.
 pub struct TraceFile<'a> {
     trace: Trace<'a>,
     writer: TraceWriter,
@@ -96,7 +96,7 @@ pub fn write_file(path: &Path, write: impl FnOnce(&mut dyn Write) -> io::Result<
     fill(path, Readers::Anyone, write)
 }
 
-/// Writes a file that has users' values.
+/// Writes a file that contains user data, readable only by its owner.
 pub fn write_private_file(
     path: &Path,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()>,

@@ -17,37 +17,42 @@ use crate::common::output::{CommandResult, print_report};
     after_help = "Exit status: 0 if the state was shown, 1 if a recorded node behaves differently in the replay, 2 on bad input."
 )]
 pub struct Args {
-    /// The scenario file (TOML), or the name of a built-in scenario.
+    /// Scenario file (TOML), or the name of a built-in scenario.
     #[arg(required_unless_present = "flight")]
     scenario: Option<PathBuf>,
-    /// Replay what real nodes recorded, instead of a scenario. The recordings are searched in and below these directories, such as the data
-    /// directories of several nodes. Every input is executed again, and every output is compared.
+    /// Replay flight recordings of real nodes instead of a scenario.
+    ///
+    /// The directories, such as the data directories of several nodes, are searched recursively. Every input is re-executed and every output is compared with the recording.
     #[arg(long, value_name = "DIR", num_args = 1.., conflicts_with_all = ["scenario", "seed", "flaw"])]
     flight: Vec<PathBuf>,
-    /// The seed for all random choices. The default is the seed in the file, or 1.
+    /// Random seed. Defaults to the seed in the file, or 1.
     #[arg(long)]
     seed: Option<u64>,
-    /// Plant a bug in every node, to see its effects. Real systems of this family had these bugs.
+    /// Plant a known bug in every node to see its effects.
+    ///
+    /// The values listed here are bugs that real systems have had. The additional bugs that tests use are accepted too; see crates/core/src/flaw.rs for their names.
     #[arg(long, value_parser = flaws())]
     flaw: Option<PlantedBug>,
-    /// The simulated time at which to stop, such as 2.31s, 850ms or `1m 3s`. The default is the end of the run. With
-    /// --flight, the time counts from the start of the earliest recording, or is a date such as 2026-11-28T20:13:01.5Z.
+    /// Simulated time at which to stop, such as 2.31s, 850ms or `1m 3s`. Defaults to the end of the run.
+    ///
+    /// With --flight, either an offset from the start of the earliest recording or a date such as 2026-11-28T20:13:01.5Z.
     #[arg(long, value_name = "TIME")]
     until: Option<TimeArg>,
-    /// The time at which the report or the trace of --flight begins. The default is 30 s before its end.
+    /// Start time of the report or trace with --flight. Defaults to 30 s before its end.
     #[arg(long, value_name = "TIME", conflicts_with = "scenario")]
     since: Option<TimeArg>,
-    /// Show the state of this key, such as carts/cart-1. Without --flight, the default is an overview of all keys.
+    /// Show the state of this key, such as carts/cart-1. Without --flight, defaults to an overview of all keys.
     #[arg(long)]
     key: Option<String>,
-    /// Show only this node, such as n3.
+    /// Only show this node, such as n3.
     #[arg(long)]
     node: Option<String>,
     /// Print the result as JSON.
     #[arg(long)]
     json: bool,
-    /// Write an HTML report of --flight to this file, with the inputs and outputs of all nodes in a space-time diagram. For a scenario, use
-    /// `cartwheel sim run --report`.
+    /// With --flight, write an HTML report with a space-time diagram of all nodes' inputs and outputs.
+    ///
+    /// For a scenario, use `cartwheel sim run --report`.
     #[arg(long, value_name = "FILE", conflicts_with = "scenario")]
     report: Option<PathBuf>,
     #[command(flatten)]
@@ -74,7 +79,7 @@ pub fn run(args: &Args) -> CommandResult {
     let seed = args.seed.or(scenario.seed).unwrap_or(1);
     let until = match args.until {
         Some(TimeArg::WallClock(_)) => {
-            return Err("--until: simulated time has no date; allowed: a time such as 2.31s".into());
+            return Err("--until: simulated time has no date; expected a time such as 2.31s".into());
         }
         Some(TimeArg::SinceStart(span)) => Some(span),
         None => None,

@@ -1,4 +1,4 @@
-//! Runs each scenario file that a command has written, and warns if it does not repeat its run.
+//! Verification that a scenario file written by a command reproduces its run.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use super::watch;
 use crate::common::files;
 use crate::common::output::print_progress;
 
-/// Writes `text` to `path`, and [checks](check) the file unless a signal has come.
+/// Writes `text` to `path`, and [checks](check) the file unless a signal has been received.
 pub fn write(path: &Path, text: &str, scenario: &Scenario, report: &Report) -> Result<(), String> {
     files::write(path, text)?;
     if watch::signal().is_none() {
@@ -18,14 +18,14 @@ pub fn write(path: &Path, text: &str, scenario: &Scenario, report: &Report) -> R
     Ok(())
 }
 
-/// `text` was written to `path` for the run of `scenario` that gave `report`. The function returns what differs.
+/// Checks that `text`, which was written to `path`, reproduces the run of `scenario` that produced `report`. If not, prints a warning and returns the difference.
 pub fn check(path: &Path, text: &str, scenario: &Scenario, report: &Report) -> Option<String> {
-    // A pipe cannot be read again.
+    // A pipe cannot be read back.
     let text = if files::is_replaceable(path) { std::fs::read_to_string(path) } else { Ok(text.to_owned()) };
-    let text = text.map_err(|error| format!("cannot read it: {error}"));
+    let text = text.map_err(|error| format!("cannot read: {error}"));
     text.and_then(|text| scenario.check_copy(&text, report)).err().inspect(|why| warn(path, why))
 }
 
 pub fn warn(path: &Path, why: &str) {
-    print_progress(&format!("WARNING       {} DOES NOT REPEAT THE RUN: {why}", path.display()));
+    print_progress(&format!("WARNING       {} DOES NOT REPRODUCE THE RUN: {why}", path.display()));
 }

@@ -1,4 +1,4 @@
-//! Prints the rows of reports so that they fit the terminal.
+//! Report rows, wrapped to the width of the terminal.
 
 use std::fmt::Display;
 
@@ -10,7 +10,7 @@ use textwrap::{Options, WordSeparator, WordSplitter};
 
 use crate::common::output::print_line;
 
-/// The width of text that goes to a file or a pipe, such as the log of a CI system.
+/// The width used when writing to a file or pipe, such as a CI log.
 const COLUMNS_DEFAULT: usize = 80;
 
 pub fn print_rows(rows: impl IntoIterator<Item = String>) {
@@ -30,8 +30,8 @@ pub fn print_cause(cause: &Cause) {
     cause.to_string().lines().for_each(|line| print_line(&wrap(line, "     ", columns())));
 }
 
-/// Prints the cause of a run, or else one of its violations. A run without either prints nothing.
-pub fn print_story(report: &Report, cause: Option<&Cause>) {
+/// Prints the cause of a failure, falling back to one of the run's violations. Prints nothing if there is neither.
+pub fn print_explanation(report: &Report, cause: Option<&Cause>) {
     match cause {
         Some(cause) => print_cause(cause),
         None => print_rows(text::example(report)),
@@ -55,7 +55,7 @@ fn wrap(line: &str, indent: &str, columns: usize) -> String {
 /// Splits `line` at spaces, but keeps a number together with its unit or noun.
 fn words(line: &str) -> Box<dyn Iterator<Item = Word<'_>> + '_> {
     let is_number = |word: &str| {
-        word.ends_with(|it: char| it.is_ascii_digit()) && word.trim_start_matches('(').parse::<f64>().is_ok()
+        word.ends_with(|letter: char| letter.is_ascii_digit()) && word.trim_start_matches('(').parse::<f64>().is_ok()
     };
     let mut start = 0;
     let mut end = 0;

@@ -1,4 +1,4 @@
-//! Loads scenarios for the commands, each with its file of requests.
+//! Loading of scenarios together with their request files.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,9 +32,9 @@ pub fn load_all(directory: &Path) -> Result<Vec<Scenario>, String> {
     cartwheel_scenarios::load_all(directory)?.into_iter().map(|scenario| files.attach(scenario)).collect()
 }
 
-/// Scans each file only once, however many scenarios name it.
+/// A cache of request files, so that each is scanned only once however many scenarios refer to it.
 pub struct RequestFiles<'a> {
-    /// Relative paths count from here.
+    /// The base for relative paths.
     folder: &'a Path,
     scanned: BTreeMap<PathBuf, RequestFile>,
 }
@@ -44,20 +44,20 @@ impl<'a> RequestFiles<'a> {
         Self { folder, scanned: BTreeMap::new() }
     }
 
-    /// Returns a digest of the requests in each file, unless there is no file.
+    /// Returns the digests of all scanned files, or `None` if there are none.
     pub fn digests(&self) -> Option<String> {
         let digests: BTreeSet<u64> = self.scanned.values().map(RequestFile::digest).collect();
         digests.iter().map(|digest| format!("{digest:016x}")).reduce(|all, digest| all + " " + &digest)
     }
 
-    /// The path in the scenario becomes absolute, so that a copy in another folder still finds the file.
+    /// Attaches the scenario's request file. Makes its path absolute, so that a copy of the scenario in another folder still finds it.
     pub fn attach(&mut self, mut scenario: Scenario) -> Result<Scenario, String> {
         let Some(file) = &mut scenario.further.workload.file else { return Ok(scenario) };
         let path = self.folder.join(&*file);
         let path = path.strip_prefix(".").unwrap_or(&path);
         let absolute = std::path::absolute(path).map_err(|error| format!("workload.file: {error}"))?;
         let not_text =
-            || format!("{}: a scenario cannot name it, because its path is not UTF-8", absolute.display());
+            || format!("{}: a scenario cannot refer to a path that is not UTF-8", absolute.display());
         *file = absolute.to_str().ok_or_else(not_text)?.to_owned();
         let requests = match self.scanned.entry(absolute) {
             Entry::Occupied(known) => known.get().clone(),
@@ -82,7 +82,7 @@ fn scan(path: &Path) -> Result<RequestFile, String> {
     })
 }
 
-/// Shows the progress, and warns of an assumed unit and of the first doubtful key.
+/// Wraps `requests` to show progress, and to warn about an assumed time unit and the first suspicious key.
 fn commented(path: &Path, requests: Requests) -> impl Iterator<Item = Result<Request, String>> + use<> {
     const PROGRESS_LINES: u64 = 1 << 14;
     let name = path.display().to_string();

@@ -12,7 +12,7 @@ use cartwheel_sim::scenario::{Origin, PlantedBug};
 use serde::Serialize;
 
 use super::arguments::{SwarmArgs, flaw_option, flaws, refuse_leader};
-use super::rows::{print_command, print_row, print_rows, print_story};
+use super::rows::{print_command, print_row, print_rows, print_explanation};
 use super::why::WhyArgs;
 use super::{rerun, scenario, watch};
 use crate::common::build::warn_if_slow;
@@ -24,27 +24,28 @@ use crate::common::output::{CommandResult, counted, print_progress, progress_bar
     after_help = "Exit status: 0 if a smaller scenario was written, 1 if the run does not fail, 2 on bad input."
 )]
 pub struct Args {
-    /// The scenario that fails: a file, or a built-in name. The default is the random scenario of the seed (the general
-    /// swarm).
+    /// Failing scenario (a file or a built-in name). Defaults to the seed's random scenario (the general swarm).
     #[arg(long, conflicts_with = "swarm")]
     scenario: Option<PathBuf>,
     #[command(flatten)]
     swarm: SwarmArgs,
-    /// The seed that fails. The default is the seed in the file, or 1.
+    /// Failing seed. Defaults to the seed in the file, or 1.
     #[arg(long)]
     seed: Option<u64>,
-    /// The planted bug that causes the failure. The new scenario does not fail without it.
+    /// Planted bug that causes the failure; the shrunk scenario does not fail without it.
+    ///
+    /// The values listed here are bugs that real systems have had. The additional bugs that tests use are accepted too; see crates/core/src/flaw.rs for their names.
     #[arg(long, value_parser = flaws())]
     flaw: Option<PlantedBug>,
-    /// The file for the new scenario.
+    /// File to write the shrunk scenario to.
     #[arg(short, long, default_value = "shrunk.toml")]
     output: PathBuf,
-    /// The maximum time for shrinking. The smallest scenario found by then is written.
+    /// Time limit for shrinking; the smallest scenario found by then is written.
     #[arg(long, default_value = "1m", value_parser = humantime::parse_duration)]
     budget: Duration,
     #[command(flatten)]
     why: WhyArgs,
-    /// Also print all measurements, checks and examples of violations of the new scenario.
+    /// Also print all measurements, checks and example violations for the shrunk scenario.
     #[arg(long)]
     details: bool,
 }
@@ -60,7 +61,7 @@ pub fn run(args: &Args) -> CommandResult {
         let finding = if scenario.run(seed).expectations_hold {
             "does not fail"
         } else {
-            "only falls short of a minimum that it expects"
+            "only falls short of an expected minimum"
         };
         print_row(
             "result",
@@ -72,7 +73,7 @@ pub fn run(args: &Args) -> CommandResult {
     let ShrunkRun { scenario, report, .. } = &shrunk.run;
     print_row("shrunk", &file.summary);
     print_rows(text::verdict(report));
-    print_story(report, args.why.explain(scenario, report).as_ref());
+    print_explanation(report, args.why.explain(scenario, report).as_ref());
     file.print_commands();
     print_rows(text::broken(report));
     if args.details {
@@ -83,7 +84,7 @@ pub fn run(args: &Args) -> CommandResult {
 
 pub struct Shrunk {
     pub run: ShrunkRun,
-    /// Whether the time limit or a signal has ended the search.
+    /// Whether the time limit or a signal stopped the search.
     is_cut_short: bool,
 }
 
@@ -94,7 +95,7 @@ pub fn shrink_within(scenario: &Scenario, seed: u64, budget: Duration) -> Option
     let catching = Once::new();
     let is_cut_short = Cell::new(false);
     let run = scenario.shrink_failure(seed, &|| {
-        // Until the first run has ended, there is nothing to write, so a signal may end the process.
+        // There is nothing to write until the first run finishes, so until then a signal may kill the process.
         catching.call_once(|| _ = watch::catch_signals());
         bar.inc(1);
         is_cut_short.set(began.elapsed() >= budget || watch::signal().is_some());
@@ -103,7 +104,7 @@ pub fn shrink_within(scenario: &Scenario, seed: u64, budget: Duration) -> Option
     bar.finish_and_clear();
     if let Some(signal) = watch::signal() {
         print_progress(&format!(
-            "shrinking was stopped by {signal}; the smallest scenario so far is written"
+            "shrinking was stopped by {signal}; writing the smallest scenario so far"
         ));
     }
     Some(Shrunk { run: run?, is_cut_short: is_cut_short.get() })
@@ -114,10 +115,10 @@ pub struct ShrunkFile {
     pub file: String,
     pub replay: String,
     pub scenario: String,
-    /// The file does not repeat the run, for this reason.
+    /// Why the file does not reproduce the run, if it does not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub differs: Option<String>,
-    /// The size of the scenario, in words that continue "shrunk".
+    /// The size of the scenario, phrased to follow "shrunk".
     #[serde(skip)]
     pub summary: String,
 }
@@ -136,7 +137,7 @@ pub fn write(seed: u64, shrunk: &Shrunk, path: &Path) -> Result<ShrunkFile, Stri
     let mut about_failure = format!("{}.\n", failure.summary(report));
     let is_green_without = || scenario.clone().with_bug(None).run(report.seed).expectations_hold;
     if let Some(flaw) = scenario.bug().filter(|_| is_green_without()) {
-        about_failure += &format!("Only with the planted bug {flaw}: without it, this scenario is green.\n");
+        about_failure += &format!("Only with the planted bug {flaw}: without it, this scenario passes.\n");
     }
     about_failure += &format!("{}\nReplay: {replay}", Origin::comment(report));
     let comment: String = about_failure.lines().map(|line| format!("# {line}\n")).collect();
@@ -158,9 +159,9 @@ pub fn write(seed: u64, shrunk: &Shrunk, path: &Path) -> Result<ShrunkFile, Stri
 
 fn summary(seed: u64, shrunk: &Shrunk) -> String {
     let ShrunkRun { scenario, runs, .. } = &shrunk.run;
-    // The first two runs are the original one, and the same with its visits and faults listed.
+    // The first two runs are the original and its expansion into explicit visits and faults.
     let size = match runs {
-        ..=2 => format!("not at all: the file has the whole run of seed {seed}"),
+        ..=2 => format!("not at all: the file contains the whole run of seed {seed}"),
         _ => format!(
             "seed {seed} to {}, {} and {} in {}",
             counted(scenario.cluster.nodes as usize, "node"),

@@ -14,7 +14,7 @@ use cartwheel_sim::{OperationRow, Report};
 
 use super::arguments::{SwarmArgs, flaw_option, flaws, refuse_leader};
 use super::record::{Trace, TraceArgs, write_file};
-use super::rows::{print_command, print_rows, print_story};
+use super::rows::{print_command, print_rows, print_explanation};
 use super::why::WhyArgs;
 use super::{history, operations, scenario, timeline};
 use crate::common::files;
@@ -28,33 +28,36 @@ const PROGRESS_DELAY: Duration = Duration::from_secs(1);
 
 #[derive(clap::Subcommand)]
 pub enum Command {
-    /// Run a scenario with a seed, and print the result.
+    /// Run a scenario with a seed and print the result.
     ///
-    /// The same scenario and seed give the same trace digest on every machine, with the same build. The exit status is 0 if the expectations
-    /// of the scenario are met, 1 if not, and 2 on bad input.
+    /// With the same build, a given scenario and seed produce the same trace digest on every machine.
+    ///
+    /// Exit status: 0 if the scenario's expectations are met, 1 if not, 2 on bad input.
     Run {
-        /// The scenario file (TOML), or the name of a built-in scenario; `cartwheel sim list` shows these.
+        /// Scenario file (TOML), or the name of a built-in scenario (see `cartwheel sim list`).
         scenario: PathBuf,
-        /// The seed for all random choices. The default is the seed in the file, or 1.
+        /// Random seed. Defaults to the seed in the file, or 1.
         #[arg(long)]
         seed: Option<u64>,
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// List the built-in scenarios. Every command that takes a scenario file also takes their names.
+    /// List the built-in scenarios, whose names can be used wherever a scenario file is expected.
     List {
-        /// Print the file of this scenario instead, for example to change a copy of it.
+        /// Print this scenario's file instead, for example to edit a copy.
         #[arg(long, value_name = "NAME")]
         show: Option<String>,
     },
-    /// Run the random scenario of one seed. `cartwheel fuzz` runs many of these (the general swarm).
+    /// Run the random scenario generated from a seed.
+    ///
+    /// `cartwheel fuzz` runs many of these (the general swarm).
     Swarm {
-        /// The seed, which also determines the scenario.
+        /// Random seed, which also determines the scenario.
         #[arg(long)]
         seed: u64,
         #[command(flatten)]
         swarm: SwarmArgs,
-        /// Print the scenario of this seed as a file, instead of its result.
+        /// Print the generated scenario file instead of the result.
         #[arg(long)]
         show: bool,
         #[command(flatten)]
@@ -67,24 +70,26 @@ pub struct OutputArgs {
     /// Print the report as JSON.
     #[arg(long)]
     json: bool,
-    /// Also print all measurements, guarantees, oracles, expectations and examples of violations.
+    /// Also print all measurements, guarantees, oracles, expectations and example violations.
     #[arg(long)]
     details: bool,
     #[command(flatten)]
     why: WhyArgs,
-    /// Plant a bug in every node, to check that the simulator finds it. Real systems of this family had these bugs.
+    /// Plant a known bug in every node to check that the simulator finds it.
+    ///
+    /// The values listed here are bugs that real systems have had. The additional bugs that tests use are accepted too; see crates/core/src/flaw.rs for their names.
     #[arg(long, value_parser = flaws())]
     flaw: Option<PlantedBug>,
-    /// Write the run as one HTML page, with all its messages. The page of a failure opens at its cause.
+    /// Write the run and all its messages as a single HTML page. For a failure, the page opens at the cause.
     #[arg(long, value_name = "FILE.html")]
     report: Option<PathBuf>,
-    /// Draw the successful requests and their latency over time. An existing file is replaced.
+    /// Plot successful requests and their latency over time, overwriting the file if it exists.
     #[arg(long, value_name = "FILE.svg")]
     plot: Option<PathBuf>,
-    /// Write a table with a row for each operation of a client to this file, .parquet or .csv. An existing file is replaced.
+    /// Write one row per client operation to this .parquet or .csv file, overwriting it if it exists.
     #[arg(long, value_name = "FILE")]
     operations: Option<PathBuf>,
-    /// Write all requests, their responses and the final reads to this file, as a Jepsen history. An existing file is replaced.
+    /// Write all requests, responses and final reads to this file as a Jepsen history, overwriting it if it exists.
     #[arg(long, value_name = "FILE.edn")]
     history: Option<PathBuf>,
     #[command(flatten)]
@@ -118,7 +123,7 @@ pub fn run(command: Command) -> CommandResult {
         Command::Swarm { seed, swarm, show: true, output } => {
             let mut scenario = swarm.scenario(seed).with_bug(output.flaw);
             scenario.seed = Some(seed);
-            // The file must appear also if its run hangs or panics.
+            // Print the file before running it, in case the run hangs or panics.
             print_line(&scenario.to_file_with_defaults().trim_end());
             print_success(&format!("\n# {}", Origin::comment(&scenario.run(seed))))
         }
@@ -136,7 +141,7 @@ struct Explained<'a> {
     why: Option<&'a [Sentence]>,
 }
 
-/// `subcommand` has the arguments of `cartwheel sim` that choose the scenario.
+/// Runs the scenario and prints the report. `subcommand` holds the `cartwheel sim` arguments that select the scenario.
 fn run_scenario(scenario: Scenario, seed: u64, subcommand: &str, output: &OutputArgs) -> CommandResult {
     let options = [
         ("--flaw", output.flaw.is_some()),
@@ -153,13 +158,13 @@ fn run_scenario(scenario: Scenario, seed: u64, subcommand: &str, output: &Output
     let explain = || output.why.explain(&scenario, &report);
     let cause = if output.json {
         let cause = (output.why.why_seeds.is_some() || output.report.is_some()).then(explain).flatten();
-        print_line(&to_json(&Explained { report: &report, why: cause.as_ref().map(|it| &it.sentences[..]) }));
+        print_line(&to_json(&Explained { report: &report, why: cause.as_ref().map(|cause| &cause.sentences[..]) }));
         cause
     } else {
-        // The cause can take seconds, so the verdict does not wait for it.
+        // Finding the cause can take seconds, so print the verdict first.
         print_rows(text::verdict(&report));
         let cause = explain();
-        print_story(&report, cause.as_ref());
+        print_explanation(&report, cause.as_ref());
         if cause.is_some() || !report.expectations_hold {
             let flaw = flaw_option(output.flaw);
             print_command("replay", &format!("cartwheel sim {subcommand} --seed {seed}{flaw}"));
@@ -171,7 +176,7 @@ fn run_scenario(scenario: Scenario, seed: u64, subcommand: &str, output: &Output
     scenario
         .origin
         .iter()
-        .filter_map(|it| it.compare(&report))
+        .filter_map(|origin| origin.compare(&report))
         .for_each(|text| scenario::print_origin(&text));
     output.plot.iter().try_for_each(|path| timeline::write(path, &scenario, &[("", &report)]))?;
     if let Some(path) = &output.report {
@@ -181,7 +186,7 @@ fn run_scenario(scenario: Scenario, seed: u64, subcommand: &str, output: &Output
     Ok(ExitCode::from(u8::from(!report.expectations_hold)))
 }
 
-/// After an error, a file gets nothing more. The run goes on, because nothing can stop it.
+/// Runs the scenario while writing the requested files. After a write error, that file is skipped but the run continues, because it cannot be stopped.
 fn run_and_write(
     scenario: &Scenario,
     seed: u64,
@@ -230,7 +235,7 @@ fn run_and_write(
     Ok((report, last_part))
 }
 
-/// `run` stores its simulated time. The progress bar appears only if it takes longer than [`PROGRESS_DELAY`].
+/// Calls `run`, which publishes its simulated time through its argument. Shows a progress bar if it takes longer than [`PROGRESS_DELAY`].
 pub fn with_progress<T: Send>(scenario: &Scenario, run: impl FnOnce(&AtomicU64) -> T + Send) -> T {
     let now_ns = AtomicU64::new(0);
     std::thread::scope(|scope| {

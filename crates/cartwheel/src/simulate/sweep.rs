@@ -33,8 +33,8 @@ use crate::common::output::{CommandResult, print_line, print_progress, progress_
 #[command(
     args_conflicts_with_subcommands = true,
     subcommand_negates_reqs = true,
-    after_help = "Exit status: 0 if all runs were made, whatever their results are, 2 on bad input. On SIGINT or SIGTERM, the \
-                  command writes the rows that it has, and then ends by that signal."
+    after_help = "Exit status: 0 if all runs completed, regardless of their results, 2 on bad input. On SIGINT or SIGTERM, the \
+                  command writes its rows so far and then terminates with that signal."
 )]
 pub struct Args {
     #[command(subcommand)]
@@ -45,36 +45,36 @@ pub struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Merge the tables of shards, or convert a table between .csv and .parquet.
+    /// Merge the tables of several shards, or convert a table between .csv and .parquet.
     Merge(merge::Args),
 }
 
 #[derive(clap::Args)]
 struct SweepArgs {
-    /// The scenario files (TOML), or the names of built-in scenarios. Several count as one more setting, the last one.
+    /// Scenario files (TOML) or names of built-in scenarios. Multiple scenarios count as one more varied setting, after all others.
     #[arg(required = true, value_name = "SCENARIO")]
     scenarios: Vec<PathBuf>,
-    /// A setting to vary: its path in the file, and its values, such as workload.cart.clients=5,10,20. A name without a path belongs to
-    /// `cluster`. Ranges are possible: r=1..4 (1, 2, 3) or r=1..=3. A value can have a name: 'fault=none=[],crash=[{...}]'.
-    /// All combinations of values are run.
+    /// Setting to vary and its values, such as workload.cart.clients=5,10,20 (can be repeated).
+    ///
+    /// PATH is the setting's path in the scenario file; a bare name refers to a setting in `cluster`. VALUES can be a range: r=1..4 (1, 2, 3) or r=1..=3. Values can be named: 'fault=none=[],crash=[{...}]'. All combinations of values are run.
     #[arg(long, value_name = "PATH=VALUES")]
     vary: Vec<VariedSetting>,
-    /// The seeds for each combination, as FROM..TO (without TO), or as a number of seeds from 0 on.
+    /// Seeds for each combination, as FROM..TO (excluding TO) or as a count starting from 0.
     #[arg(long, default_value = "0..100", value_parser = arguments::seeds)]
     seeds: Range<u64>,
-    /// Run only every Nth run, starting with the Kth, so that N machines can share the work.
+    /// Only do every Nth run, starting with the Kth, to split the work across N machines.
     #[arg(long, value_name = "K/N", value_parser = arguments::shard)]
     shard: Option<Shard>,
-    /// The number of threads. By default, all cores are used. The number does not affect the table.
+    /// Number of threads; does not affect the table. Defaults to the number of cores.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     threads: Option<u16>,
-    /// The file for the table, .parquet or .csv.
+    /// Write the table to this .parquet or .csv file.
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
-    /// Replace the output file if it exists.
+    /// Overwrite the output file if it exists.
     #[arg(long)]
     force: bool,
-    /// Print only the rows as JSON, one per line.
+    /// Only print the rows, as one JSON object per line.
     #[arg(long, conflicts_with = "output")]
     json: bool,
     #[command(flatten)]
@@ -121,7 +121,7 @@ fn sweep(args: &SweepArgs) -> Result<(), String> {
     args.comparison.draw(&frame, &samples, &title)
 }
 
-/// Returns one row for each run. The rows are ordered by run number, independent of the threads.
+/// Returns one row per run, ordered by run number regardless of thread scheduling.
 fn run_shard(args: &SweepArgs, plan: &Plan, samples: &Samples) -> Vec<Vec<Cell>> {
     let runs = args.shard.unwrap_or(Shard::WHOLE).seeds(0..plan.runs);
     let template = "{bar:30} {pos}/{len} runs, {per_sec}, {eta} left";

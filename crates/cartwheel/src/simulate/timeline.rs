@@ -1,4 +1,4 @@
-//! Draws the course of runs over simulated time: the requests that succeed, and their latency.
+//! Plots of successful requests and their latency over simulated time.
 
 use std::path::Path;
 
@@ -10,13 +10,13 @@ use cartwheel_sim::{Report, TimelineEntry};
 use crate::common::files;
 use crate::common::output::print_progress;
 
-/// A report has this many entries for each second.
+/// The resolution of a report's timeline.
 const ENTRIES_PER_SECOND: usize = 4;
 
-/// A longer run gets several entries for each point.
+/// In longer runs, each point aggregates several entries.
 const POINTS_MAX: usize = 60;
 
-/// Each run has the name of its line. The figure ends with the scenario's `duration`.
+/// Writes a plot with one named line per run, ending at the scenario's `duration`.
 pub fn write(path: &Path, scenario: &Scenario, runs: &[(&str, &Report)]) -> Result<(), String> {
     files::write(path, &figure(&scenario.name, scenario.duration, runs).to_string())?;
     print_progress(&format!("plot          {}", path.display()));
@@ -29,13 +29,13 @@ pub fn figure(title: &str, duration: Span, runs: &[(&str, &Report)]) -> Figure {
     let panel = |title: &str, y, of: fn(&[TimelineEntry]) -> f64| {
         let line = |(colour, (name, report)): (usize, &(&str, &Report))| {
             let points = report.timeline[..entries.min(report.timeline.len())].chunks(per_point);
-            Series::new(name, colour, Style::Line, points.map(|it| (it[0].from_ms as f64 / 1_000.0, of(it))))
+            Series::new(name, colour, Style::Line, points.map(|chunk| (chunk[0].from_ms as f64 / 1_000.0, of(chunk))))
         };
         let series = runs.iter().enumerate().map(line).collect();
         Panel { title: title.into(), x_label: "simulated time (s)".into(), x: Scale::Linear, y, series }
     };
     let served = panel("successful requests (per second)", Scale::Linear, |entries| {
-        entries.iter().map(|it| it.requests as f64).sum::<f64>() * ENTRIES_PER_SECOND as f64
+        entries.iter().map(|entry| entry.requests as f64).sum::<f64>() * ENTRIES_PER_SECOND as f64
             / entries.len() as f64
     });
     let latencies = || runs.iter().flat_map(|(_, report)| &report.timeline).filter_map(|entry| entry.p99_us);

@@ -1,4 +1,4 @@
-//! Watches a campaign: stops it on SIGINT or SIGTERM so that it can write what it has, and names the runs that do not end.
+//! Supervision of a campaign: a graceful stop on SIGINT or SIGTERM, so that partial results can be written, and reports of slow runs.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -14,14 +14,13 @@ use signal_hook::{flag, low_level};
 
 use crate::common::output::print_progress;
 
-/// A run is named after this time, and again whenever its time has doubled.
+/// A run is reported as slow after this time, and again each time its running time doubles.
 const SLOW: Duration = Duration::from_secs(10);
 
 static IS_STOPPED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
 static SIGNAL: LazyLock<Arc<AtomicUsize>> = LazyLock::new(Arc::default);
 
-/// From now on, these signals only set a flag. A second signal does not end the process either, because `timeout` and CI systems send
-/// two at once.
+/// Makes SIGINT and SIGTERM only set a flag. A second signal does not kill the process either, because `timeout` and CI systems send two in quick succession.
 pub fn catch_signals() -> std::io::Result<()> {
     for signal in [SIGINT, SIGTERM] {
         flag::register_usize(signal, Arc::clone(&SIGNAL), signal as usize)?;
@@ -30,13 +29,13 @@ pub fn catch_signals() -> std::io::Result<()> {
     Ok(())
 }
 
-/// Returns the name of the signal that has come, if any has.
+/// Returns the name of the received signal, if any.
 pub fn signal() -> Option<&'static str> {
     low_level::signal_name(SIGNAL.load(Ordering::SeqCst) as i32).filter(|_| IS_STOPPED.load(Ordering::SeqCst))
 }
 
-/// Ends the process as the signal would have, if one has come. So shells and CI systems still see that the command was stopped.
-pub fn end_by_signal() {
+/// If a signal was received, terminates the process as that signal would have, so that shells and CI systems see that the command was stopped.
+pub fn exit_by_signal() {
     if signal().is_some() {
         _ = low_level::emulate_default_handler(SIGNAL.load(Ordering::SeqCst) as i32);
     }
@@ -49,13 +48,13 @@ pub struct Watch {
 
 struct Running {
     began: Instant,
-    named_after: Duration,
+    report_after: Duration,
     simulated_ns: Arc<AtomicU64>,
 }
 
 impl Watch {
     fn running(&self) -> MutexGuard<'_, BTreeMap<String, Running>> {
-        self.running.lock().expect("no thread panics with the lock")
+        self.running.lock().expect("the lock is not poisoned")
     }
 
     /// Returns `None` if a signal has stopped the campaign.
@@ -63,7 +62,7 @@ impl Watch {
         self.run_observed(name, scenario, seed, None)
     }
 
-    /// Works like [`Self::run`], and passes each operation to `on_operation`.
+    /// Like [`Self::run`], but passes each operation to `on_operation`.
     pub fn run_observed(
         &self,
         name: &str,
@@ -76,7 +75,7 @@ impl Watch {
         }
         let simulated_ns = Arc::new(AtomicU64::new(0));
         let running =
-            Running { began: Instant::now(), named_after: SLOW, simulated_ns: Arc::clone(&simulated_ns) };
+            Running { began: Instant::now(), report_after: SLOW, simulated_ns: Arc::clone(&simulated_ns) };
         let mut observers = Observers::default();
         observers.now_ns = Some(&*simulated_ns);
         observers.is_stopped = Some(&**IS_STOPPED);
@@ -87,16 +86,16 @@ impl Watch {
         Some(report)
     }
 
-    /// Names slow runs while `work` goes on.
+    /// Calls `work`, and reports slow runs in the meantime.
     pub fn during<T>(&self, bar: &ProgressBar, work: impl FnOnce() -> T) -> T {
         let (working, ended) = channel::<()>();
         std::thread::scope(|scope| {
             scope.spawn(move || {
                 while ended.recv_timeout(Duration::from_secs(1)) == Err(RecvTimeoutError::Timeout) {
                     for (name, run) in
-                        self.running().iter_mut().filter(|(_, run)| run.began.elapsed() >= run.named_after)
+                        self.running().iter_mut().filter(|(_, run)| run.began.elapsed() >= run.report_after)
                     {
-                        run.named_after *= 2;
+                        run.report_after *= 2;
                         bar.suspend(|| print_progress(&format!("slow          {}", run.describe(name))));
                     }
                 }
@@ -106,7 +105,7 @@ impl Watch {
         })
     }
 
-    /// Describes the runs that a signal has cut off.
+    /// Describes the runs that were interrupted by a signal.
     pub fn unfinished(&self) -> Vec<String> {
         self.running().iter().map(|(name, run)| run.describe(name)).collect()
     }
@@ -116,11 +115,11 @@ impl Running {
     fn describe(&self, name: &str) -> String {
         let wall = self.began.elapsed().as_secs_f64();
         let simulated = self.simulated_ns.load(Ordering::Relaxed) as f64 / 1e9;
-        format!("{name} has not ended after {wall:.1} s, at {simulated:.1} s of simulated time")
+        format!("{name} has not finished after {wall:.1} s, at {simulated:.1} s of simulated time")
     }
 }
 
-/// Prints the lines of numbered runs in their order, each as soon as all earlier ones are there.
+/// Prints the lines of numbered runs in order, each as soon as all earlier ones have arrived.
 pub struct OrderedLines<I: Iterator<Item = u64>> {
     numbers: std::iter::Peekable<I>,
     early: BTreeMap<u64, String>,
@@ -139,7 +138,7 @@ impl<I: Iterator<Item = u64>> OrderedLines<I> {
         }
     }
 
-    /// Prints the lines that still wait for an earlier run.
+    /// Prints the lines that are still waiting for an earlier run.
     pub fn finish(self) {
         self.early.values().for_each(crate::common::output::print_line);
     }

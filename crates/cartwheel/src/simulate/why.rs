@@ -1,4 +1,4 @@
-//! Explains a failure for the commands that report one.
+//! Failure explanations, shared by the commands that report failures.
 
 use std::time::{Duration, Instant};
 
@@ -12,22 +12,22 @@ use crate::common::output::progress_bar;
 
 #[derive(clap::Args, Clone, Copy, Default)]
 pub struct WhyArgs {
-    /// To explain a failure, run this many seeds with and without each suspected fault; 0 runs none. By default, up to 60 are run,
-    /// as many as take a few seconds.
+    /// Number of seeds to run with and without each suspected fault when explaining a failure; 0 skips this.
+    ///
+    /// By default, runs as many as take a few seconds, up to 60.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(..=100_000))]
     pub why_seeds: Option<u64>,
 }
 
 impl WhyArgs {
-    /// Returns `None` if nothing is broken.
+    /// Returns `None` if nothing was violated.
     pub fn explain(self, scenario: &Scenario, report: &Report) -> Option<Cause> {
         self.explain_within(scenario, report, Duration::MAX)
     }
 
-    /// Works like [`Self::explain`], but leaves out the sentence about other seeds if they take longer than `time`. An explicit
-    /// `--why-seeds` has no time limit.
+    /// Like [`Self::explain`], but omits the sentence about other seeds if they take longer than `time`. An explicit `--why-seeds` has no time limit.
     pub fn explain_within(self, scenario: &Scenario, report: &Report, time: Duration) -> Option<Cause> {
-        let bar = progress_bar(None, "{spinner} asking why: {pos} runs, {elapsed}; --why-seeds 0 skips this");
+        let bar = progress_bar(None, "{spinner} finding the cause: {pos} runs, {elapsed}; --why-seeds 0 skips this");
         let began = Instant::now();
         let may_continue = || {
             bar.inc(1);

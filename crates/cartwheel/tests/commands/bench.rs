@@ -13,7 +13,7 @@ fn bench(args: &[&str]) -> Output {
     Command::new(crate::binary()).arg("bench").args(args).output().unwrap()
 }
 
-/// Starts a mock node that accepts all puts and refuses all gets.
+/// Starts a mock node that accepts all puts and rejects all gets.
 fn start_node() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let target = format!("pb://{}", listener.local_addr().unwrap());

@@ -90,8 +90,8 @@ fn wrong_arguments_get_a_tip() {
             &["sim", "run"][..],
             "tip: for example shopping-cart; `cartwheel sim list` shows all built-in scenarios",
         ),
-        (&["sim", "run", "shopping-cart", "--seed", "abc"], "tip: give a whole number, such as 42"),
-        (&["bench", "--clients", "many"], "tip: give a whole number, such as 42"),
+        (&["sim", "run", "shopping-cart", "--seed", "abc"], "tip: use an integer, such as 42"),
+        (&["bench", "--clients", "many"], "tip: use an integer, such as 42"),
     ] {
         let output = cartwheel(directory.path(), args);
         let error = String::from_utf8(output.stderr).unwrap();
@@ -101,7 +101,7 @@ fn wrong_arguments_get_a_tip() {
 }
 
 #[test]
-fn completions_and_manual_pages_know_all_commands() {
+fn completions_and_man_pages_cover_all_commands() {
     let directory = tempfile::tempdir().unwrap();
     let here = directory.path();
     assert!(run_successfully(here, &["completions", "bash"]).contains("--seeds-max"));
@@ -119,7 +119,7 @@ fn papers_print_the_json_that_scripts_read() {
         serde_json::from_str(&text).unwrap()
     };
     let is_near =
-        |value: &serde_json::Value, to: f64| value.as_f64().is_some_and(|it| (it - to).abs() < 0.03);
+        |value: &serde_json::Value, to: f64| value.as_f64().is_some_and(|number| (number - to).abs() < 0.03);
     let fig8 = json("paper fig8 --nodes 30 -n 3 --tokens 2 --partitions 1000 --json --plot fig8.svg");
     assert!(fig8["rows"][0]["strategy"] == 1 && is_near(&fig8["rows"][0]["efficiency"], 0.53), "{fig8}");
     assert!(directory.path().join("fig8.svg").is_file());

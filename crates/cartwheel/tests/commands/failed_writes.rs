@@ -1,10 +1,10 @@
-//! Tests what `cartwheel put` says about a write that has failed. A script takes the place of the node.
+//! Tests how `cartwheel put` reports a failed write, against a mock node.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::process::Command;
 
-/// Returns whether the command warns that the write may still take effect. Without a response, the node hangs up.
+/// Returns whether the command warns that the write may still take effect. If `response` is `None`, the node hangs up.
 fn warns(response: Option<(&str, &str)>) -> bool {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let node = listener.local_addr().unwrap().to_string();
@@ -24,7 +24,7 @@ fn warns(response: Option<(&str, &str)>) -> bool {
 }
 
 #[test]
-fn the_code_decides_whether_a_write_may_be_done() {
+fn the_code_decides_whether_a_write_may_have_been_applied() {
     assert!(warns(Some(("X-Cartwheel-Error-Code: timeout\r\n", "overloaded; nothing was done"))));
     assert!(!warns(Some(("X-Cartwheel-Error-Code: overloaded\r\n", "request timed out"))));
     assert!(warns(Some(("X-Cartwheel-Error-Code: of_a_later_release\r\n", "nothing was done"))));
@@ -37,6 +37,6 @@ fn the_text_decides_for_a_node_of_an_older_release() {
 }
 
 #[test]
-fn a_write_without_a_response_may_be_done() {
+fn a_write_without_a_response_may_have_been_applied() {
     assert!(warns(None));
 }

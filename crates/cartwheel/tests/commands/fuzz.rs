@@ -10,8 +10,7 @@ use serde_json::Value;
 
 use crate::unwrapped;
 
-/// The name of the scenario is a path out of the directory for failures. It contains characters that are special in a shell, in XML and in
-/// GitHub's log.
+/// A scenario name that would escape the failures directory, with characters that are special in shells, XML and GitHub's log.
 const NAME: &str = "../../cart: 100% 'sure' <1>";
 
 const FILE: &str = "my cart #1.toml";
@@ -52,7 +51,7 @@ fn test_cases(report: &Path) -> Vec<TestCase> {
 }
 
 #[test]
-fn each_output_of_a_red_campaign_explains_the_failure_and_repeats_it() {
+fn each_output_of_a_failing_campaign_explains_and_reproduces_the_failure() {
     let directory = directory();
     let dir = directory.path();
     let options =
@@ -133,7 +132,7 @@ fn a_campaign_that_checked_nothing_does_not_pass() {
 }
 
 #[test]
-fn the_summary_names_the_build_the_cases_and_the_faults_that_never_struck() {
+fn the_summary_lists_the_build_the_cases_and_the_missed_faults() {
     let directory = directory();
     let scenario = scenario() + "[[fault]]\njoin = { at = '1ms', node = 1 }\n";
     std::fs::write(directory.path().join(FILE), scenario).unwrap();
@@ -178,7 +177,7 @@ fn an_event_that_did_not_happen_is_given_as_the_cause() {
     let output = cartwheel(directory.path(), &["fuzz", "--scenario", FILE, "--seeds", "0..1"]);
     let printed = unwrapped(&text(output.stdout));
     assert!(
-        printed.contains("The run is not what its scenario expects: crashes: 0, at least 3."),
+        printed.contains("The run does not meet its scenario's expectations: crashes: 0, at least 3."),
         "{printed}"
     );
 }
@@ -196,12 +195,12 @@ fn a_seed_of_the_swarm_of_data_types_can_be_shrunk() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn all_files_of_a_campaign_keep_the_further_keys_and_repeat_their_runs() {
+fn all_files_of_a_campaign_keep_additional_keys_and_reproduce_their_runs() {
     const KEY: &str = "storage_wait_max = \"123ms\"";
     let directory = directory();
     let dir = directory.path();
     std::fs::write(dir.join(FILE), scenario().replace("[cluster]", &format!("[cluster]\n{KEY}"))).unwrap();
-    // The second campaign mutates what the first has kept.
+    // The second campaign mutates the corpus saved by the first.
     for seeds in ["0..1", "1..6"] {
         let options = ["--seeds", seeds, "--corpus", "corpus", "--shrink", "200ms", "--why-seeds", "0"];
         let stderr = text(cartwheel(dir, &[&RED[..], &options].concat()).stderr);
@@ -216,7 +215,7 @@ fn all_files_of_a_campaign_keep_the_further_keys_and_repeat_their_runs() {
 }
 
 #[test]
-fn a_further_key_changes_the_run_in_each_command() {
+fn an_additional_key_changes_the_run_in_each_command() {
     let directory = directory();
     let scenario = "name = 'cut'\nabout = ''\nduration = '1s'\nsettle = '30s'\n\
         cluster = { nodes = 5, partitions = 8, fallbacks_fill_reads = false }\n\

@@ -13,7 +13,7 @@ fn binary() -> String {
     std::env::var("CARTWHEEL_BINARY").unwrap_or_else(|_| env!("CARGO_BIN_EXE_cartwheel").to_owned())
 }
 
-/// Returns the text of standard error without the warning of an unoptimized build.
+/// Returns standard error without the unoptimized-build warning.
 fn messages(stderr: &[u8]) -> String {
     let text = String::from_utf8_lossy(stderr);
     text.split_inclusive('\n').filter(|line| !line.starts_with(unoptimized::WARNING)).collect()

@@ -1,4 +1,4 @@
-//! Tests that the text of a run leads with its answer, fits a terminal, and does not contradict itself.
+//! Tests that a run's report leads with the result, fits a terminal, and does not contradict itself.
 
 use std::process::Command;
 
@@ -6,7 +6,7 @@ use crate::unwrapped;
 
 const SMALL: &str = include_str!("small.toml");
 
-/// Runs the command beside `scenario`, which is in the file `s.toml`.
+/// Runs the command in a directory that contains `scenario` as `s.toml`.
 fn printed(scenario: &str, arguments: &str) -> String {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("s.toml"), scenario).unwrap();
@@ -33,7 +33,7 @@ fn with_last_write_wins() -> String {
 }
 
 #[test]
-fn a_green_run_fits_a_small_terminal_however_many_faults_it_has_missed() {
+fn a_passing_run_fits_a_small_terminal_however_many_faults_it_has_missed() {
     let missed = "[[fault]]\njoin = { at = '1ms', node = 1 }\n".repeat(30);
     let scenario = format!("{SMALL}{missed}[nemesis]\nevery = '1h'\nlasts = '1s'\ncrash = 1\npause = 1\n");
     for (arguments, answer) in [
@@ -50,7 +50,7 @@ fn a_green_run_fits_a_small_terminal_however_many_faults_it_has_missed() {
 }
 
 #[test]
-fn a_red_run_tells_its_story_once_before_the_command_and_the_counts() {
+fn a_failing_run_is_explained_once_before_the_command_and_the_counts() {
     let text = printed(SMALL, "sim run s.toml --seed 0 --flaw actor-from-clock --why-seeds 0");
     assert_eq!(labels(&text)[..4], ["verdict", "why", "replay", "also broken"], "{text}");
     assert!(text.contains("  cartwheel sim run s.toml --seed 0 --flaw actor-from-clock\n"), "{text}");
@@ -66,14 +66,14 @@ fn a_missed_expectation_does_not_hide_the_measurements() {
     assert!(text.starts_with("verdict       green, but NOT as expected: "), "{text}");
     assert!(text.contains("expectation   FAILS  crashes: 0, at least 3\n"), "{text}");
     for text in [text, printed(&scenario, "fuzz --scenario s.toml --seeds 1 --triage 0s")] {
-        assert!(["faults", "availability", "latency"].iter().all(|it| labels(&text).contains(it)), "{text}");
+        assert!(["faults", "availability", "latency"].iter().all(|label| labels(&text).contains(label)), "{text}");
     }
     let text = printed(&scenario, "shrink --scenario s.toml");
     assert!(unwrapped(&text).contains("nothing to shrink") && !text.contains("does not fail"), "{text}");
 }
 
 #[test]
-fn a_kind_of_fault_that_was_injected_is_not_said_to_have_never_struck() {
+fn an_injected_kind_of_fault_is_not_reported_as_missed() {
     let scenario = format!(
         "{SMALL}[[fault]]\npartition = {{ at = '100ms', lasts = '50ms', side = [1] }}\n\
          [nemesis]\nevery = '1h'\nlasts = '1s'\npartition = 1\n"
@@ -89,7 +89,7 @@ fn a_kind_of_fault_that_was_injected_is_not_said_to_have_never_struck() {
 }
 
 #[test]
-fn lost_writes_are_not_said_to_survive() {
+fn lost_writes_are_not_reported_as_surviving() {
     for command in ["sim run s.toml --why-seeds 0", "fuzz --scenario s.toml --seeds 1"] {
         for options in ["", " --details"] {
             let text = unwrapped(&printed(&with_last_write_wins(), &format!("{command}{options}")));
@@ -100,7 +100,7 @@ fn lost_writes_are_not_said_to_survive() {
 }
 
 #[test]
-fn replicas_are_said_to_agree_only_if_convergence_was_checked() {
+fn replicas_are_reported_to_agree_only_if_convergence_was_checked() {
     assert!(printed(SMALL, "sim run s.toml").contains("all replicas agree"));
     let unchecked = SMALL.replace("[cluster]", "[cluster]\nanti_entropy = false\nread_repair = false");
     let text = printed(&unchecked, "sim run s.toml");

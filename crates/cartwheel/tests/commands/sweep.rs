@@ -34,7 +34,7 @@ fn run_six(directory: &Path, args: &[&str]) -> String {
     run_successfully(directory, &[&["small.toml"], &SIX_RUNS[..], args].concat())
 }
 
-/// Returns the error message, which must have a single line.
+/// Runs a sweep that must be rejected, and returns its single-line error message.
 fn run_refused(directory: &Path, args: &[&str]) -> String {
     let output = sweep(directory, args);
     let error = String::from_utf8(output.stderr).unwrap();
@@ -47,7 +47,7 @@ fn read_file(directory: &Path, name: &str) -> Vec<u8> {
     std::fs::read(directory.join(name)).unwrap()
 }
 
-/// Omits the scenario file.
+/// Lists the directory, omitting the scenario file.
 fn list_files(directory: &Path) -> Vec<String> {
     let entries = std::fs::read_dir(directory).unwrap();
     let mut names: Vec<String> =

@@ -1,4 +1,4 @@
-//! Tests that an unoptimized build says so before long or measured work, and only then.
+//! Tests that an unoptimized build warns before long-running or benchmarked work, and only then.
 
 use std::process::{Command, Stdio};
 
@@ -25,7 +25,7 @@ const NODE: &str = r#"
     member = [{ name = "n1", peer = "127.0.0.1:0" }]
 "#;
 
-/// Runs the binary of this build, whatever `CARTWHEEL_BINARY` says, and counts its warnings.
+/// Runs this build's binary, ignoring `CARTWHEEL_BINARY`, and counts its warnings.
 fn warnings(arguments: &str) -> usize {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("calm.toml"), SCENARIO).unwrap();
@@ -41,7 +41,7 @@ fn warnings(arguments: &str) -> usize {
 fn long_or_measured_work_gets_one_warning() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let bench = format!("bench pb://{} --duration 100ms --timeout 100ms", listener.local_addr().unwrap());
-    // The server hangs up at once, which ends the benchmark.
+    // The server hangs up immediately, which ends the benchmark.
     std::thread::spawn(move || listener.incoming().for_each(drop));
     for arguments in [
         "fuzz --scenario calm.toml --seeds 1 --json",

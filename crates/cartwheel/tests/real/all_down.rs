@@ -1,4 +1,4 @@
-//! Kills all nodes at once under load, several times. No acknowledged write may be lost.
+//! Kills all nodes simultaneously under load, several times. No acknowledged write may be lost.
 
 use std::time::Duration;
 

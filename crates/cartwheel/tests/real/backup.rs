@@ -24,7 +24,7 @@ fn write_all(cluster: &Cluster, value: &str) {
     }
 }
 
-/// Checks a file, or all files below a directory.
+/// Asserts that a file, or every file below a directory, is readable only by its owner.
 pub fn assert_private(path: &Path) {
     match fs::read_dir(path) {
         Ok(entries) => entries.for_each(|entry| assert_private(&entry.expect("an entry").path())),
@@ -79,7 +79,7 @@ fn a_whole_cluster_can_be_restored_from_its_backups() {
         assert_eq!(kept.values(), ["kept"], "{}", path(key));
     }
     write_all(&cluster, "after");
-    assert!(!cluster.nodes.iter().any(Node::has_set_data_aside), "no restored node is taken for an old copy");
+    assert!(!cluster.nodes.iter().any(Node::has_quarantined_data), "no restored node is mistaken for a stale copy");
 }
 
 #[test]
@@ -87,20 +87,19 @@ fn a_whole_cluster_can_be_restored_from_its_backups() {
 fn a_backup_that_is_restored_on_one_node_only_is_merged() {
     let mut cluster = Cluster::of_three();
     write_all(&cluster, "before");
-    // The copy has the same number of starts as the original. The node can only detect that it is old because the other nodes remember
-    // later writes.
+    // The copy has the same boot count as the original. The node can only detect that it is stale because the other nodes remember later writes.
     cluster.nodes[1].cluster_command_output(&["backup", "old"]);
     write_all(&cluster, "after");
     cluster.nodes[1].kill();
     cluster.nodes[1].lose_disk();
     assert!(restore(&cluster, 1, "old").status.success());
     cluster.nodes[1].start();
-    wait_until("it is recognised", || cluster.nodes[1].log().contains("it is an old copy"));
-    wait_until("it holds everything again", || {
+    wait_until("the stale copy is detected", || cluster.nodes[1].log().contains("it is an old copy"));
+    wait_until("n2 has caught up", || {
         let status = cluster.nodes[1].get_page::<serde_json::Value>("status");
         status["recovering"] == 0 && status["fetches"] == 0 && status["serves"] == true
     });
-    assert!(!cluster.nodes[1].has_set_data_aside());
+    assert!(!cluster.nodes[1].has_quarantined_data());
     cluster.wait_until_drained();
     for key in 0..KEYS {
         let kept = get(cluster.http(1), &format!("{}?r=all", path(key))).expect("answered");
@@ -108,7 +107,7 @@ fn a_backup_that_is_restored_on_one_node_only_is_merged() {
     }
 }
 
-/// The copy has a wrong configuration: one of its nodes connects to a node of the original cluster.
+/// The copy is misconfigured: one of its nodes connects to a node of the original cluster.
 #[test]
 #[ignore = "second tier: slow"]
 fn a_backup_can_become_a_new_cluster_that_the_original_rejects() {
@@ -145,10 +144,10 @@ fn a_backup_can_become_a_new_cluster_that_the_original_rejects() {
         let restored = restore(&["--as", "trial"]);
         assert!(restored.status.success(), "{restored:?}");
     }
-    // This node starts alone. If its own n2 had connected to it, it would know the right address.
+    // This node starts alone, because it would learn the right address if its own n2 connected to it.
     copies[0].spawn();
     let refused = r#"cluster "trial" called cluster "test""#;
-    wait_until("it has called the original", || original.nodes[1].log().contains(refused));
+    wait_until("the copy has contacted the original", || original.nodes[1].log().contains(refused));
     copies[1..].iter_mut().for_each(Node::spawn);
     copies.iter_mut().for_each(Node::wait_until_ready);
     wait_until_all_are_connected(&copies);
@@ -168,13 +167,12 @@ fn a_backup_can_become_a_new_cluster_that_the_original_rejects() {
         is_one(&original) && is_one(&copies) && original[0] != copies[0]
     });
     assert!(
-        !original.nodes.iter().chain(&copies).any(Node::has_set_data_aside),
-        "no node of either cluster has put its data aside"
+        !original.nodes.iter().chain(&copies).any(Node::has_quarantined_data),
+        "no node of either cluster has quarantined its data"
     );
 }
 
-/// The copy of each node has the same configuration as the original, except for its own address. So it connects to the peers of the
-/// original.
+/// Each copy has the same configuration as its original except for its own address, so it connects to the original's peers.
 #[test]
 #[ignore = "second tier: slow"]
 fn a_copy_of_a_running_cluster_does_not_affect_it() {
@@ -196,7 +194,7 @@ fn a_copy_of_a_running_cluster_does_not_affect_it() {
         assert!(restored.output().expect("the binary").status.success());
     }
     copies.iter_mut().for_each(Node::spawn);
-    wait_until("the copies are told that their originals run", || {
+    wait_until("the copies learn that their originals are running", || {
         copies.iter().all(|copy| copy.log().contains("a copy of its data must not run beside it"))
     });
     for key in 0..KEYS {
@@ -204,7 +202,7 @@ fn a_copy_of_a_running_cluster_does_not_affect_it() {
         assert_eq!(present.values(), ["after"], "{}", path(key));
     }
     write_all(&original, "later");
-    assert!(!original.nodes.iter().any(Node::has_set_data_aside), "production keeps its data");
+    assert!(!original.nodes.iter().any(Node::has_quarantined_data), "production keeps its data");
 }
 
 #[test]
@@ -225,7 +223,7 @@ fn a_backup_to_a_read_only_folder_names_the_setting() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn a_backup_that_was_copied_badly_is_refused_with_the_name_of_its_damage() {
+fn a_corrupted_backup_is_rejected_with_the_damaged_path() {
     let mut cluster = Cluster::of_three();
     write_all(&cluster, "kept");
     let damages: [(&str, Damage); 7] = [
@@ -247,7 +245,7 @@ fn a_backup_that_was_copied_badly_is_refused_with_the_name_of_its_damage() {
     for (name, (part, damage)) in damages.into_iter().enumerate() {
         let backup = cluster.nodes[0].backup(&name.to_string());
         let intact = verify(&backup);
-        assert!(String::from_utf8_lossy(&intact.stdout).contains("have 60 records"), "{intact:?}");
+        assert!(String::from_utf8_lossy(&intact.stdout).contains("contain 60 records"), "{intact:?}");
         damage(&backup.join(part));
         let named = backup.join(part.trim_end_matches("/tables/0")).display().to_string();
         for (refused, status) in [(verify(&backup), 1), (restore(&cluster, 0, &name.to_string()), 2)] {

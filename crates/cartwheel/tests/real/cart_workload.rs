@@ -26,7 +26,7 @@ pub struct CartWorkload {
     history: Mutex<History>,
 }
 
-/// Stops the clients when it is dropped. This also happens after a panic; otherwise the clients would never stop.
+/// Stops the clients when dropped, so that they also stop after a panic.
 pub struct StopGuard<'a>(&'a AtomicBool);
 
 impl Drop for StopGuard<'_> {
@@ -39,7 +39,7 @@ fn path(cart: u64) -> String {
     format!("/buckets/carts/keys/cart-{cart}")
 }
 
-/// Parses the value of a cart. It contains the ids of the writes that have added the items. The last id is that of the write itself.
+/// Parses a cart's value: the IDs of the writes that added its items, ending with the ID of the write itself.
 fn items(value: &str) -> Vec<u64> {
     value.split(',').map(|item| item.parse().expect("an id")).collect()
 }
@@ -80,7 +80,7 @@ impl CartWorkload {
         }
     }
 
-    /// Tries one node after the other, and returns the first response with one of the statuses in `good`.
+    /// Tries the nodes in turn, and returns the first response whose status is in `good`.
     fn try_nodes(
         &self,
         turn: u64,
@@ -131,8 +131,7 @@ impl CartWorkload {
         });
     }
 
-    /// Checks that each node has every acknowledged write, or a later write that had seen it. It returns the number of
-    /// acknowledged writes.
+    /// Asserts that each node has every acknowledged write, or a later write that descends from it. Returns the number of acknowledged writes.
     pub fn assert_no_write_lost(self, nodes: &[&Node]) -> u64 {
         let history = self.history.into_inner().expect("the lock is not poisoned");
         let verdict = check_history(&history, &copies(nodes), &Explanations::NONE);

@@ -1,4 +1,4 @@
-//! Starts, kills and inspects nodes.
+//! The test harness that starts, kills and inspects nodes.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -16,10 +16,10 @@ use tempfile::TempDir;
 
 use crate::http;
 
-/// The limit is generous, because the machine may be busy with other work.
+/// Generous, because the machine may be busy with other work.
 pub const WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// All processes that the tests start. They end if the tests are killed.
+/// The group of all processes that the tests start, so that they exit if the tests are killed.
 static PROCESSES: LazyLock<ProcessGroup> = LazyLock::new(|| ProcessGroup::new().expect("a shell"));
 
 /// `CARTWHEEL_BINARY` selects another build, such as an optimized one.
@@ -27,7 +27,7 @@ pub fn cartwheel() -> Command {
     command(std::env::var_os("CARTWHEEL_BINARY").unwrap_or_else(|| env!("CARGO_BIN_EXE_cartwheel").into()))
 }
 
-/// Returns a command whose process ends if the tests are killed.
+/// Returns a command whose process exits if the tests are killed.
 pub fn command(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);
     command.process_group(PROCESSES.id());
@@ -42,7 +42,7 @@ pub fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
-/// If `condition` never succeeds, the panic message contains its last error.
+/// Waits until `condition` succeeds. On timeout, panics with its last error.
 pub fn wait_until_ok(what: &str, mut condition: impl FnMut() -> Result<(), String>) {
     let end = Instant::now() + WAIT_MAX;
     while let Err(why) = condition() {
@@ -51,9 +51,7 @@ pub fn wait_until_ok(what: &str, mut condition: impl FnMut() -> Result<(), Strin
     }
 }
 
-/// Returns the first of `count` consecutive free ports. No other test in this process gets the same ports. They are below the range that
-/// the system uses for outgoing connections. Otherwise such a connection could occupy the port of a stopped node before it is started
-/// again.
+/// Returns the first of `count` consecutive free ports that no other test in this process gets. They are below the ephemeral range, so that an outgoing connection cannot take a stopped node's port before it restarts.
 pub fn free_ports(count: u16) -> u16 {
     const FIRST: u16 = 18_000;
     const COUNT: u16 = 14_000;
@@ -134,12 +132,12 @@ impl Node {
         self.dir.join("data")
     }
 
-    /// Returns the path by which other processes reach `path` if the node has mounts of its own.
+    /// Returns the path at which other processes can reach `path` when the node has its own mount namespace.
     pub fn path_in_its_namespace(&self, path: &Path) -> PathBuf {
         format!("/proc/{}/root{}", self.pid().as_raw_nonzero(), path.display()).into()
     }
 
-    /// Waits until the node answers.
+    /// Starts the node and waits until it responds.
     pub fn start(&mut self) {
         self.spawn();
         self.wait_until_ready();
@@ -159,7 +157,7 @@ impl Node {
         self.child = Some(child.expect("the binary"));
     }
 
-    /// The limit applies to the size of each file. `None` removes it.
+    /// Limits the size of each file that the node writes. `None` removes the limit.
     pub fn limit_files(&self, bytes: Option<u64>) {
         let limit = Rlimit { current: bytes, maximum: None };
         prlimit(Some(self.pid()), Resource::Fsize, limit).expect("a limit");
@@ -175,8 +173,8 @@ impl Node {
         while !http::get(self.http, "/ping").is_ok_and(|response| response.status == 200) {
             let child = self.child.as_mut().expect("started");
             let ended = child.try_wait().expect("a child");
-            assert!(ended.is_none(), "{} ended: {ended:?}\n{}", self.name, self.log());
-            assert!(Instant::now() < end, "{} does not answer\n{}", self.name, self.log());
+            assert!(ended.is_none(), "{} exited: {ended:?}\n{}", self.name, self.log());
+            assert!(Instant::now() < end, "{} is not responding\n{}", self.name, self.log());
             std::thread::sleep(Duration::from_millis(20));
         }
     }
@@ -229,7 +227,7 @@ impl Node {
         fs::rename(self.dir.join("backup"), self.dir.join("data")).expect("renamed");
     }
 
-    pub fn has_set_data_aside(&self) -> bool {
+    pub fn has_quarantined_data(&self) -> bool {
         self.dir.join("data.old-1").is_dir()
     }
 
@@ -237,7 +235,7 @@ impl Node {
         kill_process(self.pid(), signal).expect("signalled");
     }
 
-    /// Sends SIGTERM, and waits for the process to end.
+    /// Sends SIGTERM and waits for the process to exit.
     pub fn terminate(&mut self) -> ExitStatus {
         self.signal(Signal::TERM);
         let mut child = self.child.take().expect("the node is running");
@@ -248,8 +246,7 @@ impl Node {
         self.get_page("status")
     }
 
-    /// Returns a page of the node's admin API, decoded from JSON. A node that puts its data aside starts over and refuses connections
-    /// for a moment, so this function waits until it answers.
+    /// Returns a JSON page of the node's admin API. Waits until the node responds, because one that quarantines its data restarts and briefly refuses connections.
     pub fn get_page<T: serde::de::DeserializeOwned>(&self, page: &str) -> T {
         let mut response = None;
         wait_until(&format!("{} answers", self.name), || {
@@ -288,7 +285,7 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-#[expect(clippy::print_stderr, reason = "a test that fails shows what the nodes said")]
+#[expect(clippy::print_stderr, reason = "a failing test prints the nodes' logs")]
 impl Drop for Node {
     fn drop(&mut self) {
         self.kill();
@@ -300,18 +297,18 @@ impl Drop for Node {
 
 pub fn wait_until_all_are_connected(nodes: &[Node]) {
     for node in nodes {
-        wait_until(&format!("{} takes part", node.name), || node.is_connected());
+        wait_until(&format!("{} is serving", node.name), || node.is_connected());
     }
 }
 
 pub struct Cluster {
     pub nodes: Vec<Node>,
-    /// This field is declared last, because the directory must be dropped after the nodes.
+    /// Declared last, because the directory must be dropped after the nodes.
     pub dir: TempDir,
 }
 
 impl Cluster {
-    /// Waits until the nodes answer and are connected to each other.
+    /// Starts three nodes, and waits until they respond and are connected to each other.
     pub fn of_three() -> Self {
         Self::of_three_with(&[])
     }

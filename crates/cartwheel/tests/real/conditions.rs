@@ -1,4 +1,4 @@
-//! Tests conditional requests and the old paths over HTTP.
+//! Tests conditional requests and the legacy paths over HTTP.
 
 use crate::cluster::Cluster;
 use crate::http::{Response, get, put, send};
@@ -28,7 +28,7 @@ fn writes_and_deletes_with_a_false_condition_are_refused() {
         assert_eq!(send_with("PUT", header, "two").status, 412, "{header:?}");
         assert_eq!(send_with("DELETE", header, "").status, 412, "{header:?}");
     }
-    assert_eq!(get(cluster.http(2), path).expect("answered").body, "one", "nothing was done");
+    assert_eq!(get(cluster.http(2), path).expect("answered").body, "one", "nothing was applied");
     let headers = [("Content-Type", "text/plain"), ("If-Match", tag), ("X-Riak-Vclock", vclock)];
     assert_eq!(send(cluster.http(2), "PUT", path, &headers, "two").expect("answered").status, 204);
     let mismatch = send(cluster.http(1), "GET", path, &[("If-Match", tag)], "").expect("answered");
@@ -57,7 +57,7 @@ fn a_deleted_key_has_no_tag_but_the_date_of_its_delete() {
     assert_eq!(status("PUT", &[("If-Unmodified-Since", "Mon, 01 Jan 2024 00:00:00 GMT")]), 412);
     assert_eq!(status("PUT", &[("If-None-Match", "*"), ("X-Riak-If-Not-Modified", vclock.1)]), 409);
     assert_eq!(status("PUT", &[("If-None-Match", "*")]), 204);
-    assert_eq!(status("GET", &[]), 200, "the tombstone is no sibling");
+    assert_eq!(status("GET", &[]), 200, "the tombstone is not a sibling");
 }
 
 #[test]
@@ -82,9 +82,9 @@ fn counters_and_properties_have_preconditions_too() {
     assert_eq!(get(cluster.http(0), counter).expect("answered").body, "1");
 }
 
-/// The client has lost the response to its first attempt, which has changed the entity tag.
+/// The client lost the response to its first attempt, which changed the entity tag.
 #[test]
-fn a_repeated_request_does_not_fail_because_of_its_first_attempt() {
+fn a_retried_request_does_not_fail_because_of_its_first_attempt() {
     let cluster = Cluster::of_three();
     let path = "/buckets/b/keys/k";
     assert_eq!(put(cluster.http(0), path, None, "one").expect("answered").status, 204);

@@ -61,7 +61,7 @@ fn a_retried_request_writes_once() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn each_repetition_of_a_write_gets_its_own_quorum() {
+fn each_retry_of_a_write_gets_its_own_quorum() {
     let mut cluster = Cluster::of_three();
     let node = cluster.http(0);
     let cart = "/buckets/carts/keys/clara";

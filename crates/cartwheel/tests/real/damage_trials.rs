@@ -1,5 +1,4 @@
-//! Damages any files of all three nodes, after writes that one of them has missed. `CARTWHEEL_DAMAGE_TRIALS=0..100` chooses the
-//! seeds.
+//! Damages random files on all three nodes, after writes that one of them missed. `CARTWHEEL_DAMAGE_TRIALS=0..100` selects the seeds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -10,26 +9,26 @@ use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
 
 use crate::cluster::{Cluster, Node, cartwheel, wait_until, wait_until_all_are_connected};
-use crate::damaged_disk::wait_until_whole;
+use crate::damaged_disk::wait_until_caught_up;
 use crate::data_types::{create_types, json, update};
 use crate::http::{delete, get, put};
 
 const DELETED: Range<usize> = 0..30;
 const ON_ALL: Range<usize> = 30..60;
 const ON_TWO: Range<usize> = 60..120;
-/// Each write of a key also adds its number to this set, which is so large that journals get only its changes.
+/// Each write of a key also adds its number to this set, which is large enough to be journaled as deltas.
 const SET: &str = "/types/sets/buckets/b/datatypes/large";
 const FIRST_ELEMENTS: Range<usize> = 1_000..3_000;
-/// A checksum covers a block or a batch. Damage that is further away from a value is in another one.
+/// A checksum covers a block or a batch. Damage farther than this from a value is in a different one.
 const BLOCK_BYTES: usize = 16 << 10;
-/// A block of a table ends with the record that fills it. If that is the set, the block is longer by at most this.
+/// A table block ends with the record that fills it. If that is the set, the block is longer by at most this much.
 const SET_BYTES: usize = 28 << 10;
 
 fn path(key: usize) -> String {
     format!("/buckets/carts/keys/cart-{key}")
 }
 
-/// Compression leaves such a value as it is, so it can be found in the files.
+/// Returns an incompressible value, so that it can be found in the files.
 fn value(key: usize) -> String {
     let mut random = ChaCha8Rng::seed_from_u64(key as u64);
     (0..2_000).map(|_| char::from(b'!' + (random.next_u32() % 90) as u8)).collect()
@@ -37,13 +36,13 @@ fn value(key: usize) -> String {
 
 fn files(dir: &Path) -> Vec<PathBuf> {
     let mut entries: Vec<PathBuf> =
-        fs::read_dir(dir).expect("listed").map(|it| it.expect("listed").path()).collect();
+        fs::read_dir(dir).expect("listed").map(|entry| entry.expect("listed").path()).collect();
     entries.sort();
     entries.into_iter().flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
 }
 
 fn is_journal(file: &Path) -> bool {
-    file.extension().is_some_and(|it| it == "wal")
+    file.extension().is_some_and(|extension| extension == "wal")
 }
 
 fn holds_records(file: &Path) -> bool {
@@ -61,7 +60,6 @@ impl Trial {
         (self.random.next_u64() % bound.max(1) as u64) as usize
     }
 
-    /// A scrub on command moves the journal into a table.
     fn write(&mut self, keys: Range<usize>, nodes: usize) {
         for key in keys {
             let response =
@@ -79,6 +77,7 @@ impl Trial {
         assert_eq!(response.expect("answered").status, 204);
     }
 
+    /// Flushes the journals of a random subset of the nodes into tables, by running a scrub.
     fn flush_some(&mut self, nodes: usize) {
         for node in 0..nodes {
             if self.below(2) == 0 {
@@ -87,7 +86,7 @@ impl Trial {
         }
     }
 
-    /// Damages up to three files, and returns the bytes of each from which nothing need be read.
+    /// Damages up to three files, and returns the byte range of each that may be lost.
     fn damage(&mut self, node: usize) -> BTreeMap<PathBuf, Range<usize>> {
         let mut damaged = BTreeMap::new();
         for _ in 0..self.below(4) {
@@ -113,7 +112,7 @@ impl Trial {
     }
 }
 
-/// Returns the keys whose values lie in the files of `node`, apart from the `damaged` bytes.
+/// Returns the keys whose values are in the files of `node`, away from the `damaged` bytes.
 fn readable_keys(node: &Node, damaged: &BTreeMap<PathBuf, Range<usize>>) -> Vec<usize> {
     let starts: BTreeMap<Vec<u8>, usize> =
         (ON_ALL.start..ON_TWO.end).map(|key| (value(key)[..16].into(), key)).collect();
@@ -134,7 +133,7 @@ fn readable_keys(node: &Node, damaged: &BTreeMap<PathBuf, Range<usize>>) -> Vec<
     readable
 }
 
-/// Returns a cluster that has stopped after its writes.
+/// Performs the writes and returns the stopped cluster.
 fn prepare(seed: u64) -> Trial {
     let settings = [
         "reap_after_ms = 1000",
@@ -184,8 +183,7 @@ fn prepare(seed: u64) -> Trial {
     trial
 }
 
-/// Returns the number of elements in the set. It must have all that a node with undamaged records has. One flipped bit in a journal
-/// may cost the last change. After more damage, it must have the changes up to some point.
+/// Checks the set and returns its size. It must contain every element held by a node with undamaged records. One flipped bit in a journal may lose the last update. After more damage, it must contain a prefix of the updates.
 fn check_set(cluster: &Cluster, damaged: &[BTreeMap<PathBuf, Range<usize>>; 3]) -> Result<usize, String> {
     let set = json(&get(cluster.http(0), &format!("{SET}?r=3")).expect("answered"));
     let number = |element: &serde_json::Value| element.as_str()?.parse().ok();
@@ -203,7 +201,7 @@ fn check_set(cluster: &Cluster, damaged: &[BTreeMap<PathBuf, Range<usize>>; 3]) 
     if found == expected { Ok(found.len()) } else { Err(format!("{:?}", Vec::from_iter(&found ^ &expected))) }
 }
 
-/// Returns the numbers of writes that had a readable copy, of deleted keys that returned, of damaged files, and of elements.
+/// Returns the counts of writes with a readable copy, resurrected keys, damaged files and set elements.
 fn run_trial(seed: u64) -> [usize; 4] {
     let mut trial = prepare(seed);
     let damaged = [0, 1, 2].map(|node| trial.damage(node));
@@ -216,7 +214,7 @@ fn run_trial(seed: u64) -> [usize; 4] {
     cluster.nodes.iter_mut().for_each(Node::spawn);
     cluster.nodes.iter_mut().for_each(Node::wait_until_ready);
     cluster.nodes.iter().for_each(|node| drop(node.cluster_command(&["scrub"])));
-    cluster.nodes.iter().for_each(wait_until_whole);
+    cluster.nodes.iter().for_each(wait_until_caught_up);
     wait_until_all_are_connected(&cluster.nodes);
     cluster.wait_until_drained();
     let read =

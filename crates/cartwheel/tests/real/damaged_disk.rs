@@ -1,4 +1,4 @@
-//! Changes bytes on disks. A node must find and report the damage, keep everything else, and fetch only what it has lost.
+//! Corrupts bytes on disk. A node must detect and report the damage, keep everything else, and fetch only what it lost.
 
 use std::fs;
 use std::ops::Range;
@@ -24,19 +24,19 @@ fn write(cluster: &Cluster, keys: Range<usize>, w: usize) {
     }
 }
 
-/// Moves the journal of `node` into a table, and flips a bit at `percent` of its length.
+/// Flushes the journal of `node` into a table, and flips a bit at `percent` of the table's length.
 fn flip_bit(node: &Node, percent: usize) {
     assert!(node.cluster_command_output(&["scrub"]).contains("found no damage"));
     let tables = fs::read_dir(node.data().join("engine/records/tables")).expect("listed").flatten();
     let table: PathBuf =
-        tables.max_by_key(|it| it.metadata().expect("a file").len()).expect("a table").path();
+        tables.max_by_key(|entry| entry.metadata().expect("a file").len()).expect("a table").path();
     let file = fs::File::options().read(true).write(true).open(&table).expect("opened");
     let bytes = fs::read(&table).expect("readable");
     let at = bytes.len() * percent / 100;
     std::os::unix::fs::FileExt::write_all_at(&file, &[bytes[at] ^ 1], at as u64).expect("written");
 }
 
-pub fn wait_until_whole(node: &Node) {
+pub fn wait_until_caught_up(node: &Node) {
     wait_until(&format!("{} holds all its data", node.name), || {
         let status = get(node.http, "/cartwheel/status").map(|page| page.body).unwrap_or_default();
         let status: serde_json::Value = serde_json::from_str(&status).unwrap_or_default();
@@ -53,14 +53,14 @@ fn the_scrub_finds_a_flipped_bit_and_the_node_fetches_only_that_block() {
     let node = &cluster.nodes[1];
     flip_bit(node, 50);
     wait_until("n2 has repaired its table", || node.log().contains("399 records could be read, with 1 gaps"));
-    wait_until_whole(node);
+    wait_until_caught_up(node);
     assert!(
         get(node.http, "/metrics").expect("answered").body.contains("\ncartwheel_files_damaged_total 1\n")
     );
     let repaired: u64 =
         cluster.nodes.iter().map(|node| node.status()["keys_repaired"].as_u64().expect("a number")).sum();
     assert!(
-        !node.has_set_data_aside() && node.status()["keys_repaired"].as_u64() <= Some(4),
+        !node.has_quarantined_data() && node.status()["keys_repaired"].as_u64() <= Some(4),
         "{repaired} keys"
     );
     cluster.nodes[0].kill();
@@ -80,7 +80,7 @@ fn two_nodes_with_the_only_copies_fill_each_others_gaps_and_serve_their_other_ke
     for (node, percent) in cluster.nodes.iter().zip([20, 70]) {
         flip_bit(node, percent);
         let scrub = node.cluster_command(&["scrub"]);
-        assert!(String::from_utf8_lossy(&scrub.stdout).contains("has found 1 damaged file"), "{scrub:?}");
+        assert!(String::from_utf8_lossy(&scrub.stdout).contains("found 1 damaged file"), "{scrub:?}");
         assert_eq!(scrub.status.code(), Some(1));
         assert!((1..=2).contains(&node.status()["recovering"].as_u64().expect("a number")));
     }
@@ -89,7 +89,7 @@ fn two_nodes_with_the_only_copies_fill_each_others_gaps_and_serve_their_other_ke
     let read = |key: usize| get(cluster.http(0), &path(key)).expect("answered");
     wait_until("all keys are read without n3", || KEYS.map(read).all(|response| response.status == 200));
     cluster.nodes[2].start();
-    cluster.nodes.iter().for_each(wait_until_whole);
+    cluster.nodes.iter().for_each(wait_until_caught_up);
     assert!(
         KEYS.into_iter()
             .all(|key| get(cluster.http(2), &path(key)).expect("answered").values() == [value(key)])
@@ -113,7 +113,7 @@ fn security_stays_on_whichever_files_with_the_clusters_state_are_lost() {
     }
     let status = |node: &Node| get(node.http, &path(0)).map(|response| response.status).ok();
     let is_saved = |node: &Node| {
-        fs::read(node.data().join("cluster")).is_ok_and(|it| it.windows(7).any(|word| word == b"enabled"))
+        fs::read(node.data().join("cluster")).is_ok_and(|bytes| bytes.windows(7).any(|word| word == b"enabled"))
     };
     cluster
         .nodes
@@ -135,7 +135,7 @@ fn security_stays_on_whichever_files_with_the_clusters_state_are_lost() {
 }
 
 #[test]
-fn a_compaction_on_command_leaves_no_deleted_value_in_the_engine() {
+fn a_manual_compaction_leaves_no_deleted_value_in_the_engine() {
     let cluster = Cluster::of_three();
     write(&cluster, 0..20, 3);
     let node = &cluster.nodes[0];
@@ -149,14 +149,14 @@ fn a_compaction_on_command_leaves_no_deleted_value_in_the_engine() {
         grep.expect("grep").success()
     };
     assert!(is_on_disk(7));
-    assert!(node.cluster_command_output(&["compact"]).starts_with("the store of n1 took "));
+    assert!(node.cluster_command_output(&["compact"]).starts_with("compacted the store of n1 "));
     assert!(!is_on_disk(7));
     assert_eq!(http::get(node.http, &format!("{}?r=3", path(8))).expect("answered").values(), [value(8)]);
 }
 
 #[test]
 #[ignore = "second tier: slow"]
-fn writes_are_read_back_from_a_directory_that_was_put_aside() {
+fn writes_are_read_back_from_a_quarantined_directory() {
     let mut cluster = Cluster::of_three();
     write(&cluster, 0..20, 3);
     cluster.nodes.iter_mut().for_each(Node::kill);
@@ -165,7 +165,7 @@ fn writes_are_read_back_from_a_directory_that_was_put_aside() {
     fs::rename(cluster.nodes[0].data(), &old).expect("renamed");
     cluster.nodes[1..].iter().for_each(Node::lose_disk);
     cluster.nodes.iter_mut().for_each(Node::spawn);
-    cluster.nodes.iter().for_each(wait_until_whole);
+    cluster.nodes.iter().for_each(wait_until_caught_up);
     let read_back = |options: &[&str]| {
         let output = cartwheel()
             .arg("read-back")
@@ -181,17 +181,17 @@ fn writes_are_read_back_from_a_directory_that_was_put_aside() {
     assert!(read_back(&[]).contains("stop the node first"));
     cluster.nodes[0].terminate();
     let unknown = read_back(&["--bucket", "other"]);
-    assert!(unknown.contains("has got 0 keys") && unknown.contains("has no bucket other"), "{unknown}");
+    assert!(unknown.contains("received 0 keys") && unknown.contains("has no bucket other"), "{unknown}");
     assert!(read_back(&["--dry-run", "--bucket", r"c\x61rts"]).contains("has no bucket"));
     assert!(read_back(&["--dry-run", "--bucket", "carts"]).contains("lacks 20 keys"));
     let listed = read_back(&["--dry-run"]);
     assert!(listed.contains("missing carts/cart-7\n") && listed.contains("lacks 20 keys"), "{listed}");
-    assert!(read_back(&[]).contains("has got 20 keys"));
-    assert!(read_back(&[]).contains("has got 0 keys"));
+    assert!(read_back(&[]).contains("received 20 keys"));
+    assert!(read_back(&[]).contains("received 0 keys"));
     cluster.nodes[0].start();
     let is_on_n2 = |key| {
         get(cluster.http(1), &format!("{}?r=3", path(key)))
-            .is_ok_and(|it| it.status == 200 && it.values() == [value(key)])
+            .is_ok_and(|response| response.status == 200 && response.values() == [value(key)])
     };
     wait_until("the cluster has the keys", || (0..20).all(is_on_n2));
 }

@@ -1,4 +1,4 @@
-//! Tests the commands for keys and buckets, as an operator types them.
+//! Tests the key and bucket commands as an operator would run them.
 
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader, Write};
@@ -22,7 +22,7 @@ pub fn command_at(node: &Node, words: &[&str]) -> Command {
     command
 }
 
-/// Returns the standard output and the standard error of a command that must end with `status`.
+/// Runs a command that must exit with `status`, and returns its standard output and standard error.
 pub fn run(node: &Node, words: &[&str], status: i32) -> (String, String) {
     let Output { status: ended, stdout, stderr } = command_at(node, words).output().expect("the binary");
     let [out, error] = [stdout, stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
@@ -133,7 +133,7 @@ fn a_bucket_of_several_pages_is_listed_counted_and_deleted() {
     let cluster = Cluster::of_three();
     let node = &cluster.nodes[0];
     set_props(node, "old", &json!({ "w": "all", "alow_mult": false }));
-    wait_until("the log names the typing error", || node.log().contains("(did you mean allow_mult?)"));
+    wait_until("the log reports the typo", || node.log().contains("(did you mean allow_mult?)"));
     let keys: Vec<String> = (0..600).map(|number| format!("k{number:03}")).collect();
     for key in &keys {
         assert_eq!(
@@ -173,7 +173,7 @@ fn one_command_backs_up_all_members_and_names_the_one_that_is_missing() {
         assert!(verified.contains("1 record"), "{verified}");
     }
     cluster.nodes[2].kill();
-    assert!(run(&cluster.nodes[0], &["cluster", "backup", "tuesday", "--all"], 1).1.contains("it lacks n3"));
+    assert!(run(&cluster.nodes[0], &["cluster", "backup", "tuesday", "--all"], 1).1.contains("missing n3"));
     assert!(cluster.nodes[1].backup("tuesday").is_dir());
 
     let other_dir = tempfile::tempdir().expect("a directory");
@@ -182,15 +182,15 @@ fn one_command_backs_up_all_members_and_names_the_one_that_is_missing() {
     stranger.configure("other", &[("n3", stranger.peer)]);
     stranger.start();
     let again = ["cluster", "backup", "tuesday", "--all"];
-    assert!(run(&cluster.nodes[0], &again, 1).0.contains("leads to another cluster"));
+    assert!(run(&cluster.nodes[0], &again, 1).0.contains("points to another cluster"));
     stranger.kill();
 
     cluster.nodes[2].start();
-    wait_until("a repetition completes the backup", || {
+    wait_until("a rerun completes the backup", || {
         command_at(&cluster.nodes[0], &again).output().expect("the binary").status.success()
     });
     assert!(cluster.nodes[2].backup("tuesday").is_dir());
-    assert!(run(&cluster.nodes[0], &again, 1).1.contains("is there already"));
+    assert!(run(&cluster.nodes[0], &again, 1).1.contains("already exists"));
 }
 
 #[test]
@@ -248,7 +248,7 @@ fn a_printed_name_is_accepted_unless_the_literal_one_exists() {
         run(&format!("{command} app/b --must-exist"), 1);
         run(&format!("{command} b --type none"), 1);
     }
-    assert!(run("put app/new k v", 0).1.contains("app/new of the type default"));
+    assert!(run("put app/new k v", 0).1.contains("app/new of type default"));
     assert_eq!(run(r"put logs/new C:\new v", 0).1, "");
     assert_eq!(run("keys logs/new -0 --names literal", 0).0, "C:\\new\0");
 }
@@ -259,7 +259,7 @@ fn metadata_that_does_not_fit_into_http_is_refused_or_counted() {
     let (node, address) = pb::single_node(&dir, "");
     run(&node, &["put", "b", "k", "v", "--index", "city_bin=Paris, Texas"], 2);
     let mut put = pb::put("b", "k", "milk");
-    put.content.usermeta = (0..25_000).map(|it| Pair::new(format!("m{it}").as_bytes(), b"v")).collect();
+    put.content.usermeta = (0..25_000).map(|number| Pair::new(format!("m{number}").as_bytes(), b"v")).collect();
     put.content.usermeta[0] = Pair::new(b"long", &vec![b'v'; 1 << 20]);
     pb::Client::connect(address).ask::<RpbPutResp>(&put).expect("stored");
     let read = run_json(&node, &["get", "b", "k"], 0)["values"][0].take();
@@ -274,7 +274,7 @@ fn a_delete_sends_the_context_of_its_own_read() {
     let (sender, heads) = std::sync::mpsc::channel::<String>();
     std::thread::spawn(move || {
         for mut stream in listener.incoming().take(2).flatten() {
-            let head = BufReader::new(&stream).lines().map_while(Result::ok).take_while(|it| !it.is_empty());
+            let head = BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty());
             sender.send(head.collect()).expect("the test waits");
             stream
                 .write_all(b"HTTP/1.1 200 OK\r\nx-riak-vclock: seen\r\ncontent-length: 0\r\n\r\n")

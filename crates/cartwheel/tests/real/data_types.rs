@@ -80,7 +80,7 @@ fn retried_increments_count_once_even_if_nodes_die() {
     assert_eq!(unknown, 0, "a node was available for every request");
     cluster.wait_until_drained();
     for node in 0..3 {
-        wait_until_ok("the nodes have told each other", || {
+        wait_until_ok("the replicas have converged", || {
             let fetched = get(cluster.http(node), &format!("{path}?r=3")).expect("answered");
             if fetched.status == 200 && json(&fetched)["value"] == acknowledged {
                 Ok(())
@@ -100,8 +100,8 @@ fn a_change_returns_the_value_of_all_homes_even_at_one_that_was_down() {
     cluster.nodes[0].start();
     let path = format!("{path}?returnbody=true");
     let mut value = Value::Null;
-    // During its start, the node may not know the bucket type yet.
-    wait_until_ok("the node takes part", || {
+    // While starting, the node may not know the bucket type yet.
+    wait_until_ok("the node is serving", || {
         let changed = update(&cluster, 0, &path, None, "1").map_err(|error| error.to_string())?;
         if changed.status != 200 {
             return Err(format!("{changed:?}"));
@@ -141,7 +141,7 @@ fn a_concurrently_added_element_survives_a_remove() {
     assert_eq!((gone.status, &gone.body[..]), (404, "{\"type\":\"set\",\"error\":\"notfound\"}"));
 }
 
-/// Each node coordinates changes while the others do, so the bases of their connections and journals differ.
+/// All nodes coordinate updates concurrently, so the delta bases of their connections and journals differ.
 #[test]
 #[ignore = "second tier: slow"]
 fn large_sets_and_maps_keep_concurrent_changes_through_kills() {
@@ -152,7 +152,7 @@ fn large_sets_and_maps_keep_concurrent_changes_through_kills() {
     let [set, map] = ["sets", "maps"].map(|name| format!("/types/{name}/buckets/b/datatypes/large"));
     let change = |cluster: &Cluster, node, change: Value| {
         for (path, body) in [(&set, change.clone()), (&map, json!({ "update": { "inner_set": change } }))] {
-            wait_until_ok("the node takes the change", || {
+            wait_until_ok("the node accepts the update", || {
                 match update(cluster, node, path, None, &body.to_string()) {
                     Ok(response) if response.status == 204 => Ok(()),
                     failed => Err(format!("{failed:?}")),
@@ -185,7 +185,7 @@ fn large_sets_and_maps_keep_concurrent_changes_through_kills() {
         wait_until_ok("each node returns all elements", || {
             let [set, map] = [&set, &map].map(|path| get(cluster.http(node), &format!("{path}?r=3")));
             let [set, map] =
-                [set, map].map(|it| serde_json::from_str(&it.expect("answered").body).unwrap_or(Value::Null));
+                [set, map].map(|response| serde_json::from_str(&response.expect("answered").body).unwrap_or(Value::Null));
             let is_whole = set["value"] == json!(expected) && map["value"]["inner_set"] == json!(expected);
             if is_whole { Ok(()) } else { Err(format!("{:?}", set["value"].as_array().map(Vec::len))) }
         });

@@ -32,8 +32,8 @@ fn a_node_whose_store_fails_reports_it_and_recovers_by_itself() {
     cluster.nodes[1].limit_files(Some(0));
     write_all(&cluster, &[0, 2], "meanwhile");
     let degraded = || get(cluster.http(1), "/ping").is_ok_and(|response| response.status == 503);
-    wait_until("n2 says that it is degraded", degraded);
-    wait_until("it says why", || {
+    wait_until("n2 reports that it is degraded", degraded);
+    wait_until("n2 reports the reason", || {
         get(cluster.http(1), &path(0)).is_ok_and(|response| response.body.starts_with("degraded: "))
     });
     wait_until("it is alive, so that nobody kills it", || {
@@ -48,11 +48,11 @@ fn a_node_whose_store_fails_reports_it_and_recovers_by_itself() {
     write_all(&cluster, &[0, 2], "and again");
 
     cluster.nodes[1].limit_files(None);
-    wait_until("n2 takes part again", || {
+    wait_until("n2 responds again", || {
         get(cluster.http(1), "/ping").is_ok_and(|response| response.status == 200)
     });
     wait_until("n2 serves", || cluster.nodes[1].status()["serves"] == true);
-    assert!(failures().is_some_and(|failures| failures > 1), "a new start would hide it from the alert");
+    assert!(failures().is_some_and(|failures| failures > 1), "a restart would hide it from the alert");
     cluster.wait_until_drained();
     cluster.nodes[0].kill();
     cluster.nodes[2].kill();
@@ -62,7 +62,7 @@ fn a_node_whose_store_fails_reports_it_and_recovers_by_itself() {
     }
 }
 
-/// The disk is full for the first file that the node writes: `/dev/full` refuses all writes with this error.
+/// The node's first file write fails with a full disk, because `/dev/full` rejects all writes with that error.
 #[test]
 fn a_node_that_finds_its_disk_full_starts_when_there_is_free_space() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -72,7 +72,7 @@ fn a_node_that_finds_its_disk_full_starts_when_there_is_free_space() {
     let identity = node.data().join("identity.tmp");
     symlink("/dev/full", &identity).expect("linked");
     node.spawn();
-    wait_until("it says why it does not start", || {
+    wait_until("the node reports why it cannot start", || {
         get(node.http, "/ready")
             .is_ok_and(|response| response.status == 503 && response.body.contains("No space left"))
     });

@@ -41,7 +41,7 @@ fn the_configurations_for_containers_are_valid() {
         let output = check(&deploy("docker/node.toml"), node, None);
         assert!(
             output
-                .contains(&format!("good; node {node}, a founder of cluster compose, which has 3 founders")),
+                .contains(&format!("good; node {node}, a founding member of cluster compose, which has 3 founding members")),
             "{output}"
         );
     }
@@ -49,14 +49,14 @@ fn the_configurations_for_containers_are_valid() {
     let file = dir.path().join("node.toml");
     fs::write(&file, kubernetes_configuration()).expect("written");
     let nodes =
-        [("cartwheel-0", "a founder"), ("cartwheel-7", "a newcomer"), ("cartwheel-b-0", "a newcomer")];
+        [("cartwheel-0", "a founding member"), ("cartwheel-7", "a joining node"), ("cartwheel-b-0", "a joining node")];
     for (node, role) in nodes {
         let output = check(&file, node, Some(&format!("{node}.cartwheel-peers:8099")));
         assert!(output.contains(&format!("node {node}, {role} of cluster cartwheel")), "{output}");
     }
 }
 
-/// The folders of the configurations are read-only, and each service has only one folder that it can write.
+/// Configuration folders are read-only, and each service has only one writable folder.
 #[test]
 fn nodes_write_only_to_the_folder_of_their_service() {
     for (text, writable) in [
@@ -91,11 +91,11 @@ fn the_configuration_for_systemd_is_valid_and_turns_security_on() {
         fs::copy(deploy("systemd").join(file), path(file)).expect("copied");
     }
     let output = check(&dir.path().join("node.toml"), "n1", None);
-    assert!(output.contains("good; node n1, a founder of cluster carts"), "{output}");
+    assert!(output.contains("good; node n1, a founding member of cluster carts"), "{output}");
     assert!(read(&dir.path().join("security.toml")).lines().any(|line| line == "enabled = true"));
 }
 
-/// systemd restarts a service for ever if its ExecStartPre fails, because RestartPreventExitStatus applies only to its main process.
+/// systemd restarts a service forever if its ExecStartPre fails, because RestartPreventExitStatus applies only to its main process.
 #[test]
 fn systemd_does_not_restart_a_node_with_a_bad_configuration() {
     let unit = read(&deploy("systemd/cartwheel.service"));
@@ -103,9 +103,9 @@ fn systemd_does_not_restart_a_node_with_a_bad_configuration() {
     assert!(!unit.lines().any(|line| line.starts_with("ExecStartPre=")), "{unit}");
 }
 
-/// With a dynamic user, systemd moves the directory of the service. It cannot move the mount point of a disk.
+/// With a dynamic user, systemd moves the service's directory, which fails if that is a mount point.
 #[test]
-fn systemd_can_start_a_node_with_a_disk_of_its_own() {
+fn systemd_can_start_a_node_with_a_dedicated_disk() {
     let unit = read(&deploy("systemd/cartwheel.service"));
     assert!(!unit.lines().any(|line| line.starts_with("DynamicUser=")), "{unit}");
 }

@@ -16,7 +16,7 @@ struct DevCluster {
 }
 
 impl DevCluster {
-    /// Waits until all nodes are ready.
+    /// Starts the cluster and waits until all nodes are ready.
     fn start(data: &str, port: u16) -> Self {
         Self::start_with(data, port, &[])
     }
@@ -95,8 +95,7 @@ fn parse_node(line: &str) -> (SocketAddr, Pid) {
     (http, Pid::from_raw(pid.parse().expect("a number")).expect("a pid"))
 }
 
-/// The number of consecutive ports for four nodes. The HTTP ports have steps of 10, and the ports for peers and HTTPS
-/// follow each.
+/// The number of consecutive ports that four nodes need. HTTP ports are 10 apart, each followed by the peer and HTTPS ports.
 const PORTS: u16 = 33;
 /// The distance between the protocol-buffers port and the HTTP port of a node.
 const PB_OFFSET: u16 = 11;
@@ -111,7 +110,7 @@ fn free_ports(count: u16) -> u16 {
 fn a_cluster_keeps_its_data_when_a_node_is_killed_and_when_it_is_restarted() {
     let dir = tempfile::tempdir().expect("a directory");
     let port = free_ports(PORTS);
-    // The commands that `dev` prints must work in any directory, also if its own path is relative.
+    // The commands that `dev` prints must work in any directory, even if its own path is relative.
     let start = || {
         let mut command = cartwheel();
         command.current_dir(dir.path());
@@ -127,8 +126,8 @@ fn a_cluster_keeps_its_data_when_a_node_is_killed_and_when_it_is_restarted() {
 
     kill_process(dev.nodes[1].1, Signal::KILL).expect("killed");
     assert!(dev.line().starts_with("n2 (pid "), "the output names the node that died");
-    let how = dev.line();
-    let (_, command) = how.split_once("start it again with: ").expect("says how to start it again");
+    let hint = dev.line();
+    let (_, command) = hint.split_once("start it again with: ").expect("says how to start it again");
     assert_eq!(get(http[2], path).expect("answered").values(), ["milk"]);
 
     let mut words = command.split_whitespace().skip(1);
@@ -200,8 +199,8 @@ fn a_cluster_created_with_tls_keeps_using_it_also_on_new_nodes() {
     };
     assert!(status(port + 12).contains("n3"));
     let path = "/buckets/b/keys/k?w=all&timeout=20000";
-    wait_until("all keep a write", || {
-        put(dev.nodes[0].0, path, None, "milk").is_ok_and(|it| it.status == 204)
+    wait_until("all replicas accept a write", || {
+        put(dev.nodes[0].0, path, None, "milk").is_ok_and(|response| response.status == 204)
     });
 
     let added = cartwheel().args(["dev", "add", "--data", &data]).output().expect("the binary");
@@ -209,7 +208,7 @@ fn a_cluster_created_with_tls_keeps_using_it_also_on_new_nodes() {
     let config = format!("{data}/n4/node.toml");
     let mut n4 =
         cartwheel().args(["serve", "--config", &config]).stderr(Stdio::null()).spawn().expect("the binary");
-    wait_until("n4 has made itself known", || status(port + 2).contains("n4"));
+    wait_until("n4 has contacted the cluster", || status(port + 2).contains("n4"));
     signal(&n4, Signal::TERM);
     assert!(n4.wait().expect("the process has exited").success());
     dev.stop();
@@ -224,7 +223,7 @@ fn the_number_of_nodes_cannot_be_changed_by_a_restart() {
     let refused = cartwheel().args(["dev", "--nodes", "4", "--data", &data]).output().expect("the binary");
     assert_eq!(refused.status.code(), Some(2));
     let why = String::from_utf8(refused.stderr).expect("text");
-    assert!(why.contains("holds 3 nodes, not 4; leave out --nodes"), "{why}");
+    assert!(why.contains("holds 3 nodes, not 4; omit --nodes"), "{why}");
 }
 
 #[test]
@@ -245,7 +244,7 @@ fn a_second_start_does_not_change_a_running_cluster() {
 }
 
 #[test]
-fn a_second_cluster_needs_ports_of_its_own() {
+fn a_second_cluster_needs_its_own_ports() {
     let dir = tempfile::tempdir().expect("a directory");
     let data = |name| dir.path().join(name).display().to_string();
     let port = free_ports(PORTS);
@@ -268,7 +267,7 @@ fn a_node_can_be_added_with_the_printed_commands_and_stays_a_member() {
     let port = free_ports(PORTS);
     let dev = DevCluster::start(&data, port);
     let node = format!("http://127.0.0.1:{port}");
-    // A node can have a file with users. A node that is added later needs its own copy.
+    // A node can have a security file. A node that is added later needs its own copy.
     let first = dir.path().join("dev/n1/node.toml");
     let config = std::fs::read_to_string(&first).expect("a configuration");
     std::fs::write(&first, format!("security = \"security.toml\"\n{config}")).expect("a disk");
@@ -285,7 +284,7 @@ fn a_node_can_be_added_with_the_printed_commands_and_stays_a_member() {
     let mut added =
         cartwheel().args(after("start it with:")).stderr(Stdio::null()).spawn().expect("the binary");
     let http = SocketAddr::from(([127, 0, 0, 1], port + 30));
-    wait_until("n4 may be let in", || {
+    wait_until("n4 can be staged to join", || {
         cartwheel().args(after("then stage its join:")).output().expect("the binary").status.success()
     });
     for step in ["see what would move:", "and commit the plan:"] {

@@ -1,4 +1,4 @@
-//! Tests times to live over HTTP.
+//! Tests TTLs over HTTP.
 
 use crate::cluster::{Cluster, wait_until};
 use crate::http::{get, put, send};
@@ -20,14 +20,14 @@ fn expired_values_leave_gets_listings_indexes_and_disks_and_all_others_stay() {
     };
     assert_eq!(write("kept", "&ttl=0", "long").header("x-cartwheel-expires"), None);
     assert!(write("both", "&ttl=86400", "long").header("x-cartwheel-expires").is_some());
-    // The same coordinator writes this sibling, so a tombstone with a new dot would take the other one along.
+    // The same coordinator writes this sibling, so a tombstone with a new dot would supersede the other sibling too.
     assert!([200, 300].contains(&write("both", "", "short").status));
     write("gone", "", "short");
     cluster.nodes[2].kill();
     cluster.nodes[2].start();
 
     wait_until("the value has expired", || {
-        get(last, "/buckets/b/keys/gone").is_ok_and(|it| it.status == 404)
+        get(last, "/buckets/b/keys/gone").is_ok_and(|response| response.status == 404)
     });
     let keys = |path: &str| {
         let listed: serde_json::Value =
@@ -49,7 +49,7 @@ fn expired_values_leave_gets_listings_indexes_and_disks_and_all_others_stay() {
 }
 
 #[test]
-fn a_time_to_live_that_is_no_number_of_seconds_is_refused() {
+fn a_ttl_that_is_not_a_number_of_seconds_is_refused() {
     let cluster = Cluster::of_three();
     let http = cluster.http(0);
     for ttl in ["-1", "1.5", "4294967296", "true"] {

@@ -60,8 +60,8 @@ fn in_parallel(count: usize, work: impl Fn(usize) + Sync) {
     });
 }
 
-/// Runs a command, and returns its JSON and the highest resident memory that it had, in KiB.
-#[expect(clippy::print_stderr, reason = "the figures are a result of a run with many keys")]
+/// Runs a command, and returns its JSON output and its peak resident memory in KiB.
+#[expect(clippy::print_stderr, reason = "the measurements are the result of a run with many keys")]
 fn measured(node: &Node, words: &[&str]) -> (Value, u64) {
     let began = Instant::now();
     let node_before = node.memory();
@@ -71,7 +71,7 @@ fn measured(node: &Node, words: &[&str]) -> (Value, u64) {
     while child.try_wait().expect("a child").is_none() {
         let status = fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap_or_default();
         let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB"));
-        peak = line.map_or(peak, |it| it.parse().expect("a number"));
+        peak = line.map_or(peak, |kib| kib.parse().expect("a number"));
         node_peak = node_peak.max(node.memory());
         std::thread::sleep(Duration::from_millis(2));
     }
@@ -103,10 +103,10 @@ fn assert_clients_see_the_same(source: &Cluster, target: &Cluster, count: usize)
     assert_same("/buckets/plain1/props");
 }
 
-/// A listing asks only one home of each key, and an import does not wait for the last one.
+/// A listing queries only one replica of each key, and an import does not wait for the last replica.
 fn wait_until_homes_agree(cluster: &Cluster) {
     let roots = |node: &Node| -> Vec<Value> {
-        node.get_page::<Vec<Value>>("partitions").iter().map(|it| it["root"].clone()).collect()
+        node.get_page::<Vec<Value>>("partitions").iter().map(|partition| partition["root"].clone()).collect()
     };
     wait_until("all homes have the same keys", || {
         let first = roots(&cluster.nodes[0]);
@@ -139,7 +139,7 @@ fn an_exported_cluster_is_imported_into_another_and_equal() {
     assert_eq!([&imported["imported"], &imported["unchanged"]], [count - 100, 100]);
     assert!(large_export < small_export + GROWTH_KIB_MAX && large_import < small_import + GROWTH_KIB_MAX);
     TYPES.iter().for_each(|kind| wait_for_type(&target, kind));
-    wait_until("the properties have spread", || target.nodes.iter().all(|it| props(it, "plain1")["pw"] == 2));
+    wait_until("the properties have spread", || target.nodes.iter().all(|node| props(node, "plain1")["pw"] == 2));
     assert_eq!(measured(&target.nodes[1], &["import", &all]).0["unchanged"], count);
     wait_until_homes_agree(&target);
     measured(&target.nodes[2], &["export", &again]);
@@ -158,7 +158,7 @@ fn an_imported_value_keeps_its_time_to_live() {
     run(&source.nodes[0], &["export", &file], 0);
     run(&target.nodes[0], &["import", &file], 0);
     let [exported, imported] = [source, target]
-        .map(|it| run_json(&it.nodes[0], &["get", "sessions", "alice"], 0)["values"][0]["expires"].take());
+        .map(|cluster| run_json(&cluster.nodes[0], &["get", "sessions", "alice"], 0)["values"][0]["expires"].take());
     assert!(exported.is_string());
     assert_eq!(imported, exported);
 }
@@ -182,13 +182,13 @@ fn an_import_names_a_bad_line_and_can_be_repeated() {
     changed["versions"] = changed["versions"].as_str().expect("text").replacen('A', "B", 1).into();
     let utf_16 = format!("\u{feff}{good}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     for (bytes, why) in [
-        (with_third("oops"), "line 3: it is not valid JSON"),
+        (with_third("oops"), "line 3: invalid JSON"),
         (with_third(&changed.to_string()), "line 3: the versions of shop/b do not match their checksum"),
-        (with_third(&lines[2][..20]), "line 3: it ends in the middle"),
+        (with_third(&lines[2][..20]), "line 3: incomplete JSON"),
         (with_third(&lines[2].replace("default", "none")), "line 3: there is no active bucket type none"),
         (with_third(&lines[2].replace("\"key\"", "\"kye\"")), "line 3: unknown field `kye`"),
-        (lines[..2].join("\n").into_bytes(), "line 2: the file ends here"),
-        (lines[1..].join("\n").into_bytes(), "line 1: an export must begin here"),
+        (lines[..2].join("\n").into_bytes(), "line 2: the file is truncated"),
+        (lines[1..].join("\n").into_bytes(), "line 1: expected an export header"),
         (utf_16, "line 1: the file is in UTF-16"),
         (Vec::new(), "is empty"),
     ] {
@@ -256,7 +256,7 @@ fn an_import_gives_new_dots_while_an_absent_home_may_have_a_tombstone() {
         assert_eq!(run_json(&target.nodes[0], &["import", &file], 0)[outcome], 1);
     }
     let [old, new] =
-        [source, target].map(|it| run_json(&it.nodes[0], &["get", "b", "k"], 0)["values"][0].take());
+        [source, target].map(|cluster| run_json(&cluster.nodes[0], &["get", "b", "k"], 0)["values"][0].take());
     assert_eq!(new["value"], "v");
     assert_ne!(new["vtag"], old["vtag"]);
 }

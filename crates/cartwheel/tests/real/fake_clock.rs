@@ -1,4 +1,4 @@
-//! Gives a node a wall clock that a test can set.
+//! A node wall clock that tests can set.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +8,7 @@ use crate::cluster::Node;
 
 const FAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
 
-/// `offset` has the form of libfaketime, such as `+1d`.
+/// `offset` is in libfaketime's format, such as `+1d`.
 pub fn set_clock(node: &Node, offset: &str) {
     let new = node.dir().join("clock.new");
     fs::write(&new, offset).and_then(|()| fs::rename(&new, node.dir().join("clock"))).expect("written");

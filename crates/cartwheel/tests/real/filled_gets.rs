@@ -1,4 +1,4 @@
-//! Tests the users of gets while only one home of a key runs, and an empty fallback fills the quorum.
+//! Tests callers of sloppy reads, where only one primary replica is up and an empty fallback completes the quorum.
 
 use cartwheel_client::{Client, Error};
 use serde_json::json;
@@ -9,7 +9,7 @@ use crate::http;
 
 #[test]
 #[ignore = "second tier: slow"]
-fn a_filled_get_says_so_and_decides_about_no_delete() {
+fn a_sloppy_read_is_reported_and_is_not_used_for_a_delete() {
     let pb = free_address();
     let lines = |index| {
         format!("request_timeout_ms = 1500\npb = \"{}\"", if index == 0 { pb } else { free_address() })
@@ -27,7 +27,7 @@ fn a_filled_get_says_so_and_decides_about_no_delete() {
                 http::get(node.http, &format!("{path}/{key}")).expect("answered").header("x-cartwheel-homes")
                     == Some("1")
             };
-            (0..50).map(|number| format!("k{number}")).find(has_one_home).expect("a filled get")
+            (0..50).map(|number| format!("k{number}")).find(has_one_home).expect("a sloppy read")
         });
 
     assert_eq!(run_json(node, &["get", "b", &key], 3)["homes"], 1);
@@ -43,8 +43,8 @@ fn a_filled_get_says_so_and_decides_about_no_delete() {
         let client = Client::builder().attempts(1).build([pb.to_string()]).expect("settings");
         let bucket = client.bucket("b");
         let mut set = client.bucket_type("sets").bucket("b").set(set);
-        assert_eq!(bucket.get(key.clone()).await.expect("filled").homes, Some(1));
-        assert_eq!(set.fetch().await.expect("filled"), None);
+        assert_eq!(bucket.get(key.clone()).await.expect("a sloppy read").homes, Some(1));
+        assert_eq!(set.fetch().await.expect("a sloppy read"), None);
         assert_eq!(set.homes(), Some(1));
         for result in [
             bucket.delete(key.clone()).await,

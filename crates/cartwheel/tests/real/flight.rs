@@ -1,4 +1,4 @@
-//! Tests that recordings of real nodes can be executed again with the same outputs, even if the nodes were killed.
+//! Tests that recordings of real nodes can be re-executed with the same outputs, even if the nodes were killed.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -36,7 +36,7 @@ fn json(dirs: &[PathBuf], words: &[&str]) -> Value {
     serde_json::from_str(&successful_output(&replay(dirs, &[&["--json"], words].concat()))).expect("JSON")
 }
 
-/// Checks that all recorded inputs were executed again with the same outputs. It returns the number of inputs.
+/// Asserts that all recorded inputs were re-executed with the same outputs, and returns their number.
 fn assert_all_equal(flight: &Value) -> u64 {
     let boots = flight["boots"].as_array().expect("a list");
     let number = |boot: &Value, what: &str| boot[what].as_u64().expect("a number");
@@ -47,7 +47,7 @@ fn assert_all_equal(flight: &Value) -> u64 {
     boots.iter().map(|boot| number(boot, "inputs_executed")).sum()
 }
 
-/// Writes data, kills a node meanwhile, and finally kills all nodes.
+/// Writes data, kills a node along the way, and finally kills all nodes.
 fn run_incident(cluster: &mut Cluster) {
     for key in 0..KEYS {
         assert_eq!(
@@ -62,13 +62,13 @@ fn run_incident(cluster: &mut Cluster) {
         assert_eq!(written.status, 204);
     }
     let hints_for_n2 = |cluster: &Cluster| cluster.nodes[0].hint_count() + cluster.nodes[2].hint_count();
-    wait_until("each missed write is owed to n2", || hints_for_n2(cluster) >= KEYS as u64);
+    wait_until("each missed write has a hint for n2", || hints_for_n2(cluster) >= KEYS as u64);
     cluster.nodes[1].start();
-    wait_until("n2 has got what it missed", || hints_for_n2(cluster) == 0);
+    wait_until("n2 has caught up", || hints_for_n2(cluster) == 0);
     cluster.wait_until_drained();
     let recorded = |index: usize| cluster.nodes[index].status()["flight"]["recorded"].as_u64();
     let before = recorded(1);
-    wait_until("the recorder goes on", || recorded(1) > before);
+    wait_until("the recorder makes progress", || recorded(1) > before);
     cluster.nodes.iter_mut().for_each(crate::cluster::Node::kill);
 }
 

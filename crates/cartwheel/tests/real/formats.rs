@@ -1,6 +1,6 @@
-//! Tests that this version can open the data, the backups and the exports of earlier releases, and show recordings.
-//! `formats/make.sh` has written the folder `1` with the binary of 3bf0cfc, `2` with that of 91872ac, `a55af26b` with
-//! the first one that can export, `0.1.1` with the first one of format 3, and `803ff86f` with that release.
+//! Tests that this version can open the data, backups, exports and recordings of earlier releases.
+//!
+//! `formats/make.sh` wrote the folder `1` with the binary of 3bf0cfc, `2` with that of 91872ac, `a55af26b` with the first binary that can export, `0.1.1` with the first one that uses format 3, and `803ff86f` with that release.
 
 use std::path::Path;
 use std::process::Command;
@@ -37,12 +37,12 @@ fn assert_is_complete(node: &Node) {
     assert!(deleted.status == 404 && deleted.vclock().is_some(), "a tombstone: {deleted:?}");
     let counter = read("/types/counters/buckets/b/datatypes/visits?r=1");
     assert!(counter.body.contains("\"value\":5"), "{counter:?}");
-    wait_until_ok("the index is asked", || {
+    wait_until_ok("the index can be queried", || {
         let found = read("/buckets/carts/index/town_bin/Ulm");
         if found.body == r#"{"keys":["indexed"]}"# { Ok(()) } else { Err(format!("{found:?}")) }
     });
     assert!(node.hint_count() >= 1, "the hint for n2 is kept");
-    assert!(!node.has_set_data_aside());
+    assert!(!node.has_quarantined_data());
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn assert_has_format_3(node: &Node) {
     assert_eq!(large["value"].as_array().map(Vec::len), Some(204));
 }
 
-/// A put without a context replaces a stamped tombstone, but becomes a sibling of any other.
+/// A put without a context replaces a tombstone that has a retention timestamp, but becomes a sibling of any other.
 fn assert_keeps_the_stamp(node: &Node) {
     for (key, versions) in [("stamped", 1), ("deleted", 2)] {
         let stored =

@@ -1,4 +1,4 @@
-//! Tests nodes whose disks fill up. Each disk is a tmpfs in a user and mount namespace of the node's own.
+//! Tests nodes whose disks fill up. Each disk is a tmpfs in the node's own user and mount namespace.
 
 use std::fmt::Write;
 use std::fs;
@@ -33,7 +33,7 @@ fn start_on_small_disk(node: &mut Node, disk_bytes: u64, reserve_bytes: u64) {
 
 fn disk(node: &Node) -> DiskReport {
     let mut disk = None;
-    wait_until("the disk answers", || {
+    wait_until("the node reports on its disk", || {
         disk = node.get_page::<Report>("status").disk;
         disk.is_some()
     });
@@ -57,7 +57,7 @@ fn is_stored(node: &Node, path: &str, value: &str) -> bool {
     put(node.http, path, None, value).is_ok_and(|response| response.status == 204)
 }
 
-/// Returns five members, of which two are leaving although the others are too small, and a sixth node that waits to join.
+/// Returns five members, two of which are leaving although the others' disks are too small, and a sixth node waiting to join.
 fn stuck_cluster() -> Cluster {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = Vec::from(["n1", "n2", "n3", "n4", "n5", "n6"].map(|name| Node::new(&dir, name)));
@@ -94,7 +94,7 @@ fn stuck_cluster() -> Cluster {
 
 fn assert_recovers(cluster: &Cluster, statuses: [&str; 6]) {
     let operator = &cluster.nodes[0];
-    // The space of each node may have to wait for that of another one.
+    // A node may have to wait for another node to free space.
     for (node, status) in cluster.nodes.iter().zip(statuses) {
         wait_until(&format!("{} has fetched its data", node.name), || node.status()["fetches"] == 0);
         wait_until(&format!("{} is {status}", node.name), || {
@@ -108,7 +108,7 @@ fn assert_recovers(cluster: &Cluster, statuses: [&str; 6]) {
     }
     for key in KEYS..KEYS + 10 {
         let path = format!("/buckets/b/keys/{key}?w=all&pw=all");
-        wait_until("all homes take writes", || is_stored(operator, &path, &noise(key, VALUE_BYTES)));
+        wait_until("all homes accept writes", || is_stored(operator, &path, &noise(key, VALUE_BYTES)));
     }
 }
 
@@ -126,18 +126,18 @@ fn a_leave_that_does_not_fit_ends_when_another_node_joins() {
     let mut cluster = stuck_cluster();
     cluster.nodes[0].cluster_command_output(&["join", "n6"]);
     let shown = cluster.nodes[0].cluster_command_output(&["commit"]);
-    assert!(shown.contains("begins anew"), "{shown}");
+    assert!(shown.contains("the change in progress restarts"), "{shown}");
     cluster.nodes.swap(3, 5);
     assert_recovers(&cluster, ["member", "member", "member", "member", "left", "left"]);
 }
 
-/// Fills a disk with what `write` stores under each number, and then frees it. `write` returns the path if it has succeeded.
+/// Fills a disk by calling `write` with successive numbers, then frees it. `write` returns the key's path on success.
 fn assert_reserve_holds(write: impl Fn(&Node, usize) -> Option<String>) {
     const RESERVE_BYTES: u64 = 16 * MIB;
     let dir = tempfile::tempdir().expect("a directory");
     let mut node = Node::new(&dir, "n1");
     node.configure("test", &[("n1", node.peer)]);
-    // Long keys take their space until they are reaped.
+    // Long keys occupy space until they are reaped.
     node.configure_also("reap_after_ms = 5000", "");
     start_on_small_disk(&mut node, 128 * MIB, RESERVE_BYTES);
     wait_until("it serves", || node.status()["serves"] == true);
@@ -173,7 +173,7 @@ fn assert_reserve_holds(write: impl Fn(&Node, usize) -> Option<String>) {
             delete(node.http, path, None).is_ok_and(|response| [204, 404].contains(&response.status))
         });
     }
-    wait_until("writes are taken again", || {
+    wait_until("writes are accepted again", || {
         check_reserve();
         write(&node, paths.len()).is_some()
     });

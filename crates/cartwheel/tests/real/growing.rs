@@ -1,4 +1,4 @@
-//! Tests a cluster that begins with one node, and changes that are refused or taken back.
+//! Tests a cluster that starts with one node, and changes that are rejected or cancelled.
 
 use std::time::Duration;
 
@@ -74,7 +74,7 @@ fn one_node_becomes_three_with_three_copies_and_then_five_under_load() {
     cluster.nodes[0].lose_disk();
     cluster.nodes[0].start();
     wait_until("all three copies answer", || {
-        get(cluster.http(0), "/buckets/b/keys/7?r=3&pr=3").is_ok_and(|it| it.status == 200)
+        get(cluster.http(0), "/buckets/b/keys/7?r=3&pr=3").is_ok_and(|response| response.status == 200)
     });
     wait_until_ok("n1 has its copies again", || check_placement(&cluster, KEYS + 4));
     assert!(workload.assert_no_write_lost(&Vec::from_iter(&cluster.nodes)) >= 90);
@@ -82,17 +82,17 @@ fn one_node_becomes_three_with_three_copies_and_then_five_under_load() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn a_join_that_cannot_end_is_refused_or_cancelled_and_the_name_joins_again() {
+fn a_join_that_cannot_finish_is_refused_or_cancelled_and_the_name_joins_again() {
     let mut cluster = Cluster::of_three();
     write_keys(&cluster.nodes[0]);
     cluster.start_new_node("n4");
     cluster.nodes[3].kill();
     let operator = |cluster: &Cluster, words: &[&str]| cluster.nodes[0].cluster_command_output(words);
     operator(&cluster, &["join", "n4"]);
-    wait_until("n4 is missed", || cluster.nodes[0].log().contains("no connection; trying again peer=\"n4\""));
+    wait_until("n4 is unreachable", || cluster.nodes[0].log().contains("no connection; trying again peer=\"n4\""));
     assert!(refusal(&cluster.nodes[0], &["commit"]).contains("cannot end without n4"));
     operator(&cluster, &["commit", "--force"]);
-    wait_until("it says what is missing", || {
+    wait_until("`transfers` reports what it waits for", || {
         operator(&cluster, &["transfers"]).contains("waiting: n4 does not answer")
     });
     assert!(refusal(&cluster.nodes[0], &["cancel"]).contains("--dead"));
@@ -143,7 +143,7 @@ fn the_only_home_is_not_removed_by_mistake_while_n_is_raised() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn a_founder_that_has_left_joins_again() {
+fn a_founding_member_that_has_left_joins_again() {
     let mut cluster = Cluster::of_three();
     write_keys(&cluster.nodes[0]);
     cluster.start_new_node("n4");
@@ -159,7 +159,7 @@ fn a_founder_that_has_left_joins_again() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn configurations_and_commands_keep_the_name_of_a_lone_founder_that_has_joined_again() {
+fn configurations_and_commands_keep_the_name_of_a_sole_founding_member_that_has_rejoined() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = Vec::from(["n2", "n1", "n3"].map(|name| Node::new(&dir, name)));
     let founder = nodes[1].peer;
@@ -184,7 +184,7 @@ fn configurations_and_commands_keep_the_name_of_a_lone_founder_that_has_joined_a
     cluster.nodes[1].start();
     assert!(refusal(&cluster.nodes[1], &["ready"]).contains("listens for former peers"));
     cluster.nodes[0].start();
-    wait_until("n1 is back", || get(cluster.http(1), path).is_ok_and(|it| it.body == "milk"));
+    wait_until("n1 is back", || get(cluster.http(1), path).is_ok_and(|response| response.body == "milk"));
 
     cluster.nodes[2].start();
     wait_for_status(&cluster, "n3", "joining");

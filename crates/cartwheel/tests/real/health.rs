@@ -1,4 +1,4 @@
-//! Tests that each fault of a node shows in all places that report its health, and that it clears again.
+//! Tests that each node fault shows up everywhere that health is reported, and that it clears again.
 
 use std::fs;
 use std::process::Child;
@@ -18,7 +18,7 @@ fn json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_default()
 }
 
-/// Returns `None` unless `health` says that `check` has passed or failed.
+/// Returns whether `check` has failed according to `health`, or `None` if its state is unknown.
 fn has_failed(health: &Value, check: &str) -> Option<bool> {
     let found = health["checks"].as_array()?.iter().find(|found| found["name"] == check)?;
     (found["state"] != "unknown").then(|| found["state"] == "failed")
@@ -30,7 +30,7 @@ fn log_lines(node: &Node, check: &str) -> Vec<String> {
     node.log().lines().filter(|line| line.contains(&field)).map(str::to_owned).collect()
 }
 
-/// Returns for each place that a node has by itself whether it shows that `check` fails.
+/// Returns, for each place where a node reports its own health, whether `check` is shown as failing.
 fn own_places(node: &Node, check: &str) -> Vec<(&'static str, Option<bool>)> {
     let series = format!("cartwheel_health_check_failed{{check=\"{check}\"}} ");
     let metrics = page(node, "/metrics");
@@ -44,7 +44,7 @@ fn own_places(node: &Node, check: &str) -> Vec<(&'static str, Option<bool>)> {
     ]
 }
 
-/// Returns the same for the places in which `asked` reports on `node`.
+/// Like [`own_places`], for the places where `asked` reports on `node`.
 fn cluster_places(asked: &Node, node: &Node, check: &str) -> Vec<(&'static str, Option<bool>)> {
     let table = asked.cluster_command_output(&["status"]);
     let row = table.lines().find(|line| line.starts_with(&node.name));
@@ -68,7 +68,7 @@ fn wait_until_all_show(is_failed: bool, places: impl Fn() -> Vec<(&'static str, 
     });
 }
 
-/// One check of one node, which is watched at that node and through another or the same one.
+/// One check on one node, observed both there and through `asked`, which may be the same node.
 struct Watched<'a> {
     node: &'a Node,
     asked: &'a Node,
@@ -80,12 +80,12 @@ impl Watched<'_> {
         [own_places(self.node, self.check), cluster_places(self.asked, self.node, self.check)].concat()
     }
 
-    /// Checks that the fault of `inject` shows until `remove` has run, with one line of the log for each change.
+    /// Asserts that the fault from `inject` is shown until `remove` has run, with one log line per change.
     fn shows_and_clears<T>(&self, inject: impl FnOnce() -> T, remove: impl FnOnce(T)) {
         wait_until_all_show(false, || self.places());
         let earlier_lines = log_lines(self.node, self.check).len();
         let fault = inject();
-        wait_until("the log tells without being asked", || {
+        wait_until("the fault is logged without any query", || {
             log_lines(self.node, self.check).len() > earlier_lines
         });
         wait_until_all_show(true, || self.places());
@@ -106,7 +106,7 @@ fn assert_serves_clients(node: &Node) {
     assert!(get(node.http, path).expect("answered").body.contains("milk"));
 }
 
-/// Holds all syncs of a node until it is dropped.
+/// Blocks all of a node's syncs until dropped.
 struct HeldSyncs(Child);
 
 impl HeldSyncs {

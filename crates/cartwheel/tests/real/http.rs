@@ -1,4 +1,4 @@
-//! Lets blocking tests use the HTTP client of `cartwheel-http`. Each request has a new connection.
+//! A blocking wrapper around the HTTP client of `cartwheel-http`. Each request uses a new connection.
 
 use std::io;
 use std::net::{SocketAddr, TcpStream};
@@ -44,7 +44,7 @@ impl Response {
     }
 }
 
-/// Waits for the complete response. It fails if the connection is refused or breaks.
+/// Sends a request and waits for the complete response. Fails if the connection is refused or lost.
 pub fn send(
     to: SocketAddr,
     method: &str,

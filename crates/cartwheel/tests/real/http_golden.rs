@@ -18,10 +18,10 @@ use crate::recorded;
 
 /// Header fields that depend on the connection or the cluster, and not on the content of a response.
 const IGNORED_HEADERS: [&str; 3] = ["connection", "date", "x-cartwheel-homes"];
-/// Parts of the request line that identify requests over many keys.
+/// Request line fragments that identify listings.
 const LISTINGS: [&str; 3] = ["/index/", "keys=", "buckets="];
 
-/// The response lacks the ignored header fields.
+/// Sends a request, and strips the ignored header fields from the response.
 fn send_request(to: SocketAddr, request: &Parts, body: &str) -> Response {
     let headers = request.headers.iter();
     let headers: Vec<(&str, &str)> =

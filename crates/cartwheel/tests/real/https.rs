@@ -1,4 +1,4 @@
-//! Creates certificates with `cartwheel cert`, and provides a minimal HTTPS client.
+//! Certificates created with `cartwheel cert`, and a minimal HTTPS client.
 
 use std::io;
 use std::net::SocketAddr;
@@ -27,7 +27,7 @@ impl Authority {
         self.0.join("ca.pem")
     }
 
-    /// `name` and `dir` are those of a node.
+    /// Issues a certificate for the node `name` into `dir`.
     pub fn certify(&self, name: &str, dir: &Path) {
         let hosts = ["--host".as_ref(), "127.0.0.1".as_ref()];
         let [ca, dir] = [self.0.as_os_str(), dir.as_os_str()];
@@ -37,14 +37,14 @@ impl Authority {
         );
     }
 
-    /// The files are written to the directory of the authority.
+    /// Issues a client certificate into the authority's directory.
     pub fn certify_user(&self, name: &str) -> Identity {
         let ca = self.0.as_os_str();
         cert(&["client".as_ref(), name.as_ref(), "--ca".as_ref(), ca, "-o".as_ref(), ca]);
         Identity(self.0.join(name))
     }
 
-    /// `cartwheel cert` cannot create an expired certificate.
+    /// Issues an expired certificate, which `cartwheel cert` cannot do.
     pub fn certify_expired(&self, name: &str, dir: &Path) {
         let key = KeyPair::from_pem(&std::fs::read_to_string(self.0.join("ca.key")).expect("a key"));
         let ca = std::fs::read_to_string(self.ca()).expect("a certificate");
@@ -121,7 +121,7 @@ impl Client {
             format!("Basic {}", base64::engine::general_purpose::STANDARD.encode(credentials))
         });
         let mut headers = vec![("Content-Type", "text/plain")];
-        headers.extend(authorization.as_deref().map(|it| ("Authorization", it)));
+        headers.extend(authorization.as_deref().map(|value| ("Authorization", value)));
         http::exchange(Some(Arc::clone(&self.0).into()), to, method, path, &headers, body)
     }
 
@@ -135,7 +135,7 @@ impl Client {
         StreamOwned::new(connection, stream)
     }
 
-    /// The result is the first byte after the handshake.
+    /// Returns the first byte after the handshake.
     pub fn read_first_byte(&self, to: SocketAddr, name: &str) -> io::Result<u8> {
         use std::io::{Read, Write};
         let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;

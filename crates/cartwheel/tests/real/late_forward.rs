@@ -1,5 +1,4 @@
-//! Tests a put that one node has forwarded to another. It arrives long after the first node has given up, and another node has already
-//! executed the put.
+//! Tests a forwarded put that arrives long after the forwarder has timed out and another node has executed the put.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -34,8 +33,7 @@ impl Gate {
         drop(self.opened.wait_while(is_closed, |is_closed| *is_closed).expect("no panic"));
     }
 
-    /// Listens on a new address, and forwards all connections to `to`. Data from n4 waits while the gate is closed. The
-    /// function returns the new address.
+    /// Listens on a new address, which it returns, and forwards all connections to `to`. Data from n4 is held while the gate is closed.
     fn forward_to(self: Arc<Self>, to: SocketAddr) -> SocketAddr {
         let listener = TcpListener::bind(("127.0.0.1", 0)).expect("a port");
         let address = listener.local_addr().expect("an address");
@@ -96,7 +94,7 @@ fn a_put_that_arrives_late_does_not_undo_a_later_one() {
         send(cluster.http(0), "PUT", "/buckets/carts/props", &json, one_value).expect("answered").status,
         204
     );
-    wait_until("all know that one value is shown", || {
+    wait_until("all nodes have allow_mult = false", || {
         let props = |node| get(cluster.http(node), "/buckets/carts/props").expect("answered").body;
         (0..4).all(|node| props(node).contains(r#""allow_mult":false"#))
     });

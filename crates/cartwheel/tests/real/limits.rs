@@ -1,4 +1,4 @@
-//! Tests unknown clients at the HTTP port, and clients that exceed the limits.
+//! Tests unauthenticated clients on the HTTP port, and clients that exceed the limits.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -45,7 +45,7 @@ fn thousands_of_half_open_connections_do_not_stop_clients_and_need_little_memory
         let flood = scope.spawn(|| {
             let mut connections = Vec::new();
             for number in 0..4_000 {
-                // Half of the connections begin a request that never ends. The node closes some of them meanwhile.
+                // Half of the connections start a request that never ends. The node closes some of them along the way.
                 if let Ok(mut stream) = TcpStream::connect(node.http) {
                     if number % 2 == 0 {
                         drop(stream.write_all(b"GET /ping HTTP/1.1\r\nX-Slow: "));
@@ -58,7 +58,7 @@ fn thousands_of_half_open_connections_do_not_stop_clients_and_need_little_memory
         });
         let mut served = 0;
         while !done.load(Ordering::Relaxed) {
-            // Under this load, a connection may be closed before its request is read. So the client tries again.
+            // Under this load, a connection may be closed before its request is read, so the client retries.
             let path = format!("/buckets/b/keys/{served}");
             wait_until("a write goes through", || {
                 put(node.http, &path, None, "milk").is_ok_and(|response| response.status == 204)
@@ -125,8 +125,7 @@ fn clients_that_close_their_sending_side_get_their_responses() {
 fn all_bodies_share_a_limit() {
     let dir = tempfile::tempdir().expect("a directory");
     let node = single_node(&dir, &CONFIG.replace("body_timeout_ms = 1000", "body_timeout_ms = 60000"));
-    // An incomplete body uses nearly the whole limit. The node refuses this body if another request uses the limit at
-    // the same time, so the loop tries again.
+    // An incomplete body uses nearly the whole limit. The node rejects that body if another request is using the limit at the same time, so the loop retries.
     let head = "PUT /buckets/b/keys/k HTTP/1.1\r\nHost: n1\r\nContent-Type: text/plain\r\nContent-Length: 1000000\r\n\r\n";
     let mut slow = Vec::new();
     let body = "b".repeat(20);

@@ -189,7 +189,7 @@ fn indexes_are_queried_by_term_by_range_in_pages_and_as_a_stream() {
     assert_eq!(one, json!({ "keys": [name(99)] }));
     let few = json_at(at, "/buckets/many/index/n_int/-2/1?return_terms=true");
     let results = json!([{ "-2": name(98) }, { "-1": name(99) }, { "0": name(100) }, { "1": name(101) }]);
-    assert_eq!(few, json!({ "results": results }), "as numbers, not as texts");
+    assert_eq!(few, json!({ "results": results }), "as numbers, not as strings");
     let odd = keys_at(at, "/buckets/many/index/half_bin/odd").expect("keys");
     assert_eq!(odd, names((0..1_200).filter(|number| number % 2 == 1)));
     assert_eq!(keys_at(at, "/buckets/many/index/$bucket/many").expect("keys").len(), 1_200);

@@ -6,7 +6,7 @@ use crate::http::{connect, get};
 
 #[test]
 #[ignore = "second tier: slow"]
-fn a_node_goes_on_while_nobody_reads_its_log() {
+fn a_node_keeps_running_while_nobody_reads_its_log() {
     const PIPE_BYTES: usize = 1 << 16;
     let mut cluster = Cluster::of_three();
     cluster.nodes[0].kill();

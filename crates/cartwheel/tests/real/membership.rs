@@ -22,18 +22,18 @@ pub fn cluster_report(node: &Node) -> ClusterReport {
 }
 
 pub fn member_status(report: &ClusterReport, name: &str) -> String {
-    report.members.iter().find(|member| member.name == name).map(|it| it.status.clone()).unwrap_or_default()
+    report.members.iter().find(|member| member.name == name).map(|member| member.status.clone()).unwrap_or_default()
 }
 
 impl Cluster {
-    /// The new node knows the founders. The function waits until all members know it.
+    /// Starts a joining node that is configured with the founding members, and waits until all members know about it.
     pub fn start_new_node(&mut self, name: &str) {
         let mut node = Node::new(&self.dir, name);
         let founders: Vec<(&str, SocketAddr)> =
             self.nodes[..3].iter().map(|node| (node.name.as_str(), node.peer)).collect();
         node.configure("test", &founders);
         node.start();
-        wait_until(&format!("{name} has made itself known"), || {
+        wait_until(&format!("{name} has contacted the cluster"), || {
             self.nodes.iter().filter(|node| node.is_running()).all(|member| {
                 member_status(&cluster_report(member), name) == "joining" || !cluster_report(member).serves
             })
@@ -61,7 +61,7 @@ impl Cluster {
 
     pub fn wait_until_quiet(&self) {
         for node in self.running() {
-            wait_until(&format!("nothing moves at {}", node.name), || {
+            wait_until(&format!("{} is idle", node.name), || {
                 let status = node.status();
                 ["hints_idle", "membership_idle"].iter().all(|idle| status[idle] == true)
                     && ["fetches", "handoff_open", "recovering"].iter().all(|open| status[open] == 0)
@@ -123,7 +123,7 @@ fn members_join_leave_and_are_replaced_under_load() {
         wait_for_progress();
         cluster.nodes[3].cluster_command_output(&["remove", "n2"]);
         // On a busy machine, the other nodes may suspect n2 for a moment. Then the warning is missing.
-        wait_until("it is warned of", || {
+        wait_until("the plan warns that n2 is alive", || {
             cluster.nodes[3].cluster_command_output(&["plan"]).contains("warning: n2 is alive")
         });
         cluster.nodes[3].cluster_command_output(&["clear"]);
@@ -154,7 +154,7 @@ fn members_join_leave_and_are_replaced_under_load() {
 fn assert_removed_member_is_refused(cluster: &mut Cluster) {
     cluster.nodes[1].start();
     let returned = &cluster.nodes[1];
-    wait_until("n2 has been told", || returned.status()["member"] == "removed");
+    wait_until("n2 learns of its removal", || returned.status()["member"] == "removed");
     let refused = put(returned.http, "/buckets/b/keys/0", None, "stale").expect("answered");
     assert_eq!(refused.status, 503, "{refused:?}");
     assert!(refused.body.contains("not a member"), "{refused:?}");

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use crate::cluster::{Cluster, Node, cartwheel, wait_until};
 use crate::http::{delete, get, put, send};
 
-/// Returns the samples of `/metrics`, by name with labels. It panics if the page is malformed.
+/// Returns the samples of `/metrics`, keyed by name with labels. Panics if the page is malformed.
 fn metrics(cluster: &Cluster, node: usize) -> BTreeMap<String, f64> {
     let page = get(cluster.http(node), "/metrics").expect("answered");
     assert_eq!(page.status, 200);
@@ -74,7 +74,7 @@ fn requests_are_counted_in_the_metrics_of_prometheus_and_of_riak() {
         assert!(stats[name].as_u64().is_some_and(|value| value >= 2), "{name} in {stats}");
     }
     assert!(stats["node_put_fsm_time_95"].as_u64().is_some_and(|us| us > 0), "{stats}");
-    assert!(stats["riak_kv_version"].as_str().is_some_and(|it| it.starts_with(|c: char| c.is_ascii_digit())));
+    assert!(stats["riak_kv_version"].as_str().is_some_and(|version| version.starts_with(|c: char| c.is_ascii_digit())));
 
     cluster.nodes[1].kill();
     cluster.nodes[2].kill();
@@ -110,7 +110,7 @@ fn health_and_ready_distinguish_a_running_node_from_a_serving_one() {
     let not_ready = probe("/ready");
     assert_eq!(not_ready.status, 503);
     assert!(not_ready.body.starts_with("takes no requests: it is "), "{not_ready:?}");
-    wait_until("it says what lets it join", || {
+    wait_until("the node explains how to join it", || {
         probe("/ready").body.contains("it is not a member yet; let it join with `cartwheel cluster join n4`")
     });
     let refused = send(cluster.http(0), "POST", "/metrics", &[], "").expect("answered");
@@ -118,7 +118,7 @@ fn health_and_ready_distinguish_a_running_node_from_a_serving_one() {
 }
 
 #[test]
-fn a_founder_that_waits_says_for_whom() {
+fn a_waiting_founding_member_reports_who_is_missing() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = ["n1", "n2", "n3"].map(|name| Node::new(&dir, name));
     let members = nodes.each_ref().map(|node| (node.name.clone(), node.peer));
@@ -137,5 +137,5 @@ fn a_founder_that_waits_says_for_whom() {
     assert!(!nodes[0].log().contains("ready"), "{}", nodes[0].log());
     nodes[1].start();
     wait_until("two of three are enough", || nodes[0].cluster_command(&["ready"]).status.success());
-    wait_until("the log says so", || nodes[0].log().contains("ready: takes client requests"));
+    wait_until("readiness is logged", || nodes[0].log().contains("ready: takes client requests"));
 }

@@ -1,4 +1,4 @@
-//! Tests what a node shows of keys: their replicas, their number, and the slow requests for them.
+//! Tests what a node reports about keys: their replicas, their count, and slow requests.
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -23,7 +23,7 @@ fn of_replicas(node: &Node, field: &str) -> Value {
     replicas.iter().map(|replica| replica[field].clone()).collect()
 }
 
-/// Anti-entropy rests, and each node has room for only one hint.
+/// Starts a cluster in which anti-entropy is idle and each node has room for only one hint.
 fn cluster_without_repairs() -> Cluster {
     let mut cluster = Cluster::of_three_with(&["hint_bytes_max = 1"]);
     for node in &mut cluster.nodes {
@@ -39,7 +39,7 @@ fn cluster_without_repairs() -> Cluster {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn a_replica_that_is_behind_is_named_and_stays_behind() {
+fn a_replica_that_is_behind_is_reported_and_stays_behind() {
     let mut cluster = cluster_without_repairs();
     assert_eq!(of_replicas(&cluster.nodes[0], "state"), json!(["empty", "empty", "empty"]));
     assert_eq!(

@@ -8,10 +8,10 @@ const KEPT: &str = "/buckets/carts/keys/kept";
 const BRIEF_RETENTION: &[&str] =
     &["request_timeout_ms = 2000", "reap_after_ms = 2000", "tombstone_retention_ms = 1000"];
 
-/// An old copy can contain keys that were deleted since, and whose tombstones all nodes have removed.
+/// A stale copy can contain keys that have since been deleted, and whose tombstones all nodes have reaped.
 #[test]
 #[ignore = "second tier: slow"]
-fn an_old_copy_of_a_disk_is_set_aside_and_deleted_keys_do_not_return() {
+fn a_stale_disk_is_quarantined_and_deleted_keys_do_not_return() {
     let mut cluster = Cluster::of_three_with(BRIEF_RETENTION);
     for path in [DELETED, KEPT] {
         assert_eq!(
@@ -35,9 +35,9 @@ fn an_old_copy_of_a_disk_is_set_aside_and_deleted_keys_do_not_return() {
     cluster.nodes[2].kill();
     cluster.nodes[2].restore_copy();
     cluster.nodes[2].spawn();
-    wait_until("n3 has put the copy aside", || cluster.nodes[2].has_set_data_aside());
+    wait_until("n3 has quarantined the copy", || cluster.nodes[2].has_quarantined_data());
     cluster.nodes[2].wait_until_ready();
-    wait_until("n3 holds everything again", || {
+    wait_until("n3 has caught up", || {
         let status = cluster.nodes[2].status();
         status["boot"] == 1 && status["recovering"] == 0 && status["serves"] == true
     });
@@ -56,7 +56,7 @@ fn an_old_copy_of_a_disk_is_set_aside_and_deleted_keys_do_not_return() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn writes_that_only_an_old_copy_holds_reach_the_other_nodes_before_it_is_set_aside() {
+fn writes_that_only_a_stale_copy_holds_reach_the_other_nodes_before_it_is_quarantined() {
     let mut cluster = Cluster::of_three_with(BRIEF_RETENTION);
     assert!(cluster.nodes[2].terminate().success());
     cluster.nodes[2].copy_data();
@@ -76,13 +76,13 @@ fn writes_that_only_an_old_copy_holds_reach_the_other_nodes_before_it_is_set_asi
     assert_eq!(put_status(&cluster, &format!("{KEPT}?w=1")), 204);
     cluster.nodes[2].kill();
     cluster.nodes.iter_mut().for_each(Node::spawn);
-    wait_until("n3 has put the copy aside", || cluster.nodes[2].has_set_data_aside());
+    wait_until("n3 has quarantined the copy", || cluster.nodes[2].has_quarantined_data());
     assert_eq!(get(cluster.http(0), KEPT).expect("answered").values(), ["milk"]);
 }
 
 #[test]
 #[ignore = "second tier: slow"]
-fn young_copies_keep_their_new_writes_and_bring_no_deleted_key_back() {
+fn recent_copies_keep_their_new_writes_and_bring_no_deleted_key_back() {
     let mut cluster = Cluster::of_three();
     assert_eq!(
         put(cluster.http(0), &format!("{DELETED}?w=all"), None, "milk").expect("answered").status,
@@ -101,11 +101,11 @@ fn young_copies_keep_their_new_writes_and_bring_no_deleted_key_back() {
         node.restore_copy();
         node.start();
     }
-    wait_until("the copies take a write", || {
-        put(cluster.http(1), KEPT, None, "eggs").is_ok_and(|it| it.status == 204)
+    wait_until("the copies accept a write", || {
+        put(cluster.http(1), KEPT, None, "eggs").is_ok_and(|response| response.status == 204)
     });
     cluster.nodes[0].start();
     let read = |path| get(cluster.http(0), &format!("{path}?r=all")).expect("answered");
     wait_until("all homes answer", || read(DELETED).status == 404 && [200, 300].contains(&read(KEPT).status));
-    assert!(!cluster.nodes.iter().any(Node::has_set_data_aside));
+    assert!(!cluster.nodes.iter().any(Node::has_quarantined_data));
 }

@@ -29,11 +29,11 @@ fn a_killed_node_receives_the_writes_that_it_missed() {
         assert_eq!(written.status, 204, "{written:?}");
         assert_eq!(get(cluster.http(here), &path(key)).expect("answered").values(), ["while n2 was down"]);
     }
-    wait_until("each missed write is owed to n2", || hints_for_n2(&cluster) >= KEYS as u64);
+    wait_until("each missed write has a hint for n2", || hints_for_n2(&cluster) >= KEYS as u64);
 
     // Hints are durable, so the node that stores them can be killed too.
     let runs = || cluster.nodes[0].status()["requests_running"] != 0;
-    wait_until("no put may owe more", || !runs());
+    wait_until("no running put can add a hint", || !runs());
     let before = cluster.nodes[0].hint_count();
     cluster.nodes[0].kill();
     cluster.nodes[0].start();
@@ -158,7 +158,7 @@ fn a_node_is_ok_to_stop_only_while_the_others_hold_everything() {
         status == Some(1) && text.contains("n3 does not answer") && text.contains("n1 has 1 hint for n3"),
         "{text}"
     );
-    assert_eq!(ask(&cluster, &["n3", "--wait"]).0, Some(0), "it is stopped already");
+    assert_eq!(ask(&cluster, &["n3", "--wait"]).0, Some(0), "n3 is already stopped");
     assert_eq!(ask(&cluster, &["n2", "--wait", "--give-up-after", "0"]).0, Some(1));
 
     let dir = tempfile::tempdir().expect("a directory");
@@ -166,7 +166,7 @@ fn a_node_is_ok_to_stop_only_while_the_others_hold_everything() {
     namesake.http = cluster.http(2);
     namesake.configure("test", &[("n3", namesake.peer)]);
     namesake.start();
-    wait_until("it is not taken for n3", || ask(&cluster, &["n2"]).1.contains("another cluster"));
+    wait_until("the namesake is not mistaken for n3", || ask(&cluster, &["n2"]).1.contains("another cluster"));
     namesake.kill();
 
     cluster.nodes[2].lose_disk();

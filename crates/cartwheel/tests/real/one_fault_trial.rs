@@ -1,5 +1,4 @@
-//! Gives five nodes one fault after another, while the clients for Rust and Python put and delete. Nodes and clients have their
-//! default settings. `ci/one-fault.sh` runs this.
+//! Injects one fault at a time into five nodes, while the Rust and Python clients put and delete keys. Nodes and clients use their default settings. Run by `ci/one-fault.sh`.
 
 mod load;
 
@@ -16,7 +15,7 @@ use crate::cluster::{Cluster, Node, cartwheel, command, free_address};
 use crate::fake_clock::{set_clock, start};
 
 const NODES: usize = 5;
-/// The clients give an attempt up after 10 s.
+/// Longer than the clients' attempt timeout of 10 s.
 const PAUSE: Duration = Duration::from_secs(12);
 const FAULT_TIME: Duration = Duration::from_secs(4);
 
@@ -36,7 +35,7 @@ fn start_cluster(pb: &[String], old_binary: Option<&OsString>) -> Cluster {
     Cluster { nodes, dir }
 }
 
-/// Any 30 numbers in a row give each node each kind of fault.
+/// Injects fault `number`. Any 30 consecutive numbers give each node each kind of fault.
 fn inject(cluster: &mut Cluster, number: usize) {
     let node = &mut cluster.nodes[number % NODES];
     match number % 6 {
@@ -58,7 +57,7 @@ fn inject(cluster: &mut Cluster, number: usize) {
     }
 }
 
-/// Returns the keys that are lost, and those that are back.
+/// Returns the lost keys and the resurrected keys.
 async fn wrong_keys(client: &Client, fates: &[(String, Fate)]) -> [Vec<String>; 2] {
     let [mut lost, mut back] = [Vec::new(), Vec::new()];
     for (key, fate) in fates {
@@ -107,7 +106,7 @@ fn no_single_fault_loses_a_key_or_brings_one_back() {
         let [lost, back] = runtime.block_on(wrong_keys(&client, &fates));
         println!("{name}: {} of {kept} kept keys are lost {lost:?}", lost.len());
         println!("{name}: {} of {deleted} deleted keys are back {back:?}", back.len());
-        println!("{name}: {failed} keys are not judged, because a call has failed");
+        println!("{name}: {failed} keys were not checked because a call failed");
         lost.is_empty() && back.is_empty() && 100 * failed < kept.min(deleted)
     });
     assert_eq!(verdicts, [true; 2], "a key is wrong, or too few calls have succeeded");

@@ -9,7 +9,7 @@ use cartwheel_node::{AdminAnswer, ClusterReport};
 use crate::cluster::{Cluster, Node, cartwheel, free_address, wait_until};
 use crate::http::{get, put, send};
 
-/// The error message must have a single line.
+/// Returns the exit status and the error message, which must be a single line.
 fn status_and_error(Output { status, stderr, .. }: Output) -> (Option<i32>, String) {
     let stderr = String::from_utf8(stderr).expect("text");
     assert_eq!(stderr.trim_end().lines().count(), 1, "{stderr}");
@@ -26,14 +26,14 @@ fn assert_refused(output: Output, code: i32, words: &str) {
 fn refused_commands_print_one_line_with_a_solution() {
     let cluster = Cluster::of_three();
     let node = &cluster.nodes[0];
-    wait_until("the cluster is founded", || node.get_page::<ClusterReport>("cluster").serves);
+    wait_until("the cluster is bootstrapped", || node.get_page::<ClusterReport>("cluster").serves);
     assert_refused(
         node.cluster_command(&["join", "n9"]),
         1,
         "n9 has not made itself known to this cluster; known are n1 n2 n3",
     );
     assert_refused(node.cluster_command(&["join", "n2"]), 1, "n2 is member; it must be joining");
-    assert_refused(node.cluster_command(&["set", "n2"]), 2, "nothing to set; give --weight, --zone or both");
+    assert_refused(node.cluster_command(&["set", "n2"]), 2, "nothing to set; specify --weight, --zone or both");
     assert_refused(node.cluster_command(&["commit"]), 1, "nothing is prepared");
     let nobody = free_address().to_string();
     let output = cartwheel().args(["cluster", "status", "--node", &nobody]).output().expect("the binary");
@@ -57,7 +57,7 @@ fn answer_once(body: String) -> SocketAddr {
     address
 }
 
-/// If all nodes advertise 127.0.0.1:8098, their addresses lead to the node of the operator's machine.
+/// If all nodes advertise 127.0.0.1:8098, every address points to the node on the operator's machine.
 #[test]
 fn the_numbers_of_one_node_are_not_shown_as_those_of_another() {
     let cluster = Cluster::of_three();
@@ -69,7 +69,7 @@ fn the_numbers_of_one_node_are_not_shown_as_those_of_another() {
         let node = format!("http://{}", answer_once(same_address.clone()));
         let output = cartwheel().args(["cluster", command, "--node", &node]).output().expect("the binary");
         let shown = String::from_utf8(output.stdout).expect("text");
-        assert!(shown.contains("without n2: its address leads to n1"), "{shown}");
+        assert!(shown.contains("without n2: its address points to n1"), "{shown}");
         assert!(!shown.contains("without n1") && !shown.contains("without n3"), "{shown}");
     }
 }
@@ -79,7 +79,7 @@ fn the_numbers_of_one_node_are_not_shown_as_those_of_another() {
 fn changes_can_be_staged_before_they_are_possible_and_only_the_current_plan_is_committed() {
     let cluster = Cluster::of_three();
     let node = &cluster.nodes[0];
-    wait_until("the cluster is founded", || node.get_page::<ClusterReport>("cluster").serves);
+    wait_until("the cluster is bootstrapped", || node.get_page::<ClusterReport>("cluster").serves);
     let output = node.cluster_command_output(&["leave", "n2"]);
     assert!(
         output
@@ -93,7 +93,7 @@ fn changes_can_be_staged_before_they_are_possible_and_only_the_current_plan_is_c
 
     node.cluster_command_output(&["set", "n2", "--weight", "2", "--zone", "east"]);
     let has_staged_change = |node: &Node| node.get_page::<ClusterReport>("cluster").staged.len() == 1;
-    wait_until("everybody shows what is prepared", || cluster.nodes.iter().all(has_staged_change));
+    wait_until("all nodes show the staged change", || cluster.nodes.iter().all(has_staged_change));
     let planned: AdminAnswer =
         serde_json::from_str(&cluster.nodes[1].cluster_command_output(&["plan", "--json"])).expect("JSON");
     let plan = planned.plan.expect("a plan");
@@ -118,7 +118,7 @@ fn changes_can_be_staged_before_they_are_possible_and_only_the_current_plan_is_c
 fn every_status_command_prints_text_and_json() {
     let cluster = Cluster::of_three();
     let node = &cluster.nodes[0];
-    wait_until("the cluster is founded", || node.get_page::<ClusterReport>("cluster").serves);
+    wait_until("the cluster is bootstrapped", || node.get_page::<ClusterReport>("cluster").serves);
     for page in ["status", "ring", "hints", "anti-entropy", "transfers"] {
         let output = node.cluster_command_output(&[page]);
         assert!(!output.is_empty(), "{page}");
@@ -166,12 +166,12 @@ fn a_node_with_a_new_address_is_found_by_the_others() {
     let members: Vec<_> = members.iter().map(|member| (member.0.as_str(), here(member))).collect();
     moved.configure("test", &members);
     moved.start();
-    wait_until("everybody writes to it there", || {
+    wait_until("writes reach n2 at its new address", || {
         put(cluster.http(0), "/buckets/b/keys/k?w=all", None, "bread")
             .is_ok_and(|response| response.status == 204)
     });
     let here = cluster.nodes[1].http.to_string();
-    wait_until("operators are shown where", || {
+    wait_until("the new address is reported", || {
         let report: ClusterReport = cluster.nodes[2].get_page("cluster");
         report.members.iter().any(|member| member.name == "n2" && member.http.as_ref() == Some(&here))
     });
@@ -182,7 +182,7 @@ fn a_cluster_works_after_all_addresses_have_changed() {
     let mut cluster = Cluster::of_three();
     assert_eq!(put(cluster.http(0), "/buckets/b/keys/k?w=all", None, "milk").expect("answered").status, 204);
     for node in &cluster.nodes {
-        wait_until("it has kept where the others are", || {
+        wait_until("the node has stored the others' addresses", || {
             let report: ClusterReport = node.get_page("cluster");
             report.members.len() == 3 && report.members.iter().all(|member| member.http.is_some())
         });
@@ -200,7 +200,7 @@ fn a_cluster_works_after_all_addresses_have_changed() {
     cluster.nodes.iter_mut().for_each(Node::wait_until_ready);
     // The addresses that each node has stored are all wrong, but those in its configuration are right.
     for node in 0..3 {
-        wait_until("everybody is written to", || {
+        wait_until("writes reach all nodes", || {
             put(cluster.http(node), "/buckets/b/keys/k?w=all", None, "bread")
                 .is_ok_and(|response| response.status == 204)
         });

@@ -1,4 +1,4 @@
-//! Tests what a node does with the requests that it finds in its sockets after it has stood still.
+//! Tests how a node handles the requests that are queued in its sockets after a pause.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -23,14 +23,14 @@ fn head_of_response(stream: impl Read) -> String {
     BufReader::new(stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect()
 }
 
-/// The node sees the same as after a close, but the test can still read the response.
+/// Half-closes the stream. The node sees a close, but the test can still read the response.
 fn hang_up(stream: &TcpStream) {
     stream.shutdown(Shutdown::Write).expect("connected");
 }
 
 #[test]
 #[ignore = "second tier: slow"]
-fn after_a_pause_only_writes_whose_clients_still_wait_are_done() {
+fn after_a_pause_only_writes_whose_clients_still_wait_are_applied() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut node = Node::new(&dir, "n1");
     let authority = Authority::new(&dir.path().join("ca"));

@@ -1,4 +1,4 @@
-//! Implements a minimal protocol-buffers client, and tests the most common requests.
+//! A minimal protocol buffers client, and tests of the most common requests.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -114,7 +114,7 @@ impl Client {
 pub fn error_of(frame: &Frame) -> Option<String> {
     (frame.code == code::ERROR_RESP).then(|| {
         let error = RpbErrorResp::decode(frame.body.clone()).expect("an error");
-        // Some of Riak's clients refuse unknown fields, and this one has asked for none.
+        // Some Riak clients reject unknown fields, and this client has not opted in to any.
         assert_eq!((&error.code, error.closes), (&None, None));
         String::from_utf8(error.errmsg.to_vec()).expect("text")
     })
@@ -198,7 +198,7 @@ fn the_preflist_contains_the_available_homes_of_a_key() {
     let mut preflist = || {
         let request = RpbGetBucketKeyPreflistReq { bucket: bytes("b"), key: bytes("k"), bucket_type: None };
         let answer = client.ask::<RpbGetBucketKeyPreflistResp>(&request).expect("answered").preflist;
-        answer.into_iter().map(|it| (it.partition, it.node, it.primary)).collect::<Vec<_>>()
+        answer.into_iter().map(|item| (item.partition, item.node, item.primary)).collect::<Vec<_>>()
     };
     let all = preflist();
     let names: Vec<&Bytes> = all.iter().map(|(_, node, _)| node).collect();
@@ -208,7 +208,7 @@ fn the_preflist_contains_the_available_homes_of_a_key() {
     cluster.nodes[2].kill();
     wait_until("its absence is noticed", || {
         let left = preflist();
-        left.len() == 2 && left.iter().all(|it| all.contains(it))
+        left.len() == 2 && left.iter().all(|item| all.contains(item))
     });
 }
 

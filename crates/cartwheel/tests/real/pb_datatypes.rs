@@ -1,4 +1,4 @@
-//! The requests are those that Riak's clients send.
+//! Tests data types over protocol buffers, with the requests that Riak's clients send.
 
 use cartwheel_riak::pb::message::{
     CounterOp, DtFetchReq, DtFetchResp, DtOp, DtType, DtUpdateReq, DtUpdateResp, RpbCounterGetReq,
@@ -111,7 +111,7 @@ fn counters_are_updated_and_invalid_operations_are_refused() {
     assert_eq!(refused, Err("\"Counters require bucket property 'allow_mult=true'\"".to_owned()));
 }
 
-/// This context of format 2 has 33 actors.
+/// A format 2 context with 33 actors.
 const LONG_CONTEXT: &str = "AgIBL2AAQB4YJAoGAAEAAAAAAAAAvAoAAAAAAAAEAVAcAAAAAIAwHAAAAAAAURwAAAAAgHEcAAAAAACSHAAAAACA\
     shwAAAAAANMcAAAAAIDzHAAAAAAAFB0AAAAAgDQdAAAAAABVHQAAAACAdR0AAAAAAJYdAAAAAIC2HQAAAAAA1x0A\
     AAAAgPcdAAAAAAAYHgAAAACAOB4AAAAAAFkeAAAAAIB5HgAAAAAAmh4AAAAAgLoeAAAAAADbHgAAAACA+x4AAAAA\
@@ -119,7 +119,7 @@ const LONG_CONTEXT: &str = "AgIBL2AAQB4YJAoGAAEAAAAAAAAAvAoAAAAAAAAEAVAcAAAAAIAw
     wKsAAAAAAAAwBCD5AAAAAABAlg==";
 
 #[test]
-fn both_apis_pack_the_long_contexts_of_values_and_data_types_and_take_them_back() {
+fn both_apis_pack_the_long_contexts_of_values_and_data_types_and_accept_them_back() {
     let (cluster, pb) = three_nodes();
     let http = cluster.http(0);
     let mut client = Client::connect(pb[0]);

@@ -20,8 +20,7 @@ use crate::http::put;
 use crate::pb::{Client, error_of};
 use crate::recorded;
 
-/// Exchanges with a different response. Each entry has the name of the exchange, a row of a table in `docs/use/riak-api.md`, and the
-/// response of Cartwheel: the code of a message, or an error.
+/// Exchanges whose response differs from Riak's. Each entry has the name of the exchange, its table row in `docs/use/riak-api.md`, and Cartwheel's response: a message code or an error.
 const KNOWN_DIFFERENCES: [(&str, &str, Result<u8, &str>); 7] = [
     ("get missing required key", "a get whose key is missing (not empty)", Err("Key cannot be zero-length")),
     (
@@ -157,7 +156,7 @@ fn recorded_requests_get_the_same_responses_as_in_riak() {
     let mut different = 0;
     for exchange in recording {
         let Exchange { name, request, answers } = &exchange;
-        if let Some((.., ours)) = KNOWN_DIFFERENCES.iter().find(|(it, ..)| it == name) {
+        if let Some((.., ours)) = KNOWN_DIFFERENCES.iter().find(|(known, ..)| known == name) {
             let answer = replay.send_request(request);
             let actual = error_of(&answer).map_or(Ok(answer.code), Err);
             assert_eq!(actual.as_ref().map_err(String::as_str).copied(), *ours, "{name}");

@@ -1,4 +1,4 @@
-//! Tests unknown clients at the protocol-buffers port, and clients that exceed the limits.
+//! Tests unauthenticated clients on the protocol buffers port, and clients that exceed the limits.
 
 use std::io::Write;
 use std::net::TcpStream;
@@ -44,7 +44,7 @@ fn oversized_slow_and_invalid_messages_end_the_connection_and_others_are_served(
     assert_eq!(refused, Err("value too large: body_bytes_max is 1000000 bytes".to_owned()));
     client.put("b", "k", &value[1..]);
     assert_eq!(client.get("b", "k").content[0].value.len(), 1_000_000, "a value as large as allowed");
-    // This message is incomplete, and fills the limit for all bodies together. So the node must refuse another large message.
+    // This incomplete message fills the limit shared by all bodies, so the node must reject another large message.
     let mut many = Client::connect(pb);
     let mut bytes = BytesMut::new();
     frame::put(&mut bytes, &put("b", "k", &value[1..]));
@@ -96,7 +96,7 @@ fn thousands_of_half_open_connections_do_not_stop_clients() {
     let mut connections = Vec::new();
     for number in 0..2_000 {
         let mut stream = TcpStream::connect(pb).expect("connected");
-        // Half of the connections begin a message that never ends. The node closes some of them meanwhile.
+        // Half of the connections start a message that never ends. The node closes some of them along the way.
         if number % 2 == 0 {
             drop(stream.write_all(&[0, 0, 1, 0, 9]));
         }
@@ -109,7 +109,7 @@ fn thousands_of_half_open_connections_do_not_stop_clients() {
             });
         }
     }
-    wait_until("HTTP, too, whose room is the same", || http::get(node.http, "/ping").is_ok());
+    wait_until("HTTP, which shares the connection limit, is served too", || http::get(node.http, "/ping").is_ok());
     assert!(node.memory() < before + (100 << 20), "{} bytes, {before} before", node.memory());
     let refused = node.status()["strangers"]["clients_refused"].as_u64().expect("a number");
     assert!(refused >= 1_700, "{refused} connections were evicted");
@@ -130,6 +130,6 @@ fn a_client_that_does_not_read_is_disconnected() {
     for _ in 0..100 {
         drop(unread.send(&get("b", "k")));
     }
-    wait_until("it is given up", || connections() == 0);
+    wait_until("the client is disconnected", || connections() == 0);
     assert_eq!(Client::connect(pb).get("b", "k").content[0].value.len(), 1_000_000);
 }

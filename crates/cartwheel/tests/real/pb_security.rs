@@ -76,7 +76,7 @@ fn clients_need_tls_then_authentication_then_permissions() {
     let delete = RpbDelReq { bucket: "carts".into(), key: "k".into(), ..RpbDelReq::default() };
     let denied = "Permission denied: User 'alice' does not have 'riak_kv.delete' on default/carts";
     assert_eq!(alice.ask::<RpbGetResp>(&delete), Err(denied.to_owned()));
-    assert_eq!(alice.get("carts", "k").content[0].value, "bread", "the connection goes on");
+    assert_eq!(alice.get("carts", "k").content[0].value, "bread", "the connection stays open");
 
     // A certificate authenticates only its owner.
     let mut bob = connect_with_tls(pb, &Tls::new(&authority, Some(&bob_certificate)));
@@ -159,7 +159,7 @@ fn a_connection_ends_when_the_password_of_its_user_changes() {
 
     std::fs::write(node.dir().join("security.toml"), USERS.replace("HASH", &hash("bread"))).expect("written");
     let mut result = Ok(code::PING_RESP);
-    wait_until("she is asked who she is", || {
+    wait_until("alice must authenticate again", || {
         result = alice.ask_bare(code::PING_REQ);
         result.is_err()
     });

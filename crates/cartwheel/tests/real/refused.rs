@@ -27,7 +27,7 @@ fn assert_contains_all(line: &str, words: &[&str]) {
     }
 }
 
-/// The node has run once, so it has a data directory.
+/// Returns a stopped node that has run once, and so has a data directory.
 fn single_node(dir: &TempDir) -> Node {
     let mut node = Node::new(dir, "n1");
     node.configure("shop", &[("n1", node.peer)]);
@@ -59,7 +59,7 @@ fn the_number_of_partitions_cannot_be_changed() {
     let mut node = single_node(&dir);
     // The node stores the state of the cluster a moment after the start.
     node.start();
-    wait_until("the state of the cluster is kept", || {
+    wait_until("the state of the cluster is stored", || {
         node.config().with_file_name("data").join("cluster").exists()
     });
     assert!(node.terminate().success());
@@ -72,7 +72,7 @@ fn the_number_of_partitions_cannot_be_changed() {
 }
 
 #[test]
-fn an_address_in_use_is_named() {
+fn an_address_in_use_is_reported() {
     let dir = tempfile::tempdir().expect("a directory");
     let node = Node::new(&dir, "n1");
     node.configure("shop", &[("n1", node.peer)]);

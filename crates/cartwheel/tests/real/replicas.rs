@@ -1,4 +1,4 @@
-//! Tests buckets with fewer replicas than the cluster's N. A new home of a key must have its data before it has to answer for it.
+//! Tests buckets with fewer replicas than the cluster's N. A key's new primary replica must have its data before it serves the key.
 
 use crate::cluster::{Cluster, wait_until};
 use crate::http::{get, put, send};
@@ -7,7 +7,7 @@ use crate::http::{get, put, send};
 const KEYS: usize = 200;
 
 impl Cluster {
-    /// Waits until every node knows the new value.
+    /// Sets the bucket's `n_val`, and waits until every node has the new value.
     fn set_replicas(&self, bucket: &str, n_val: u8) {
         let path = format!("/buckets/{bucket}/props");
         let props = format!(r#"{{"props":{{"n_val":{n_val}}}}}"#);

@@ -1,4 +1,4 @@
-//! Changes and deletes the same keys again and again on real nodes, while one node is away for part of the time.
+//! Repeatedly updates and deletes the same keys on real nodes, with one node down for part of the time.
 //!
 //! `CARTWHEEL_ROUNDS` sets the number of rounds.
 
@@ -8,7 +8,7 @@ use crate::cluster::{Cluster, cartwheel};
 use crate::data_types::{create_types, json, update};
 use crate::http::{delete, get, put};
 
-/// The bucket type of each key. That of the plain value comes first.
+/// The bucket type of each key, starting with the plain value's.
 const TYPES: [&str; 5] = ["default", "sets", "counters", "maps", "gsets"];
 
 fn path(bucket_type: &str, api: &str) -> String {
@@ -69,7 +69,7 @@ fn keys_that_are_changed_and_deleted_in_turn_neither_return_nor_grow() {
         if round == away.end {
             cluster.nodes[2].start();
         }
-        // The node that is back takes the first changes, before its hints can arrive.
+        // The returning node coordinates the first updates, before its hints can arrive.
         let writer = (round + 2 * away.end + 2) as usize % nodes;
         TYPES.iter().for_each(|bucket_type| write(&cluster, bucket_type, round, writer));
         if [10, rounds].contains(&round) {
@@ -83,8 +83,8 @@ fn keys_that_are_changed_and_deleted_in_turn_neither_return_nor_grow() {
             assert_eq!(deleted.expect("answered").status, 204);
         }
     }
-    for (at, bucket_type) in TYPES.iter().enumerate() {
-        assert!(sizes[1][at] <= 2 * sizes[0][at], "{bucket_type}: {sizes:?}");
+    for (index, bucket_type) in TYPES.iter().enumerate() {
+        assert!(sizes[1][index] <= 2 * sizes[0][index], "{bucket_type}: {sizes:?}");
     }
     eprintln!("sizes of {TYPES:?} in an export, after 10 and {rounds} rounds: {sizes:?}");
 }

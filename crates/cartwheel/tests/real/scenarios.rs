@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::cluster::cartwheel;
 
-/// Two nodes are down, and fallbacks do not count. So the ring alone decides which requests fail.
+/// Two nodes are down and fallbacks do not count, so the ring alone determines which requests fail.
 const TWO_DOWN: &str = r#"
     name = "two-down"
     about = "Two of five nodes are down."
@@ -20,12 +20,12 @@ const TWO_DOWN: &str = r#"
 /// Returns the columns that do not depend on the speed of the machine, for the requests that begin and end while both nodes are down.
 fn rows(path: &Path) -> BTreeSet<Vec<String>> {
     let text = std::fs::read_to_string(path).expect("a table");
-    // On a busy machine, a client can give up before the error of its node arrives.
+    // On a busy machine, a client can time out before its node's error arrives.
     let text = text.replace(",timeout,", ",quorum_unmet,");
     let mut lines = text.lines().map(|line| Vec::from_iter(line.split(',')));
     let header = lines.next().expect("a header");
     let columns = ["start_us", "client", "node", "key", "kind", "outcome"]
-        .map(|name| header.iter().position(|it| *it == name).expect("a column"));
+        .map(|name| header.iter().position(|column| *column == name).expect("a column"));
     let rows = lines.map(|cells| Vec::from(columns.map(|column| cells[column].to_owned())));
     rows.filter(|row| (1_000_000..2_800_000).contains(&row[0].parse::<u64>().expect("a time"))).collect()
 }

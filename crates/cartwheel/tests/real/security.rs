@@ -163,18 +163,18 @@ fn operators_authenticate_with_a_password_and_grants_can_change_at_runtime() {
     let (done, why) = status(None, "milk");
     assert!(!done && why.contains("requires authentication"), "{why}");
     let (done, why) = status(Some("oscar"), "bread");
-    assert!(!done && why.contains("refused this user, or the password"), "{why}");
+    assert!(!done && why.contains("rejected the user or the password"), "{why}");
     let (done, why) = status(Some("alice"), "milk");
     assert!(!done && why.contains("User 'alice' does not have 'cartwheel.admin'"), "{why}");
 
     let file = node.dir().join("security.toml");
     let before = std::fs::read_to_string(&file).expect("written");
     std::fs::write(&file, before.replace("to = [\"oscar\"]", "to = [\"nobody\"]")).expect("written");
-    wait_until("the mistake is logged", || {
+    wait_until("the error is logged", || {
         node.log().replace('\\', "").contains("grant.to: \"nobody\" is unknown")
     });
     assert!(status(Some("oscar"), "milk").0, "the old grants are kept");
     std::fs::write(&file, before.replace("to = [\"oscar\"]", "to = [\"alice\"]")).expect("written");
-    wait_until("alice may", || status(Some("alice"), "milk").0);
+    wait_until("alice is authorized", || status(Some("alice"), "milk").0);
     assert!(!status(Some("oscar"), "milk").0);
 }

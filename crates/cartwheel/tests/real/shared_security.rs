@@ -6,7 +6,7 @@ use crate::cluster::{Node, cartwheel, wait_until};
 use crate::http;
 use crate::https::{Authority, Client, client_tls_config};
 
-/// The addresses in the result are those for HTTPS.
+/// Starts three nodes, and returns each with its HTTPS address.
 fn cluster(dir: &tempfile::TempDir, authority: &Authority) -> Vec<(Node, SocketAddr)> {
     let nodes: Vec<Node> = ["n1", "n2", "n3"].map(|name| Node::new(dir, name)).into();
     let members: Vec<(String, SocketAddr)> =
@@ -25,8 +25,7 @@ fn cluster(dir: &tempfile::TempDir, authority: &Authority) -> Vec<(Node, SocketA
     nodes
 }
 
-/// Runs `cartwheel admin security` over TLS as the user `oscar`. The function returns whether it succeeded, and its
-/// output.
+/// Runs `cartwheel admin security` over TLS as the user `oscar`. Returns whether it succeeded, and its output.
 fn as_oscar(https: SocketAddr, authority: &Authority, words: &[&str]) -> (bool, String) {
     let url = format!("https://{https}");
     let mut command = cartwheel();
@@ -83,7 +82,7 @@ fn users_are_shared_by_all_nodes_survive_restarts_and_operators_are_warned_befor
         "{warned}"
     );
     for (node, _) in &nodes {
-        wait_until("everybody asks", || {
+        wait_until("the node enforces security", || {
             http::get(node.http, "/ping").is_ok_and(|response| response.status == 426)
         });
     }
@@ -109,13 +108,13 @@ fn users_are_shared_by_all_nodes_survive_restarts_and_operators_are_warned_befor
 
     nodes[2].0.kill();
     nodes[2].0.spawn();
-    wait_until("the node asks from its first answer on", || {
+    wait_until("the node enforces security from its first response", || {
         http::get(nodes[2].0.http, "/ping").is_ok_and(|response| {
             assert_eq!(response.status, 426);
             true
         })
     });
-    wait_until("its disk knows alice", || status_of(&anybody, "GET", path, Some("alice:milk")) == 200);
+    wait_until("alice can log in after the restart", || status_of(&anybody, "GET", path, Some("alice:milk")) == 200);
 
     let (done, output) = as_oscar(https, &authority, &["del-user", "oscar"]);
     assert!(done, "{output}");
@@ -126,16 +125,16 @@ fn users_are_shared_by_all_nodes_survive_restarts_and_operators_are_warned_befor
     n1.configure_also("security = \"security.toml\"", "");
     std::fs::write(n1.dir().join("security.toml"), "enabled = false\n").expect("written");
     n1.spawn();
-    wait_until("n1 asks nobody", || http::get(n1.http, "/ping").is_ok_and(|response| response.status == 200));
+    wait_until("n1 no longer enforces security", || http::get(n1.http, "/ping").is_ok_and(|response| response.status == 200));
     let (done, output) = n1.admin(&["security", "status"]);
     assert!(
         done && output.starts_with("Disabled\n")
             && output.contains("the security file in its configuration has priority"),
         "{output}"
     );
-    wait_until("n1 takes part again", || n1.admin(&["security", "disable"]).0);
+    wait_until("n1 is serving again", || n1.admin(&["security", "disable"]).0);
     for (node, _) in &nodes {
-        wait_until("nobody asks", || {
+        wait_until("the node no longer enforces security", || {
             http::get(node.http, "/ping").is_ok_and(|response| response.status == 200)
         });
     }

@@ -7,8 +7,7 @@ use tempfile::TempDir;
 use crate::cluster::{Node, free_address, wait_until};
 use crate::https::{Authority, Client, client_tls_config, peer_tls_config};
 
-/// Configures nodes of the cluster `test` with certificates, but does not start them. The function returns each node
-/// with its HTTPS address.
+/// Configures nodes of the cluster `test` with certificates, without starting them. Returns each node with its HTTPS address.
 fn configure_cluster(dir: &TempDir, authority: &Authority, names: &[&str]) -> Vec<(Node, SocketAddr)> {
     let nodes: Vec<Node> = names.iter().map(|name| Node::new(dir, name)).collect();
     let members: Vec<(&str, SocketAddr)> = nodes.iter().map(|node| (node.name.as_str(), node.peer)).collect();
@@ -36,7 +35,7 @@ fn configure_node(dir: &TempDir, cluster: &str, name: &str, node: &Node, tables:
 
 #[test]
 #[ignore = "second tier: slow"]
-fn a_cluster_with_tls_rejects_unknown_peers_and_both_sides_log_the_reason() {
+fn a_cluster_with_tls_rejects_unauthenticated_peers_and_both_sides_log_the_reason() {
     let dir = tempfile::tempdir().expect("a directory");
     let [ours, theirs] = ["ours", "theirs"].map(|name| Authority::new(&dir.path().join(name)));
     let mut cluster = configure_cluster(&dir, &ours, &["n1", "n2", "n3"]);
@@ -44,7 +43,7 @@ fn a_cluster_with_tls_rejects_unknown_peers_and_both_sides_log_the_reason() {
     cluster.iter_mut().for_each(|(node, _)| node.wait_until_ready());
     let client = Client::new(&ours, None);
     let path = "/buckets/b/keys/k?w=all&timeout=20000";
-    wait_until("all three keep a write", || {
+    wait_until("all three accept a write", || {
         client.send(cluster[0].1, "PUT", path, None, "milk").is_ok_and(|response| response.status == 204)
     });
     let read = client.send(cluster[2].1, "GET", "/buckets/b/keys/k", None, "").expect("answered");
@@ -87,16 +86,16 @@ fn a_cluster_with_tls_rejects_unknown_peers_and_both_sides_log_the_reason() {
     ];
     for (mut stranger, here, there) in strangers {
         stranger.spawn();
-        wait_until(&format!("n1 and {} have said why they do not talk", stranger.name), || {
+        wait_until(&format!("n1 and {} have logged why the connection failed", stranger.name), || {
             has_logged(n1, here) && has_logged(&stranger, there)
         });
     }
     assert!(client.read_first_byte(n1.peer, "n1").is_err());
-    wait_until("n1 has said that it was shown no certificate", || has_logged(n1, "has shown no certificate"));
+    wait_until("n1 has logged the missing certificate", || has_logged(n1, "has shown no certificate"));
     assert!(n1.status()["strangers"]["peers_refused"].as_u64().is_some_and(|refused| refused >= 6));
 }
 
-/// Ignores the escaping of quotes.
+/// Returns whether the node's log contains `what`, ignoring the escaping of quotes.
 fn has_logged(node: &Node, what: &str) -> bool {
     node.log().replace('\\', "").contains(what)
 }
@@ -117,13 +116,13 @@ fn certificates_are_replaced_while_the_node_runs() {
     let other = dir.path().join("other");
     new.certify("n1", &other);
     std::fs::copy(other.join("n1.key"), n1.dir().join("n1.key")).expect("copied");
-    wait_until("the mistake is logged", || has_logged(n1, "n1.key: is not the key of the certificate in"));
+    wait_until("the error is logged", || has_logged(n1, "n1.key: is not the key of the certificate in"));
     assert_eq!(ping(&old).expect("answered").status, 200);
 
     std::fs::copy(other.join("n1.pem"), n1.dir().join("n1.pem")).expect("copied");
-    wait_until("the new certificate is shown", || ping(&new).is_ok_and(|response| response.status == 200));
+    wait_until("the new certificate is presented", || ping(&new).is_ok_and(|response| response.status == 200));
     assert!(ping(&old).is_err());
-    let shown_to = |status: &serde_json::Value, at: usize| status["certificates"][at]["shown_to"].clone();
+    let shown_to = |status: &serde_json::Value, index: usize| status["certificates"][index]["shown_to"].clone();
     let status = n1.status();
     assert_eq!((shown_to(&status, 0), shown_to(&status, 1)), ("peers".into(), "clients".into()));
     assert!(status["certificates"][0]["days_left"].as_i64().is_some_and(|days| days > 300));

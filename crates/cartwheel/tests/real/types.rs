@@ -41,7 +41,7 @@ fn bucket_types_survive_restarts_and_reach_all_nodes_including_new_ones() {
     assert!(n2.admin(&["bucket-type", "activate", "carts"]).0);
     assert_eq!(put(n2.http, KEY, None, "bread").expect("answered").status, 204);
     for node in [n1, n3] {
-        wait_until("everybody knows", || get(node.http, KEY).is_ok_and(|response| response.body == "bread"));
+        wait_until("the node serves the type", || get(node.http, KEY).is_ok_and(|response| response.body == "bread"));
         let props = node.props("/types/carts/props");
         assert_eq!((&props["n_val"], &props["active"]), (&2.into(), &true.into()), "{props}");
         assert_eq!(props["shop"]["open"], true);
@@ -56,7 +56,7 @@ fn bucket_types_survive_restarts_and_reach_all_nodes_including_new_ones() {
     assert_eq!(own.expect("answered").status, 204);
     assert!(n3.admin(&["bucket-type", "update", "carts", r#"{"props":{"w":"all"}}"#]).0);
     for node in [n1, n2] {
-        wait_until("everybody has heard", || {
+        wait_until("the node has the new properties", || {
             let props = node.props("/types/carts/buckets/b/props");
             (&props["r"], &props["w"], &props["n_val"]) == (&"one".into(), &"all".into(), &2.into())
         });
@@ -151,7 +151,7 @@ fn commands_print_the_same_output_as_in_riak() {
     assert!(n1.admin(&["cluster", "clear"]).0);
 }
 
-/// A client would take 404 for the answer, instead of asking another node.
+/// A client would accept a 404 as final instead of trying another node.
 #[test]
 fn a_node_that_has_not_heard_from_its_cluster_does_not_deny_a_type() {
     let mut cluster = Cluster::of_three();

@@ -1,4 +1,4 @@
-//! Parses the arguments of `riak admin security`: `grant P,P on any to WHO`, `key=value` and `user/NAME`.
+//! Argument parsing for `riak admin security`: `grant P,P on any to WHO`, `key=value` and `user/NAME`.
 
 use cartwheel_node::{Grant, Role, hash_password};
 
@@ -6,8 +6,7 @@ pub fn list(text: &str) -> Vec<String> {
     text.split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect()
 }
 
-/// Parses a list of users and groups. It removes Riak's prefixes `user/` and `group/`, because a user and a group never
-/// have the same name here.
+/// Parses a list of users and groups. Strips Riak's `user/` and `group/` prefixes, because users and groups share one namespace here.
 pub fn roles(text: &str) -> Vec<String> {
     let without_prefix =
         |name: &String| name.strip_prefix("user/").or(name.strip_prefix("group/")).unwrap_or(name).to_owned();

@@ -9,30 +9,32 @@ use crate::common::output::{print_line, print_refusal, print_success};
 
 #[derive(clap::Subcommand)]
 pub enum Command {
-    /// List all bucket types, and show which of them are active.
+    /// List all bucket types and whether they are active.
     List,
-    /// Show the status and the properties of a bucket type.
+    /// Show the status and properties of a bucket type.
     Status {
-        /// The bucket type.
+        /// Name of the bucket type.
         name: String,
     },
-    /// Create a bucket type. Clients cannot use it until you activate it. Until then, you can create it again.
+    /// Create a bucket type.
+    ///
+    /// Clients cannot use the type until it is activated. Until then, it can be created again.
     Create {
-        /// The bucket type.
+        /// Name of the bucket type.
         name: String,
-        /// The properties as JSON, such as '{"props":{"n_val":2}}'. Other properties have their defaults.
+        /// Properties as JSON, such as '{"props":{"n_val":2}}'. Omitted properties get their defaults.
         props: Option<String>,
     },
-    /// Activate a bucket type, so that clients can use it. You cannot undo this.
+    /// Activate a bucket type so that clients can use it (cannot be undone).
     Activate {
-        /// The bucket type.
+        /// Name of the bucket type.
         name: String,
     },
-    /// Change properties of an active bucket type. Properties that are not given stay the same.
+    /// Update the properties of an active bucket type.
     Update {
-        /// The bucket type.
+        /// Name of the bucket type.
         name: String,
-        /// The properties as JSON, such as '{"props":{"n_val":2}}'.
+        /// Properties as JSON, such as '{"props":{"n_val":2}}'. Omitted properties are left unchanged.
         props: String,
     },
 }

@@ -10,36 +10,37 @@ use crate::operate::cluster::{print_staged, stage, status};
 
 #[derive(clap::Subcommand)]
 pub enum Command {
-    /// Show the members, and how many partitions each of them owns.
+    /// Show the members and how many partitions each one owns.
     Status,
-    /// Stage a new node to join the cluster. Send this to any member, and name the new node. (In Riak, you run this command on the new
-    /// node.)
+    /// Stage a node to join the cluster.
+    ///
+    /// Send this command to any existing member. In Riak, by contrast, it is run on the joining node.
     Join {
-        /// The new node.
+        /// Name of the joining node.
         name: String,
     },
-    /// Stage a member to leave. It then hands its data over to the other members.
+    /// Stage a member to hand off its data and leave the cluster.
     Leave {
-        /// The member. The default is the node that receives the command.
+        /// Name of the member. Defaults to the node that receives the command.
         name: Option<String>,
     },
-    /// Stage the removal of a dead member, which can never return.
+    /// Stage the permanent removal of a dead member.
     ForceRemove {
-        /// The dead member.
+        /// Name of the dead member.
         name: String,
     },
     /// Stage the replacement of a member by a new node, which takes over its partitions.
     Replace {
-        /// The member that leaves.
+        /// Name of the member to replace.
         name: String,
-        /// The new node.
+        /// Name of the replacement node.
         with: String,
     },
     /// Stage the replacement of a dead member by a new node.
     ForceReplace {
-        /// The dead member.
+        /// Name of the dead member.
         name: String,
-        /// The new node.
+        /// Name of the replacement node.
         with: String,
     },
     /// Show the staged changes, and which partitions they would move.

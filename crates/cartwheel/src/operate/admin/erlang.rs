@@ -1,4 +1,4 @@
-//! Formats values as Erlang terms, as `riak admin` does for properties.
+//! Formatting of values as Erlang terms, as `riak admin` prints properties.
 
 use serde_json::Value;
 

@@ -1,12 +1,12 @@
-//! Formats tables in the style of `riak admin security`.
+//! Tables in the style of `riak admin security`.
 
 use std::fmt;
 
-/// Cells can have several lines.
+/// A bordered table whose cells can span several lines.
 pub struct Grid {
     /// The name and the minimum width of each column.
     header: Vec<(&'static str, usize)>,
-    /// The lines below the header, each with one text for each column.
+    /// The lines below the header, each with one string per column.
     lines: Vec<Vec<String>>,
 }
 
@@ -19,8 +19,8 @@ impl Grid {
     pub fn row(&mut self, cells: &[Vec<String>]) {
         let cells: Vec<_> =
             cells.iter().zip(&self.header).map(|(words, (_, width))| wrap(words, *width)).collect();
-        for at in 0..cells.iter().map(Vec::len).max().unwrap_or(0) {
-            self.lines.push(cells.iter().map(|cell| cell.get(at).cloned().unwrap_or_default()).collect());
+        for index in 0..cells.iter().map(Vec::len).max().unwrap_or(0) {
+            self.lines.push(cells.iter().map(|cell| cell.get(index).cloned().unwrap_or_default()).collect());
         }
     }
 

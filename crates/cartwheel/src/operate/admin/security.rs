@@ -12,15 +12,15 @@ use crate::common::output::{print_line, print_progress, print_refusal, report_ba
 
 #[derive(clap::Subcommand)]
 pub enum Command {
-    /// Enable security in the whole cluster. Users must then authenticate, and can do only what they have permissions for.
+    /// Enable authentication and permission checks for the whole cluster.
     Enable,
-    /// Stop authenticating clients and checking their permissions.
+    /// Disable authentication and permission checks.
     Disable,
     /// Show whether security is enabled.
     Status,
-    /// Add a user. The options are `password=PASSWORD` and `groups=GROUP[,GROUP]`.
+    /// Add a user (options: `password=PASSWORD`, `groups=GROUP[,GROUP]`).
     AddUser(GranteeArgs),
-    /// Change a user. Options that are not given stay the same.
+    /// Change a user. Omitted options are left unchanged.
     AlterUser(GranteeArgs),
     /// Delete a user and its permissions.
     DelUser(GranteeArgs),
@@ -28,55 +28,55 @@ pub enum Command {
     PrintUser(GranteeArgs),
     /// Show all users and their groups.
     PrintUsers,
-    /// Add a group. The option `groups=GROUP[,GROUP]` names the groups that it belongs to.
+    /// Add a group (option: `groups=GROUP[,GROUP]`, the groups that it belongs to).
     AddGroup(GranteeArgs),
-    /// Change a group. Options that are not given stay the same.
+    /// Change a group. Omitted options are left unchanged.
     AlterGroup(GranteeArgs),
     /// Delete a group and its grants, and remove its members from it.
     DelGroup(GranteeArgs),
-    /// Show a group, and the groups that it belongs to.
+    /// Show a group and the groups that it belongs to.
     PrintGroup(GranteeArgs),
-    /// List every group that has been added to the cluster.
+    /// Show all groups.
     PrintGroups,
-    /// Let users connect from a network, and set how they authenticate.
+    /// Allow users to connect from a network, and set how they authenticate.
     AddSource {
-        /// The users, separated by commas, or `all`.
+        /// Comma-separated list of users, or `all`.
         users: String,
-        /// The network, such as 10.0.0.0/8.
+        /// Network in CIDR notation, such as 10.0.0.0/8.
         cidr: String,
-        /// The authentication method: trust, password or certificate.
+        /// Authentication method: trust, password or certificate.
         method: String,
     },
-    /// Stop letting users connect from a network.
+    /// Stop allowing users to connect from a network.
     DelSource {
-        /// The users, separated by commas, or `all`.
+        /// Comma-separated list of users, or `all`.
         users: String,
-        /// The network, such as 10.0.0.0/8.
+        /// Network in CIDR notation, such as 10.0.0.0/8.
         cidr: String,
     },
     /// Show all networks that users can connect from, with their authentication methods.
     PrintSources,
     /// Grant permissions: `PERMISSION[,PERMISSION] on any|TYPE [BUCKET] to WHO[,WHO]`
     Grant {
-        /// The words of the command, in the form that is shown above. WHO is a user, a group or `all`.
+        /// The permissions to grant, in the form shown above. WHO is a user, a group or `all`.
         #[arg(required = true)]
         words: Vec<String>,
     },
     /// Revoke permissions: `PERMISSION[,PERMISSION] on any|TYPE [BUCKET] from WHO[,WHO]`
     Revoke {
-        /// The words of the command, in the form that is shown above. WHO is a user, a group or `all`.
+        /// The permissions to revoke, in the form shown above. WHO is a user, a group or `all`.
         #[arg(required = true)]
         words: Vec<String>,
     },
-    /// Show the permissions of a user or a group: those of its groups, its own, and all of them together.
+    /// Show the inherited, dedicated and cumulative permissions of a user or group.
     PrintGrants(GranteeArgs),
 }
 
 #[derive(clap::Args)]
 pub struct GranteeArgs {
-    /// The name of the user or the group.
+    /// Name of the user or group.
     name: String,
-    /// Options in the form KEY=VALUE. Only the commands that add or alter something use them.
+    /// Options as KEY=VALUE; only used by the add and alter commands.
     options: Vec<String>,
 }
 
@@ -114,9 +114,9 @@ async fn send(request: &SecurityRequest, client: &Client) -> Result<ExitCode, St
     }
 }
 
-/// This also prints what operators must know, because they will need credentials from now on.
+/// Enables security, and warns operators that they now need credentials.
 async fn enable(client: &Client) -> Result<ExitCode, String> {
-    // The report is requested first, because the node may refuse this request once security is enabled.
+    // Fetch the report first, because the node may reject this request once security is enabled.
     let report: SecurityReport = client.get("/cartwheel/security").await?;
     let cluster = client.cluster().await?;
     let members =
@@ -132,7 +132,7 @@ async fn enable(client: &Client) -> Result<ExitCode, String> {
 
 fn warnings(report: &SecurityReport, without_https: &[&str]) -> Vec<String> {
     let mut lines = vec![
-        "security is on: each node that learns of it refuses plain HTTP from now on, also for operators; use --node with an https \
+        "security is on: as the change propagates, each node refuses plain HTTP, even from operators; use --node with an https \
          address, and --ca"
             .to_owned(),
     ];
@@ -142,7 +142,7 @@ fn warnings(report: &SecurityReport, without_https: &[&str]) -> Vec<String> {
     }
     match report.admins.as_slice() {
         [] => lines.push(
-            "NOBODY may administer the cluster over the network any more: no user that could log in from anywhere was \
+            "NOBODY may administer the cluster over the network now: no user who is able to log in has been \
              granted cartwheel.admin"
                 .to_owned(),
         ),
@@ -150,8 +150,8 @@ fn warnings(report: &SecurityReport, without_https: &[&str]) -> Vec<String> {
     }
     if report.admins.is_empty() || !without_https.is_empty() {
         lines.push(
-            "to regain access, set `enabled = false` in the file that `security` names in one node's configuration (restart the node if \
-             it named none); that node then admits everybody, so run `security disable` there, or grant what is missing \
+            "to regain access, set `enabled = false` in one node's `security` file (restart the node if its configuration \
+             had none); that node then accepts everybody, so run `security disable` there, or grant the missing permissions \
              (docs/operate/users.md)"
                 .to_owned(),
         );
@@ -170,7 +170,7 @@ fn show(command: Command, report: &SecurityReport) -> Result<ExitCode, String> {
             if report.enabled != report.enabled_here {
                 let cluster = if report.enabled { "on" } else { "off" };
                 print_progress(&format!(
-                    "this holds for the queried node: the security file in its configuration has priority over the setting of the \
+                    "this applies only to the queried node: the security file in its configuration has priority over the setting of the \
                      cluster, which is {cluster}"
                 ));
             }
@@ -232,7 +232,7 @@ fn source_table(report: &SecurityReport) -> Grid {
     grid
 }
 
-/// Formats the three tables of Riak: the permissions of the groups, the role's own permissions, and all of them together.
+/// Formats Riak's three tables: inherited, dedicated and cumulative permissions.
 fn grants(report: &SecurityReport, name: &str) -> String {
     let kind = if report.groups.iter().any(|group| group.name == name) { "group" } else { "user" };
     let inherited = inherited_groups(report, name);

@@ -1,5 +1,4 @@
-//! Implements a certificate authority, and the certificates that it signs. Existing files are never overwritten, and
-//! only the owner can read the keys.
+//! A certificate authority and the certificates that it signs. Existing files are never overwritten, and keys are readable only by their owner.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -17,8 +16,7 @@ use super::verify::Verifier;
 use crate::common::output::print_progress;
 
 const DAY: Duration = Duration::from_secs(24 * 3_600);
-/// The validity of a certificate begins this long before its creation, because the clocks of other machines may be
-/// behind.
+/// Certificates are backdated by this much, because other machines' clocks may be behind.
 const CLOCK_SKEW_MAX: Duration = Duration::from_secs(3_600);
 const FILE_NAME: &str = "ca";
 
@@ -28,7 +26,7 @@ pub struct Authority {
 }
 
 impl Authority {
-    /// Returns the paths of the new files.
+    /// Creates a certificate authority in `dir` and returns the paths of the new files.
     pub fn make(dir: &Path, days: u32) -> Result<Vec<PathBuf>, String> {
         let key = KeyPair::generate().map_err(|error| error.to_string())?;
         // The id distinguishes this authority from others, which could otherwise have the same name.
@@ -52,8 +50,7 @@ impl Authority {
         Ok(Self { issuer, verifier })
     }
 
-    /// Writes a new key and its certificate to `dir`, and returns the paths of the files. `hosts` are those that clients use for a node.
-    /// `None` creates the certificate of a client.
+    /// Writes a new key and certificate to `dir` and returns their paths. `hosts` lists the hosts that clients use to reach a node, or is `None` for a client certificate.
     pub fn issue(
         &self,
         name: &str,
@@ -62,13 +59,13 @@ impl Authority {
         dir: &Path,
     ) -> Result<Vec<PathBuf>, String> {
         if name.is_empty() || name == FILE_NAME || name.contains(['/', '\\', '\0']) {
-            return Err(format!("{name:?} cannot be the name of a file beside {FILE_NAME}.pem"));
+            return Err(format!("{name:?} cannot be used as a file name next to {FILE_NAME}.pem"));
         }
         let mut params = new_params(name, days);
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         if let Some(hosts) = hosts {
             params.subject_alt_names = alternatives(name, hosts)?;
-            // A node connects to its peers, and accepts connections from them.
+            // A node is both a TLS client and a TLS server to its peers.
             params.extended_key_usages.insert(0, ExtendedKeyUsagePurpose::ServerAuth);
         }
         params.is_ca = IsCa::ExplicitNoCa;
@@ -82,13 +79,13 @@ impl Authority {
         let certificate = params.signed_by(&key, &self.issuer).map_err(|error| error.to_string())?;
         let verified = self.verifier.verify(certificate.der(), name, hosts);
         verified.map_err(|why| {
-            format!("the certificate for {name:?} would not verify, so nothing is written: {why}")
+            format!("the certificate for {name:?} would not verify, so nothing was written: {why}")
         })?;
         let files = write_pair(dir, name, &certificate.pem(), &key.serialize_pem())?;
         if outlives_authority {
             let at = humantime::format_rfc3339_seconds(self.verifier.expires);
             print_progress(&format!(
-                "warning: the certificate for {name:?} expires with its authority at {at}, and not after {days} days"
+                "warning: the certificate for {name:?} expires with its authority at {at}, instead of in {days} days"
             ));
         }
         Ok(files)
@@ -114,7 +111,7 @@ fn alternatives(name: &str, hosts: &[String]) -> Result<Vec<SanType>, String> {
     let alternative = |host: &String| match host.parse::<IpAddr>() {
         Ok(address) => Ok(SanType::IpAddress(address)),
         Err(_) if cartwheel_node::is_provable(host) => dns(host),
-        Err(_) => Err(format!("--host {host:?}: neither a name nor an address")),
+        Err(_) => Err(format!("--host {host:?}: not a valid host name or IP address")),
     };
     std::iter::once(dns(name)).chain(hosts.iter().filter(|host| *host != name).map(alternative)).collect()
 }
@@ -130,7 +127,7 @@ fn write_pair(dir: &Path, name: &str, certificate: &str, key: &str) -> Result<Ve
     // Both files are checked before anything is written, because a new key is useless with an old certificate.
     for path in [&certificate_path, &key_path] {
         if path.symlink_metadata().is_ok() {
-            return Err(format!("{}: already exists, and is not overwritten", path.display()));
+            return Err(format!("{}: already exists and will not be overwritten", path.display()));
         }
     }
     write(&key_path, key, 0o600)?;
@@ -168,12 +165,12 @@ mod tests {
 
         let key = read(&files[1]).expect("the path exists");
         let why = issue().expect_err("an existing certificate is not overwritten");
-        assert!(why.ends_with("n1.pem: already exists, and is not overwritten"), "{why}");
+        assert!(why.ends_with("n1.pem: already exists and will not be overwritten"), "{why}");
         assert_eq!(read(&files[1]).expect("the path exists"), key);
         assert!(Authority::make(dir.path(), 1).is_err());
     }
 
-    /// Writes an authority as another tool might.
+    /// Writes a certificate authority as a third-party tool might.
     fn foreign_authority(change: fn(&mut CertificateParams)) -> tempfile::TempDir {
         let dir = tempfile::tempdir().expect("a directory");
         let key = KeyPair::generate().expect("a key");
@@ -201,16 +198,16 @@ mod tests {
             .expect("written");
         for (dir, host, words) in [
             (mixed, "a", "no certificate for the key"),
-            (foreign_authority(|it| it.not_after = it.not_before), "a", "has expired"),
-            (foreign_authority(|it| it.not_before = it.not_after), "a", "not valid yet"),
-            (foreign_authority(|it| it.is_ca = IsCa::ExplicitNoCa), "a", "may not sign"),
-            (foreign_authority(|it| it.key_usages = vec![KeyUsagePurpose::CrlSign]), "a", "may not sign"),
+            (foreign_authority(|params| params.not_after = params.not_before), "a", "has expired"),
+            (foreign_authority(|params| params.not_before = params.not_after), "a", "not valid yet"),
+            (foreign_authority(|params| params.is_ca = IsCa::ExplicitNoCa), "a", "may not sign"),
+            (foreign_authority(|params| params.key_usages = vec![KeyUsagePurpose::CrlSign]), "a", "may not sign"),
             (
-                foreign_authority(|it| it.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth]),
+                foreign_authority(|params| params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth]),
                 "a",
                 "servers",
             ),
-            (foreign_authority(|it| it.distinguished_name.push(DnType::CommonName, "n1")), "a", "same name"),
+            (foreign_authority(|params| params.distinguished_name.push(DnType::CommonName, "n1")), "a", "same name"),
             (foreign_authority(only_example), "a.example", "would not verify"),
             (foreign_authority(|_| {}), "a.example.", "would not verify"),
         ] {
@@ -223,7 +220,7 @@ mod tests {
     #[test]
     fn a_certificate_expires_with_its_authority_which_need_not_be_the_first_in_its_file() {
         let old = foreign_authority(|_| {});
-        let new = foreign_authority(|it| it.not_after += DAY);
+        let new = foreign_authority(|params| params.not_after += DAY);
         let [old_pem, new_pem] =
             [&old, &new].map(|dir| read(&dir.path().join("ca.pem")).expect("the path exists"));
         fs::write(new.path().join("ca.pem"), old_pem + &new_pem).expect("written");

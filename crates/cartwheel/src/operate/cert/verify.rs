@@ -1,7 +1,6 @@
-//! Checks a new certificate before it is written.
+//! Verification of a new certificate before it is written.
 //!
-//! Nodes verify with rustls, which trusts an authority whatever its certificate says. Clients with OpenSSL also check its
-//! dates and its purposes, so this module does both.
+//! Nodes verify with rustls, which trusts an authority regardless of what its certificate says. OpenSSL clients also check the authority's validity period and key usage, so this module does both.
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -17,26 +16,26 @@ use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
 
 pub struct Verifier {
     pub authority: CertificateDer<'static>,
-    /// The time at which the authority expires, or one above it in the same file.
+    /// The earliest expiry of the authority and of its issuers in the same file.
     pub expires: SystemTime,
     certifies_servers: bool,
     certifies_clients: bool,
 }
 
 impl Verifier {
-    /// `pem` can have several authorities. The one with `public_key` signs.
+    /// `pem` may contain several authorities. The one with `public_key` is the signer.
     pub fn new(pem: &str, public_key: &[u8]) -> Result<Self, String> {
         let encoded: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
         let encoded = encoded.map_err(|error| format!("contains no CA certificate: {error}"))?;
         let all = encoded.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
         let own = (0..all.len())
-            .filter(|at| all[*at].public_key().subject_public_key.data == public_key)
-            .max_by_key(|at| rank(&all[*at]))
+            .filter(|index| all[*index].public_key().subject_public_key.data == public_key)
+            .max_by_key(|index| rank(&all[*index]))
             .ok_or("contains no certificate for the key in ca.key")?;
         let chain = std::iter::successors(Some(&all[own]), |below| {
             let issuers =
-                all.iter().filter(|it| it.subject() == below.issuer() && below.subject() != below.issuer());
-            issuers.max_by_key(|it| rank(it))
+                all.iter().filter(|issuer| issuer.subject() == below.issuer() && below.subject() != below.issuer());
+            issuers.max_by_key(|issuer| rank(issuer))
         });
         let authority = encoded[own].clone();
         let expires = time(all[own].validity().not_after);
@@ -53,7 +52,7 @@ impl Verifier {
         Ok(verifier)
     }
 
-    /// `hosts` is `None` for the certificate of a client.
+    /// `hosts` is `None` for a client certificate.
     pub fn verify(
         &self,
         certificate: &CertificateDer<'_>,
@@ -100,7 +99,7 @@ fn parse<'a>(certificate: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>,
     parsed.map_err(|error| format!("contains no readable certificate: {error}"))
 }
 
-/// Of an authority that was renewed, the best certificate is the valid one that lasts longest.
+/// Ranks the certificates of a renewed authority: valid ones first, then by latest expiry.
 fn rank(certificate: &X509Certificate<'_>) -> (bool, ASN1Time) {
     (certificate.validity().is_valid(), certificate.validity().not_after)
 }
@@ -112,8 +111,8 @@ fn time(at: ASN1Time) -> SystemTime {
 fn check_authority(certificate: &X509Certificate<'_>) -> Result<(), String> {
     let validity = certificate.validity();
     let now = ASN1Time::now();
-    let may_sign = certificate.key_usage().is_ok_and(|usage| usage.is_none_or(|it| it.value.key_cert_sign()));
-    // A certificate of version 1 has no extensions that could make it an authority, and OpenSSL accepts it as a root.
+    let may_sign = certificate.key_usage().is_ok_and(|usage| usage.is_none_or(|usage| usage.value.key_cert_sign()));
+    // A version 1 certificate has no extensions to mark it as an authority, and OpenSSL accepts it as a root.
     let is_old_root = certificate.version().0 == 0 && certificate.subject() == certificate.issuer();
     if !(may_sign && (certificate.is_ca() || is_old_root)) {
         Err("may not sign certificates".to_owned())
@@ -123,7 +122,7 @@ fn check_authority(certificate: &X509Certificate<'_>) -> Result<(), String> {
             validity.not_after
         ))
     } else if validity.not_before > now {
-        Err(format!("is not valid yet, but from {}; check the clock", validity.not_before))
+        Err(format!("is not valid yet (valid from {}); check the clock", validity.not_before))
     } else {
         Ok(())
     }

@@ -15,11 +15,11 @@ struct NodeBackup {
     node: String,
     backup: Option<BackupReport>,
     error: Option<String>,
-    /// The node had a backup of this name already.
+    /// Whether the node already had a backup with this name.
     kept: bool,
 }
 
-/// All members begin at once, because a key that is deleted between two backups may return after a restore.
+/// Starts the backup on all members concurrently, because a key that is deleted between two backups may reappear after a restore.
 pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode, String> {
     let mut running = JoinSet::new();
     for NodeSurvey { name: node, http, silent, .. } in members(client).await? {
@@ -53,24 +53,24 @@ pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode
                 "{node}: copied {records} keys, {bytes} bytes, to {path} on its machine; deleted keys count too"
             )
         }
-        None if *kept => format!("{node}: keeps the backup {name} that it has made before"),
+        None if *kept => format!("{node}: kept its existing backup {name}"),
         None => format!("{node}: failed: {}", error.as_deref().unwrap_or_default()),
     };
     print_line(&if json { to_json(&all) } else { all.iter().map(line).collect::<Vec<_>>().join("\n") });
-    let failed: Vec<&str> = all.iter().filter(|it| it.error.is_some()).map(|it| it.node.as_str()).collect();
-    if all.iter().all(|it| it.kept) {
-        return Err(format!("the backup {name} is there already; choose another name"));
+    let failed: Vec<&str> = all.iter().filter(|result| result.error.is_some()).map(|result| result.node.as_str()).collect();
+    if all.iter().all(|result| result.kept) {
+        return Err(format!("the backup {name} already exists; choose another name"));
     }
     if failed.is_empty() {
-        if all.iter().any(|it| it.kept) {
+        if all.iter().any(|result| result.kept) {
             print_progress(
-                &"cartwheel: warning: some backups are older; keys that were deleted since may return after a restore",
+                &"cartwheel: warning: some backups are older; keys deleted since then may reappear after a restore",
             );
         }
         return Ok(ExitCode::SUCCESS);
     }
     Ok(report_failure(&format!(
-        "the backup is not complete: it lacks {}; the same command adds what is missing",
+        "the backup is incomplete: missing {}; run the same command again to complete it",
         failed.join(", ")
     )))
 }

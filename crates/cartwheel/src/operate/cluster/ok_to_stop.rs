@@ -23,15 +23,15 @@ struct Verdict {
 
 #[derive(clap::Args)]
 pub struct Args {
-    /// The member that is to be stopped. The default is the node that is asked.
+    /// Name of the member to stop. Defaults to the node that receives the command.
     name: Option<String>,
     /// Wait until the member can be stopped.
     #[arg(long)]
     wait: bool,
-    /// Stop waiting when other members have been down for this long, as when the whole cluster is stopped. The exit status is 1.
+    /// Give up with exit status 1 once other members have been down for this long, as when the whole cluster is shutting down.
     #[arg(long, value_name = "SECONDS", requires = "wait")]
     give_up_after: Option<u64>,
-    /// Accept that keys with fewer than three homes lose their quorum, or their last copy.
+    /// Allow keys with fewer than three primary replicas (homes) to lose their quorum or their last copy.
     #[arg(long)]
     allow_few_homes: bool,
 }
@@ -69,7 +69,7 @@ pub async fn run(
     };
     if waits_for.is_empty() && check.has_too_few_homes(&member) && !allow_few_homes {
         return Err(format!(
-            "some keys have {}, and lose their quorum whenever one of these stops; --allow-few-homes accepts that",
+            "some keys have {} and lose their quorum if any home stops; use --allow-few-homes to accept that",
             counted(check.homes_min.into(), "home")
         ));
     }
@@ -78,7 +78,7 @@ pub async fn run(
         if verdict.ok {
             format!("{name} can be stopped")
         } else {
-            format!("do not stop {name} yet (--wait waits):\n  {}", verdict.waits_for.join("\n  "))
+            format!("do not stop {name} yet (use --wait to wait):\n  {}", verdict.waits_for.join("\n  "))
         }
     })?;
     Ok(if verdict.ok { ExitCode::SUCCESS } else { ExitCode::FAILURE })
@@ -99,8 +99,8 @@ fn stop_check(Survey { cluster, nodes }: &Survey) -> StopCheck {
     check.homes_min = cluster.ring.lowest_n_val.unwrap_or(u8::MAX).min(cluster.ring.n);
     for NodeSurvey { name, silent, report, .. } in nodes {
         let mut active =
-            cluster.members.iter().filter(|it| ["member", "leaving"].contains(&it.status.as_str()));
-        let Some(member) = active.find(|it| it.name == *name) else { continue };
+            cluster.members.iter().filter(|member| ["member", "leaving"].contains(&member.status.as_str()));
+        let Some(member) = active.find(|member| member.name == *name) else { continue };
         let condition = report.as_ref().map(|report| {
             let mut condition = MemberCondition::default();
             let why = report.held_back.as_deref().unwrap_or("it is not a member");
@@ -115,7 +115,7 @@ fn stop_check(Survey { cluster, nodes }: &Survey) -> StopCheck {
     check
 }
 
-/// A node that opens its store has no report either, but it answers, and is worth waiting for.
+/// Returns whether any of `nodes` is down. A node that is opening its store has no report either, but it responds and is worth waiting for.
 async fn is_any_down(client: &Client, nodes: impl Iterator<Item = &NodeSurvey>) -> bool {
     for node in nodes.filter(|node| node.report.is_none()) {
         let Ok(other) = client.other_node(node.http.as_deref().unwrap_or_default()) else { return true };

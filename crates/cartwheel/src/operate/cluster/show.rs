@@ -27,7 +27,7 @@ pub fn status(report: &ClusterStatus) -> String {
     let mut lines = vec![headline(cluster), table.to_string()];
     lines.extend(report.health_lines());
     let has_old_ring =
-        |it: &&MemberReport| ["member", "leaving"].contains(&it.status.as_str()) && !it.knows_ring;
+        |member: &&MemberReport| ["member", "leaving"].contains(&member.status.as_str()) && !member.knows_ring;
     let with_old_ring: Vec<&str> =
         cluster.members.iter().filter(has_old_ring).map(|member| member.name.as_str()).collect();
     if !with_old_ring.is_empty() {
@@ -63,7 +63,7 @@ pub fn headline(cluster: &ClusterReport) -> String {
     let raised = next_n.map(|next| format!(" -> {next}")).unwrap_or_default();
     let shape = format!("{} partitions, n = {n}{raised}", owners.len());
     let recovering: Vec<&str> =
-        cluster.members.iter().filter(|it| it.recovering).map(|it| it.name.as_str()).collect();
+        cluster.members.iter().filter(|member| member.recovering).map(|member| member.name.as_str()).collect();
     let state = match phase.as_str() {
         "settled" if !recovering.is_empty() => format!("recovering the data of {}", recovering.join(" ")),
         _ => format!("{phase}{progress}"),
@@ -87,12 +87,12 @@ fn staged_change(change: &ChangeReport) -> String {
         ChangeKind::Set => format!("{node} gets weight {weight}{zone}"),
         ChangeKind::Leave => format!("{node} leaves"),
         ChangeKind::Remove => format!("{node} is removed permanently, as dead"),
-        ChangeKind::Replace if change.dead => format!("{with} takes the place of {node}, which is dead"),
-        ChangeKind::Replace => format!("{with} takes the place of {node}, which leaves"),
+        ChangeKind::Replace if change.dead => format!("{with} replaces {node}, which is dead"),
+        ChangeKind::Replace => format!("{with} replaces {node}, which leaves"),
     }
 }
 
-/// `alive_but_removed` contains the members that the plan treats as dead, but that answer.
+/// `alive_but_removed` lists the members that the plan treats as dead although they are reachable.
 pub fn plan(plan: &PlanReport, alive_but_removed: &[String]) -> String {
     let mut lines = Vec::new();
     if !plan.changes.is_empty() {
@@ -110,12 +110,12 @@ pub fn plan(plan: &PlanReport, alive_but_removed: &[String]) -> String {
     ));
     lines.extend(space::of_plan(&plan.space));
     if plan.restarts {
-        lines.push("the change in progress begins anew with these nodes".to_owned());
+        lines.push("the change in progress restarts with these nodes".to_owned());
     }
     lines.extend(alive_but_removed.iter().map(|name| {
         format!(
-            "warning: {name} is alive, and data that only it holds would be lost: `leave`, or `replace` without `dead`, hands that data \
-             over first; `clear` discards the staged changes"
+            "warning: {name} is alive, and data that only it holds would be lost: `leave`, or `replace` without `dead`, hands off that data \
+             first; `clear` discards the staged changes"
         )
     }));
     if plan.abandoned > 0 {

@@ -1,4 +1,4 @@
-//! Shows the space that a ring change takes on each node.
+//! Display of the disk space that a ring change needs on each node.
 
 use cartwheel_node::capacity::{Fit, SpaceReport};
 use indicatif::HumanBytes;

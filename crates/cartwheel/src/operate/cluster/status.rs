@@ -1,4 +1,4 @@
-//! `cartwheel cluster status` shows the members, and the health of each.
+//! `cartwheel cluster status` shows the members and their health.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -16,7 +16,7 @@ use crate::common::output::print_result;
 pub struct ClusterStatus {
     #[serde(flatten)]
     pub cluster: ClusterReport,
-    /// The health of each active member, by name. It is empty if the queried node runs a release without it.
+    /// The health of each active member, by name. Empty if the queried node's release does not report health.
     health: BTreeMap<String, MemberHealth>,
 }
 
@@ -32,7 +32,7 @@ pub async fn run(client: &Client, json: bool) -> Result<ExitCode, String> {
 }
 
 impl ClusterStatus {
-    /// Returns the member's cell in the column `health`.
+    /// Returns the member's cell in the `health` column.
     pub fn health_cell(&self, member: &MemberReport) -> String {
         match self.health.get(&member.name) {
             None => "-".to_owned(),
@@ -61,8 +61,7 @@ impl ClusterStatus {
     }
 }
 
-/// Returns the cell for an address at which `member` serves clients. A loopback address leads to the member only in a
-/// cluster on one machine, where the address for peers is one too.
+/// Returns the cell for one of `member`'s client addresses. A loopback address reaches the member only in a single-machine cluster, where the peer address is a loopback address too.
 pub fn address_cell<'a>(member: &MemberReport, address: Option<&'a str>) -> &'a str {
     match address {
         None => "-",

@@ -19,21 +19,21 @@ use crate::common::survey::{NodeSurvey, Survey, survey};
 use crate::common::table::Table;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Without `--watch`, the rates are measured over this time.
+/// The interval over which rates are measured without `--watch`.
 const SAMPLE_TIME: Duration = Duration::from_secs(1);
-/// The members notice within this many polls that a node has stopped.
+/// The number of polls within which the members detect that a node has stopped.
 const DOUBTFUL_POLLS_MAX: u32 = 30;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct NodeTransfers {
     node: String,
     status: String,
-    /// The partitions that this node has fetched as a new home.
+    /// The number of partitions that this node has fetched as a new primary replica.
     fetched: usize,
     to_fetch: usize,
-    /// The comparisons with other homes that these partitions still need.
+    /// The number of exchanges with other replicas that these partitions still need.
     fetches: usize,
-    /// The partitions that may contain records for other nodes.
+    /// The number of partitions that may contain records for other nodes.
     handoff_open: usize,
     records_given: u64,
     /// The maximum number of records per second for background work, or `None` if there is no limit.
@@ -51,7 +51,7 @@ struct Transfers {
     all: usize,
     done: usize,
     nodes: Vec<NodeTransfers>,
-    /// Each sentence names something that has yet to happen.
+    /// One sentence for each thing that has yet to happen.
     waits_for: Vec<String>,
 }
 
@@ -119,17 +119,17 @@ impl Transfers {
 fn waits_for(survey: &Survey, nodes: &[NodeTransfers]) -> Vec<String> {
     let ring = &survey.cluster.ring;
     let members =
-        survey.cluster.members.iter().filter(|it| ["member", "leaving"].contains(&it.status.as_str()));
+        survey.cluster.members.iter().filter(|member| ["member", "leaving"].contains(&member.status.as_str()));
     let wait = |member: &MemberReport| {
         let name = &member.name;
         let node = nodes.iter().find(|node| node.node == member.name)?;
-        // A member that this command cannot reach may still be running, which the other members then know.
+        // A member that this command cannot reach may still be running, in which case the other members see it as alive.
         let is_missing = node.silent.is_some() && !["alive", "self"].contains(&member.seen.as_str());
-        let way_out = if ring.phase == "copying" { ", or `cancel` the change" } else { "" };
+        let alternative = if ring.phase == "copying" { ", or `cancel` the change" } else { "" };
         Some(if is_missing {
-            format!("{name} does not answer: start it, or `remove` it if it is dead{way_out}")
+            format!("{name} does not answer: start it, or `remove` it if it is dead{alternative}")
         } else if member.seen == "down" {
-            format!("{name} runs, but does not answer other members: check the network between them{way_out}")
+            format!("{name} is running but unreachable from other members: check the network between them{alternative}")
         } else if !member.knows_ring {
             format!("{name} has not confirmed epoch {}", ring.epoch)
         } else if node.fetched < node.to_fetch {
@@ -147,7 +147,7 @@ fn waits_for(survey: &Survey, nodes: &[NodeTransfers]) -> Vec<String> {
     members.filter_map(wait).collect()
 }
 
-/// Names the disks that are full or will be, and then the ways out.
+/// Lists the disks that are or will be full, followed by the remedies.
 fn lack_of_space(survey: &Survey, space: &[SpaceReport]) -> Vec<String> {
     let lack = |node: &NodeSurvey| {
         let disk = node.report.as_ref()?.disk?;
@@ -162,7 +162,7 @@ fn lack_of_space(survey: &Survey, space: &[SpaceReport]) -> Vec<String> {
     let mut lines: Vec<String> = survey.nodes.iter().filter_map(lack).collect();
     if !lines.is_empty() && survey.cluster.ring.phase == "copying" {
         lines.push(
-            "more space: enlarge these disks, `join` another node and `commit`, or `cancel` the change"
+            "to get more space: enlarge these disks, `join` another node and `commit`, or `cancel` the change"
                 .to_owned(),
         );
     }
@@ -174,7 +174,7 @@ pub async fn run(client: &Client, watch: bool, json: bool) -> Result<ExitCode, S
         let last = wait_until_finished(client).await?;
         return print_result(json, &last, |_| {
             let unasked = last.unasked().map(|(name, why)| {
-                format!("\nthe members reach {name}, but this command could not ask it: {why}")
+                format!("\nthe members can reach {name}, but this command could not query it: {why}")
             });
             format!("all transfers have finished; epoch {}{}", last.epoch, String::from_iter(unasked))
         });
@@ -187,13 +187,13 @@ pub async fn run(client: &Client, watch: bool, json: bool) -> Result<ExitCode, S
     }
     print_result(json, &Transfers::from_survey(&survey, &rates), |transfers| {
         let mut shown = format!("{}\n{}", show::headline(&survey.cluster), table(transfers));
-        shown.extend(transfers.waits_for.iter().map(|it| format!("\nwaiting: {it}")));
+        shown.extend(transfers.waits_for.iter().map(|reason| format!("\nwaiting: {reason}")));
         show::with_unreachable_nodes(shown, &survey.nodes)
     })
 }
 
 async fn sample(client: &Client, rates: &mut Rates) -> Result<Survey, String> {
-    // The nodes that answer at all do so at once, however long the survey waits for the others.
+    // Take the timestamp first: responsive nodes reply immediately, however long the survey waits for the others.
     let asked_at = Instant::now();
     let survey = survey(client).await?;
     rates.note(&survey, asked_at);
@@ -245,7 +245,7 @@ async fn wait_until_finished(client: &Client) -> Result<Transfers, String> {
         let survey = sample(client, &mut rates).await?;
         let now = Transfers::from_survey(&survey, &rates);
         bars.show(&now);
-        // The estimates differ in each poll, so they alone are no reason for another line.
+        // The estimates change with every poll, so they alone do not justify a new line.
         let waits = waits_for(&survey, &now.nodes);
         let state = Some((now.epoch, now.done, now.handoff_open(), waits, now.waits_for.len()));
         if bars.all.is_hidden() && last_printed != state {

@@ -1,4 +1,4 @@
-//! `cartwheel cluster scrub` and `compact` let one node work through its store, and wait until it has done so.
+//! `cartwheel cluster scrub` and `compact` start a pass over one node's store and wait for it to finish.
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -10,7 +10,7 @@ use crate::common::client::Client;
 use crate::common::output::{counted, print_result, progress_bar};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// A node that has found damage opens its store again, and does not answer meanwhile.
+/// Generous, because a node that finds damage reopens its store and does not respond in the meantime.
 const SILENCE_MAX: Duration = Duration::from_mins(10);
 
 pub async fn scrub(client: &Client, json: bool) -> Result<ExitCode, String> {
@@ -19,13 +19,13 @@ pub async fn scrub(client: &Client, json: bool) -> Result<ExitCode, String> {
     let damaged = now.damaged_files.saturating_sub(before.damaged_files) as usize;
     print_result(json, &now, |_| match damaged {
         0 if now.damaged_files > 0 => format!(
-            "{node} has checked {}, and found no new damage; it had repaired {} before",
+            "{node} checked {} and found no new damage; it repaired {} earlier",
             HumanBytes(now.scrub_bytes_read),
             counted(now.damaged_files as usize, "damaged file")
         ),
-        0 => format!("{node} has checked {}, and found no damage", HumanBytes(now.scrub_bytes_read)),
+        0 => format!("{node} checked {} and found no damage", HumanBytes(now.scrub_bytes_read)),
         _ => format!(
-            "{node} has found {}, and kept what could be read; its log names them. `cartwheel cluster transfers --watch` waits \
+            "{node} found {} and kept what could be read; see its log for details. `cartwheel cluster transfers --watch` waits \
              until it has fetched the rest. If this happens again, replace its disk",
             counted(damaged, "damaged file")
         ),
@@ -37,13 +37,13 @@ pub async fn compact(client: &Client, json: bool) -> Result<ExitCode, String> {
     let bar = progress_bar(None, "{spinner} compacting ({elapsed}) {msg}");
     let (node, before, now) = run(client, "/cartwheel/compact", &bar, |disk| disk.compactions).await?;
     if before.deleted_bytes > 0 && now.deleted_bytes >= before.deleted_bytes && now.merges == before.merges {
-        return Err(format!("{node} could not compact its store; its log says why"));
+        return Err(format!("{node} could not compact its store; see its log for details"));
     }
     let [before, after] = [before, now].map(|disk| HumanBytes(disk.store_bytes));
-    print_result(json, &now, |_| format!("the store of {node} took {before}, and takes {after} now"))
+    print_result(json, &now, |_| format!("compacted the store of {node} from {before} to {after}"))
 }
 
-/// Returns the name of the node, and its disk before and after the work. A store that is opened again begins the work anew.
+/// Runs the pass, and returns the node's name and its disk reports from before and after. Restarts the pass if the store is reopened.
 async fn run(
     client: &Client,
     path: &str,
@@ -55,7 +55,7 @@ async fn run(
     let status = async |client: &Client| client.get::<Report>("/cartwheel/status").await;
     let Report { about, disk, .. } = status(&patient).await?;
     let before = disk.ok_or_else(|| {
-        format!("{} reports nothing of its disk: that hangs, or its release is too old", about.node)
+        format!("{} reports no disk status: its disk is hung or its release is too old", about.node)
     })?;
     let mut opening = (about.store, about.boot);
     let mut heard_at = Instant::now();
@@ -66,12 +66,12 @@ async fn run(
             Ok(Report { about, disk, .. }) => (about, disk.unwrap_or_default()),
             Err(error) if heard_at.elapsed() > SILENCE_MAX => return Err(error),
             Err(_) => {
-                bar.set_message("the node does not answer; it may be repairing its store");
+                bar.set_message("the node is not responding; it may be repairing its store");
                 continue;
             }
         };
         heard_at = Instant::now();
-        bar.set_message(format!("the store takes {}", HumanBytes(disk.store_bytes)));
+        bar.set_message(format!("store size: {}", HumanBytes(disk.store_bytes)));
         bar.set_length(disk.scrub_bytes);
         bar.set_position(disk.scrub_bytes_read);
         if (&about.store, about.boot) != (&opening.0, opening.1) {

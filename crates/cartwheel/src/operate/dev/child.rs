@@ -1,4 +1,4 @@
-//! Starts the process of one node, sends signals to it, and waits until the node is ready.
+//! The child process of one node.
 
 use std::fs::File;
 use std::io;
@@ -19,19 +19,18 @@ const RESPONSE_BYTES_MAX: usize = 4096;
 pub struct Exit {
     pub index: usize,
     pub pid: u32,
-    /// A description of how the process ended, such as `ended with signal: 9 (SIGKILL)`.
-    pub how: String,
+    /// How the process exited, such as `exited with signal: 9 (SIGKILL)`.
+    pub description: String,
 }
 
 pub struct Child {
     pub pid: u32,
-    /// The pipe to the standard input of the node. The node stops when the pipe closes. The operating system closes the
-    /// pipe even if this process is killed.
+    /// The pipe to the node's standard input. The node stops when the pipe closes, which happens even if this process is killed.
     _input: ChildStdin,
 }
 
 impl Child {
-    /// The node's output is appended to its log file. When the process ends, `exits` yields an [`Exit`].
+    /// Starts the node, appending its output to its log file. `exits` yields an [`Exit`] when the process exits.
     pub fn spawn(index: usize, node: &Node, exits: &mut JoinSet<Exit>) -> io::Result<Self> {
         let log = File::options().append(true).create(true).mode(0o600).open(&node.log)?;
         let mut child = Command::new(std::env::current_exe()?)
@@ -42,28 +41,28 @@ impl Child {
             .stdout(log.try_clone()?)
             .stderr(log)
             .spawn()?;
-        let ended = || io::Error::other("ended at once");
+        let ended = || io::Error::other("exited immediately");
         let pid = child.id().ok_or_else(ended)?;
         let input = child.stdin.take().ok_or_else(ended)?;
         exits.spawn(async move {
-            let how = match child.wait().await {
-                Ok(status) => format!("ended with {status}"),
+            let description = match child.wait().await {
+                Ok(status) => format!("exited with {status}"),
                 Err(error) => format!("has an unknown exit status: {error}"),
             };
-            Exit { index, pid, how }
+            Exit { index, pid, description }
         });
         Ok(Self { pid, _input: input })
     }
 
     pub fn signal(&self, signal: Signal) {
         if let Some(pid) = i32::try_from(self.pid).ok().and_then(Pid::from_raw) {
-            // The signal fails if the process has just ended. This does not matter.
+            // This fails harmlessly if the process has just exited.
             let _ignored = kill_process(pid, signal);
         }
     }
 }
 
-/// Waits until the node accepts requests, or until it refuses them for any reason other than that it is starting.
+/// Waits until the node accepts requests, or rejects them for a reason other than still starting.
 pub async fn wait_until_ready(http: SocketAddr, timeout: Duration) -> Result<(), String> {
     let deadline = Instant::now() + timeout;
     loop {
@@ -74,7 +73,7 @@ pub async fn wait_until_ready(http: SocketAddr, timeout: Duration) -> Result<(),
             return Ok(());
         }
         if Instant::now() >= deadline {
-            return Err(format!("does not answer at http://{http}/ready"));
+            return Err(format!("is not responding at http://{http}/ready"));
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }

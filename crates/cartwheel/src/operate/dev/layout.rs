@@ -1,4 +1,4 @@
-//! Creates the files of `cartwheel dev`: each node has a directory with its configuration, its log and its data.
+//! The directory layout of `cartwheel dev`: each node has a directory with its configuration, log and data.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -14,8 +14,7 @@ const HTTP_PORT_DEFAULT: u16 = 8098;
 const NODES_DEFAULT: u16 = 3;
 const NODES_MAX: u16 = 64;
 
-/// Writes all missing files, and returns the nodes. In an existing cluster, settings that the user has edited are kept, but the addresses
-/// follow `http_port` if it is given. This function cannot change the number of nodes; see [`add`].
+/// Writes all missing files and returns the nodes. In an existing cluster, the user's edits are kept, but the addresses follow `http_port` if it is given. To change the number of nodes, see [`add`].
 pub fn prepare(
     dir: &Path,
     nodes: Option<u16>,
@@ -25,7 +24,7 @@ pub fn prepare(
     let existing = count_nodes(dir);
     let with_tls = with_tls || tls::has_tls(dir);
     if let Some(nodes) = nodes.filter(|nodes| existing != 0 && existing != *nodes) {
-        let advice = "leave out --nodes, add nodes with `cartwheel dev add`, or use another directory";
+        let advice = "omit --nodes, add nodes with `cartwheel dev add`, or use another directory";
         return Err(refusal(dir, &format!("holds {existing} nodes, not {nodes}; {advice}")));
     }
     let count = if existing == 0 { nodes.unwrap_or(NODES_DEFAULT) } else { existing };
@@ -36,15 +35,15 @@ pub fn prepare(
     };
     let mut nodes =
         (0..count).map(|index| Node::new(dir, index, http_port)).collect::<Result<Vec<_>, _>>()?;
-    // Nothing is written while a node runs, because its addresses would no longer match its configuration.
+    // Write nothing while a node is running, because its addresses would no longer match its configuration.
     if let Some(node) = nodes.iter().find(|node| node.is_running()) {
-        let why = format!("{} is running; end the nodes there first, or use another directory", node.name);
+        let why = format!("{} is running; stop the nodes there first, or use another directory", node.name);
         return Err(refusal(dir, &why));
     }
-    // Otherwise the nodes of another cluster would answer for those that cannot start.
+    // Otherwise another cluster's nodes would respond in place of those that cannot start.
     if let Some(address) = nodes.iter().flat_map(|node| [node.http, node.pb, node.peer]).find(is_in_use) {
         return Err(format!(
-            "{address} is in use, perhaps by another `cartwheel dev`; end that program, or choose other ports with --http-port"
+            "{address} is in use, perhaps by another `cartwheel dev`; stop that program, or choose other ports with --http-port"
         ));
     }
     if with_tls {
@@ -70,16 +69,15 @@ fn count_nodes(dir: &Path) -> u16 {
     (0..NODES_MAX).find(|index| !config_path(dir, index + 1).exists()).unwrap_or(NODES_MAX)
 }
 
-/// Writes the configuration for a new node, which the cluster must then add as a member. The function returns it with
-/// the HTTP address of the first node.
+/// Writes the configuration for a node that has yet to join. Returns the node and the HTTP address of the first node.
 pub fn add(dir: &Path) -> Result<(Node, SocketAddr), String> {
     let existing = count_nodes(dir);
     let first = config_path(dir, 1);
     if existing == 0 {
-        return Err(refusal(dir, "there is no cluster; name the directory of your `cartwheel dev`"));
+        return Err(refusal(dir, "there is no cluster; specify the directory used by `cartwheel dev`"));
     }
     if existing == NODES_MAX {
-        let why = format!("holds {existing} nodes; a node can only be added to 1 to {} nodes", NODES_MAX - 1);
+        let why = format!("holds {existing} nodes; nodes can only be added to a cluster of 1 to {} nodes", NODES_MAX - 1);
         return Err(refusal(dir, &why));
     }
     let file = load(&first)?;

@@ -1,4 +1,4 @@
-//! Describes a node of `cartwheel dev`: its addresses and its files.
+//! The addresses and files of one `cartwheel dev` node.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -11,7 +11,7 @@ use crate::common::files::Readers;
 use crate::common::output::quoted;
 
 const PORT_STEP: u16 = 10;
-/// The distance between the protocol-buffers port and the HTTP port of a node. As in Riak, the defaults are 8087 and 8098.
+/// How far a node's protocol buffers port is below its HTTP port. As in Riak, the defaults are 8087 and 8098.
 const PB_OFFSET: u16 = 11;
 
 pub struct Node {
@@ -62,9 +62,9 @@ impl Node {
     }
 
     pub fn updated_config(&self, nodes: &[Self]) -> Result<ConfigFile, String> {
-        // This restores the relative paths of the file.
+        // Keep the paths in the file relative.
         let mut config = load(&self.config)?.relative_to(self.dir());
-        // The list of founders stays the same. It does not contain nodes that were added later.
+        // The list of founding members never changes, so nodes that were added later are not in it.
         for member in &mut config.members {
             if let Some(node) = nodes.iter().find(|node| node.name == member.name) {
                 member.peer = node.peer.into();
@@ -97,7 +97,7 @@ impl Node {
         }
     }
 
-    /// Returns whether any process has opened the data of this node. This can be a node of an earlier `cartwheel dev`.
+    /// Returns whether any process has this node's data open, such as a node from an earlier `cartwheel dev`.
     pub fn is_running(&self) -> bool {
         fs::File::open(self.dir().join("data/LOCK")).is_ok_and(|lock| lock.try_lock().is_err())
     }
@@ -106,7 +106,7 @@ impl Node {
         self.config.parent().unwrap_or(Path::new(""))
     }
 
-    /// The command starts this node from any directory.
+    /// Returns a command that starts this node from any directory.
     pub fn command(&self) -> String {
         let program = std::env::current_exe().unwrap_or_else(|_| "cartwheel".into());
         let config = std::path::absolute(&self.config).unwrap_or_else(|_| self.config.clone());

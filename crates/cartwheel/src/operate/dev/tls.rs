@@ -1,5 +1,4 @@
-//! Creates the certificates for a local cluster. The certificate authority is in `tls/`, and each node's directory contains its
-//! certificate.
+//! Certificates for a local cluster. The certificate authority is in `tls/`, and each node's certificate is in its own directory.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -9,7 +8,7 @@ use cartwheel_node::create_private_directory;
 use super::node::Node;
 use crate::operate::cert::{AUTHORITY_DAYS, Authority, CERTIFICATE_DAYS};
 
-/// The distance between the HTTP port and the HTTPS port of a node. The port between them is for peers.
+/// How far a node's HTTPS port is above its HTTP port. The port in between is for peers.
 const PORT_OFFSET: u16 = 2;
 
 pub fn has_tls(dir: &Path) -> bool {
@@ -24,7 +23,7 @@ pub fn create_certificate(dir: &Path, node: &mut Node) -> Result<(), String> {
     if node.dir().join(format!("{}.pem", node.name)).exists() {
         return Ok(());
     }
-    // Do this first: the functions below create missing directories in a way that lets other accounts read them.
+    // Do this first, because the calls below would create missing directories readable by other users.
     create_private_directory(node.dir()).map_err(|error| format!("{}: {error}", node.dir().display()))?;
     if !has_tls(dir) {
         Authority::make(&dir.join("tls"), AUTHORITY_DAYS)?;

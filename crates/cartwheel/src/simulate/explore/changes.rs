@@ -1,10 +1,10 @@
-//! Applies the changes of a "what if" to a scenario.
+//! "What if" changes to a scenario.
 
 use cartwheel_sim::internal::{Fault, Scenario, fault_name};
 use cartwheel_sim::scenario::{Probability, Span};
 use serde::Deserialize;
 
-/// `fault` is a place in the list of the original run. Nodes count from 1.
+/// One change. `fault` is an index into the original run's faults. Nodes are numbered from 1.
 #[derive(Clone, Copy, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Change {
@@ -22,13 +22,13 @@ pub struct Strike {
     lasts_ms: u32,
 }
 
-/// Returns the changed scenario, and each change in words.
+/// Returns the modified scenario and a description of each change.
 pub fn apply(original: &Scenario, changes: &[Change]) -> Result<(Scenario, Vec<String>), String> {
     let mut faults: Vec<Option<Fault>> = original.fault.iter().cloned().map(Some).collect();
     let time = |us: u64| match Span::from_ns(us.saturating_mul(1_000)) {
         at if at < original.duration => Ok(at),
         at => Err(format!(
-            "Faults end at {}, so none can begin at {}. Choose an earlier moment.",
+            "Faults end at {}, so none can start at {}. Choose an earlier time.",
             original.duration,
             seconds(at)
         )),
@@ -68,7 +68,7 @@ pub fn apply(original: &Scenario, changes: &[Change]) -> Result<(Scenario, Vec<S
     let mut changed = original.clone();
     changed.fault = faults.into_iter().flatten().collect();
     changed.museum = None;
-    // These minimums are about the faults of the original.
+    // These minimums only apply to the original faults.
     changed.expect.happened.clear();
     changed.expect.availability_min = Probability::default();
     Scenario::parse("what-if.toml", &changed.to_file())

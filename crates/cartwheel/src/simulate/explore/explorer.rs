@@ -1,4 +1,4 @@
-//! Answers the questions of the page: it runs the scenario again with changes, and saves them.
+//! The page's backend, which reruns the scenario with changes and saves them.
 
 use std::fs::File;
 use std::io::{ErrorKind, Write};
@@ -19,12 +19,12 @@ use super::changes::{self, Change};
 use crate::common::files::{cannot_write, name_of_run};
 use crate::common::output::{print_line, shell_path};
 
-/// The recording of a run takes about a kilobyte for each event, and so does the browser.
+/// A recording takes about a kilobyte per event, both here and in the browser.
 const EVENTS_MAX: u64 = 1_500_000;
 
 pub struct Explorer {
     pub scenario: Scenario,
-    /// The same run, with all its faults listed.
+    /// The same run, with all its faults listed explicitly.
     pub listed: Scenario,
     pub report: Report,
     pub page: Bytes,
@@ -37,7 +37,7 @@ pub struct Explorer {
 pub struct Question {
     #[serde(default)]
     changes: Vec<Change>,
-    /// It counts from the seed of the original run.
+    /// An offset from the seed of the original run.
     #[serde(default)]
     seed: u64,
 }
@@ -47,13 +47,13 @@ pub fn check_size(report: &Report) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "the run has {} events; allowed: {EVENTS_MAX}. Make it smaller with `cartwheel shrink`, or shorten its `duration`",
+        "the run has {} events; the limit is {EVENTS_MAX}. Make it smaller with `cartwheel shrink`, or shorten its `duration`",
         report.events
     ))
 }
 
 impl Explorer {
-    /// Returns JSON, or `None` if there is no such question.
+    /// Returns the JSON response, or `None` if `name` is not a known request.
     pub fn answer(
         &self,
         name: &str,
@@ -63,7 +63,7 @@ impl Explorer {
         let own_seed = self.report.seed;
         Ok(Some(match name {
             "cause" => {
-                // One core stays free for the reader's own questions.
+                // Leave one core free for the user's other requests.
                 let threads = crate::simulate::arguments::threads(None).saturating_sub(1).max(1);
                 let effort = Effort { seeds: None, threads, may_continue: &|| true };
                 json!(self.cause.get_or_init(|| self.scenario.explain(&self.report, &effort))).to_string()
@@ -114,7 +114,7 @@ impl Explorer {
     }
 }
 
-/// Returns the results that the page sets side by side.
+/// Returns the results that the page shows side by side.
 pub fn outcome(report: &Report, lines: &[String]) -> Value {
     let broken: Vec<String> =
         report.judgement.convictions().map(|(guarantee, _)| guarantee.to_string()).collect();

@@ -1,7 +1,6 @@
-//! Serves the explorer on the loopback interface.
+//! The explorer's HTTP server, on the loopback interface.
 //!
-//! Every web page in the user's browser, and every other user of the machine, can reach that interface. So each path begins with a
-//! secret, and a request must name this server as its host and, if it has one, as its origin.
+//! Any web page in the user's browser, and any other user of the machine, can reach that interface. Every path therefore starts with a secret, and a request's host and origin (if any) must refer to this server.
 
 use std::convert::Infallible;
 use std::net::{Ipv4Addr, TcpListener};
@@ -24,7 +23,7 @@ use crate::common::output::{CommandResult, print_line};
 use crate::common::signals::stop_signal;
 
 const BODY_BYTES_MAX: usize = 64 << 10;
-/// Each question can hold a recording, and further ones wait.
+/// Limits concurrent requests, because each can hold a recording in memory.
 const QUESTIONS_MAX: usize = 4;
 
 struct Server {
@@ -36,12 +35,12 @@ type Refusal = (StatusCode, String);
 
 pub fn bind(port: u16) -> Result<TcpListener, String> {
     TcpListener::bind((Ipv4Addr::LOCALHOST, port))
-        .map_err(|error| format!("--port {port}: {error}; choose another one, or none"))
+        .map_err(|error| format!("--port {port}: {error}; choose another port or omit the option"))
 }
 
 pub fn serve(listener: TcpListener, explorer: Explorer) -> CommandResult {
     let secret = getrandom::u64().and_then(|high| Ok(u128::from(high) << 64 | u128::from(getrandom::u64()?)));
-    let secret = secret.map_err(|error| format!("the system gives no random numbers: {error}"))?;
+    let secret = secret.map_err(|error| format!("cannot get random numbers from the system: {error}"))?;
     let server = Arc::new(Server { explorer, prefix: format!("/{secret:032x}/") });
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -52,7 +51,7 @@ pub fn serve(listener: TcpListener, explorer: Explorer) -> CommandResult {
         let listener = tokio::net::TcpListener::from_std(listener)?;
         let mut stop = Box::pin(stop_signal()?);
         print_line(&format!("open          http://{}{}", listener.local_addr()?, server.prefix));
-        print_line(&"              Ctrl-C ends the server.");
+        print_line(&"              Ctrl-C stops the server.");
         loop {
             let (stream, _) = tokio::select! {
                 accepted = listener.accept() => accepted?,
@@ -63,7 +62,7 @@ pub fn serve(listener: TcpListener, explorer: Explorer) -> CommandResult {
             tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
         }
     });
-    // A run that is under way need not end first.
+    // Do not wait for runs that are still in progress.
     runtime.shutdown_background();
     result
 }
@@ -92,7 +91,7 @@ async fn respond(
 async fn route(server: Arc<Server>, request: Request<Incoming>) -> Result<(&'static str, Bytes), Refusal> {
     let (head, body) = request.into_parts();
     let header = |name| head.headers.get(name).map(|value: &http::HeaderValue| value.to_str().unwrap_or("?"));
-    // A tunnel can give the server another port.
+    // Accept any port, because the server may be reached through a tunnel.
     let host = header(HOST).filter(|host| matches!(host.split(':').next(), Some("127.0.0.1" | "localhost")));
     let is_own = host
         .is_some_and(|host| header(ORIGIN).is_none_or(|origin| origin.strip_prefix("http://") == Some(host)));
@@ -100,7 +99,7 @@ async fn route(server: Arc<Server>, request: Request<Incoming>) -> Result<(&'sta
     else {
         return Err((
             StatusCode::FORBIDDEN,
-            "Open the whole address that `cartwheel explore` has printed.".into(),
+            "Open the full URL printed by `cartwheel explore`.".into(),
         ));
     };
     let missing = || (StatusCode::NOT_FOUND, "There is no such page.".to_owned());
@@ -115,6 +114,6 @@ async fn route(server: Arc<Server>, request: Request<Incoming>) -> Result<(&'sta
     let question = serde_json::from_slice(&body.to_bytes()).map_err(|error| bad(error.to_string()))?;
     let answer = tokio::task::spawn_blocking(move || server.explorer.answer(&name, &question)).await;
     let answer = answer
-        .map_err(|panic| (StatusCode::INTERNAL_SERVER_ERROR, format!("The run has panicked: {panic}")))?;
+        .map_err(|panic| (StatusCode::INTERNAL_SERVER_ERROR, format!("The run panicked: {panic}")))?;
     Ok(("application/json", answer.map_err(bad)?.ok_or_else(missing)?.into()))
 }

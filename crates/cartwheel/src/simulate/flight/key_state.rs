@@ -1,5 +1,4 @@
-//! Reconstructs the state of a key on one node from a recording. The recording contains only what the store and the core exchanged, not the
-//! records in the store.
+//! Reconstruction of a key's state on one node from a recording. A recording contains only what the store and the core exchanged, not the stored records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,18 +17,17 @@ pub struct RecordedKey {
     pub siblings: Option<Siblings>,
     /// The ticket of the last update, if this update is not durable yet.
     unsynced: Option<Ticket>,
-    /// The last update was not durable when the node stopped. The next read will show whether it has survived.
+    /// Whether the last update was not durable when the node stopped. The next read shows whether it survived.
     is_doubtful: bool,
     /// The last dot that this node has assigned to the key.
     pub last_dot: Option<Dot>,
     /// The homes for which this node stores a hint.
     pub hinted_homes: BTreeSet<NodeId>,
-    /// The operations that the store has not completed. `None` is a read.
+    /// The operations that the store has not completed. `None` represents a read.
     pending: BTreeMap<Ticket, Option<Update>>,
 }
 
-/// Returns the one of `keys` that the recordings contain, and its state on each node. If no key is recorded, it returns the last one,
-/// which has a bucket type. The function returns `None` if there are no keys.
+/// Returns whichever of `keys` the recordings contain, with its state on each node. Falls back to the last key, which has a bucket type. Returns `None` if `keys` is empty.
 pub fn choose<'a>(
     keys: &'a [Key],
     recorded: &'a BTreeMap<NodeId, Vec<RecordedKey>>,
@@ -192,7 +190,7 @@ mod tests {
         assert_eq!(chosen(written(), Some(Siblings::default())), Some(0), "the other was only read");
     }
 
-    /// Tickets start again with each boot, so the sync of a later update must not prove that this one has survived.
+    /// Tickets restart with each boot, so the sync of a later update does not prove that this one survived.
     #[test]
     fn an_update_that_was_not_durable_before_a_start_is_doubtful_until_it_is_read() {
         let key = Key::new(b"carts", b"cart-1");

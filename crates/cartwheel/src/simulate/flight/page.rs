@@ -1,4 +1,4 @@
-//! Creates the texts for the HTML report of a recording.
+//! The text of the HTML report for a recording.
 
 use cartwheel_sim::report::page::PageHead;
 use cartwheel_sim::trace::MergedTrace;
@@ -76,7 +76,7 @@ fn clocks(nodes: &[String], merged: &MergedTrace) -> Vec<String> {
         let us = offset / 1_000;
         let ns = offset % 1_000;
         format!(
-            "{name} is shown {us}.{ns:03} µs later than by its clock: it received messages before they were sent"
+            "{name} is shown {us}.{ns:03} µs later than its clock says: it received messages before they were sent"
         )
     };
     shifted.map(line).collect()

@@ -1,4 +1,4 @@
-//! Places the recordings of real nodes on one time axis, and executes each of them again.
+//! Alignment of recordings on a common time axis, and their re-execution.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -14,12 +14,12 @@ use cartwheel_sim::trace::{TraceFilter, TraceMerger};
 
 use super::key_state::RecordedKey;
 
-/// The duration that a report or a trace covers if the user does not set its start.
+/// How much time a report or trace covers if the user does not set its start.
 pub const SHOWN_NS_DEFAULT: u64 = 30_000_000_000;
 
 const STEPS_MAX: usize = 200_000;
 
-/// Events that happened up to this long before the shown period are also recorded, because their responses may belong to the period.
+/// Events up to this long before the shown period are also recorded, because their responses may fall within it.
 const MARGIN_NS: u64 = 10_000_000_000;
 
 const SAMPLE_INTERVAL_NS: u64 = 50_000_000;
@@ -29,11 +29,11 @@ pub struct Recordings {
     pub boots: Vec<PlacedBoot>,
     /// The start of the time axis: the earliest wall-clock time of a recording, in microseconds since 1970.
     pub base_us: u64,
-    /// The names of the nodes with recordings, and of other nodes that they know.
+    /// The names of the recorded nodes and of the other nodes that they know about.
     pub names: BTreeMap<NodeId, String>,
 }
 
-/// A boot and its place on the time axis, in nanoseconds.
+/// A boot and its position on the time axis, in nanoseconds.
 pub struct PlacedBoot {
     pub boot: BootRecording,
     pub begins_ns: u64,
@@ -48,8 +48,7 @@ impl PlacedBoot {
         self.begins_ns.saturating_add(passed)
     }
 
-    /// Converts a position on the time axis to the monotonic clock of the boot. It returns `None` if the boot began
-    /// later.
+    /// Converts a position on the time axis to the boot's monotonic clock. Returns `None` if the boot started later.
     pub fn to_boot_clock(&self, at_ns: u64) -> Option<Instant> {
         let passed = at_ns.checked_sub(self.begins_ns)?;
         Some(Instant(self.boot.since.monotonic.0.saturating_add(passed)))
@@ -100,8 +99,7 @@ impl PlacedBoot {
     }
 }
 
-/// Places boots on a time axis that begins in 1970. Each one begins at its wall-clock time, but not before the previous one in its directory
-/// has ended: the clock may have been set back in between.
+/// Places boots on a time axis that starts in 1970. Each starts at its wall-clock time, but not before the previous boot in its directory ended, since the clock may have been set back in between.
 fn place_boots(boots: Vec<BootRecording>) -> Vec<PlacedBoot> {
     let mut placed: Vec<PlacedBoot> = Vec::new();
     for boot in boots {
@@ -115,7 +113,7 @@ fn place_boots(boots: Vec<BootRecording>) -> Vec<PlacedBoot> {
     placed
 }
 
-/// Inputs that cannot be read do not count.
+/// Returns the time of the boot's last readable input.
 fn last_input(boot: &BootRecording) -> Option<Now> {
     let last_of = |path: &PathBuf| {
         let inputs = Segment::open(path).ok()?.filter_map(|item| match item {
@@ -176,7 +174,7 @@ impl Recordings {
     }
 }
 
-/// The names come from a cluster state that the node has received.
+/// Collects node names from a cluster state that the node received.
 fn add_names(names: &mut BTreeMap<NodeId, String>, input: &Input) {
     let Input::Peer { message: Message::Membership(MembershipMessage::State { cluster, .. }), .. } = input
     else {

@@ -1,4 +1,4 @@
-//! Shows the state of the nodes at a given time, in the same format as `cartwheel replay` for simulated nodes.
+//! The state of the recorded nodes at a given time, in the format that `cartwheel replay` uses for simulated nodes.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -31,7 +31,7 @@ pub(super) struct Situation {
 struct NodeSituation {
     #[serde(flatten)]
     state: NodeState,
-    /// This is true if the recording tells the state of the key on this node.
+    /// Whether the recording reveals the key's state on this node.
     key_was_seen: bool,
     unknown: Option<&'static str>,
 }
@@ -62,7 +62,7 @@ impl Situation {
             && !recorded.values().any(|name| name == node)
         {
             let names: Vec<&str> = recorded.values().map(String::as_str).collect();
-            return Err(format!("--node {node}: no such node; allowed: {}", names.join(", ")));
+            return Err(format!("--node {node}: no such node; expected one of {}", names.join(", ")));
         }
         let key = asked_key.and_then(|(key, _)| locate_key(key, cores.values()));
         let mut nodes: Vec<NodeSituation> = recorded
@@ -91,8 +91,7 @@ impl Situation {
     }
 }
 
-/// Finds the homes and fallbacks of a key, according to the latest ring that any node knows. It returns `None` if no
-/// node could be executed again.
+/// Finds a key's homes and fallbacks according to the latest ring on any node. Returns `None` if no node could be re-executed.
 fn locate_key<'a>(key: &Key, cores: impl Iterator<Item = &'a Node>) -> Option<KeyPlace> {
     let cluster = |core: &'a Node| core.status().cluster();
     let cluster = cores.map(cluster).max_by_key(|cluster| cluster.ring.version())?;
@@ -113,8 +112,7 @@ fn node_situation(
     record: Option<(&KeyPlace, &RecordedKey)>,
     at_ns: u64,
 ) -> NodeSituation {
-    /// A node is considered down if its recording ended this long ago. The recording of a running node has no such gaps, because a node sends
-    /// gossip every second by default.
+    /// A node is considered down if its recording ended this long ago. A running node's recording has no such gaps, because it gossips every second by default.
     const SILENCE_NS_MAX: u64 = 5_000_000_000;
     let is_up = at_ns <= replayed.ends_ns.saturating_add(SILENCE_NS_MAX);
     let hints = core.filter(|_| is_up).map(|core| core.status().hints()).unwrap_or_default();

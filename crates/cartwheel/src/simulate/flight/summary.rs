@@ -4,12 +4,12 @@ use super::recordings::{Recordings, ReplayedBoot};
 use super::time_arg::format_wall_time;
 use crate::common::output::counted;
 
-/// If there are more boots, they are summarized by node, and only those with problems are listed.
+/// With more boots than this, they are summarized by node and only those with problems are listed.
 const BOOTS_LISTED_MAX: usize = 20;
 const OUTPUTS_LISTED_MAX: usize = 8;
 const CHARS_MAX: usize = 400;
 
-/// An explanation of what the user sees of a boot after the first difference.
+/// Explains what is shown of a boot after the first difference.
 pub(super) const AFTER_DIFFERENCE: &str =
     "this release executes the inputs differently; from there on, the results of the replay are shown";
 
@@ -33,7 +33,7 @@ pub(super) fn summary(recordings: &Recordings, all: &[ReplayedBoot]) -> String {
     lines.join("\n")
 }
 
-/// Returns a text such as `12345 inputs re-executed, outputs equal`.
+/// Returns a summary such as `12345 inputs re-executed, outputs equal`.
 pub(super) fn totals<'a>(boots: impl Iterator<Item = &'a ReplayedBoot> + Clone) -> String {
     let executed: u64 = boots.clone().map(|replayed| replayed.outcome.executed).sum();
     let read: u64 = boots.clone().map(|replayed| replayed.outcome.read).sum();
@@ -67,7 +67,7 @@ fn describe_boot(lines: &mut Vec<String>, replayed: &ReplayedBoot, is_listed: bo
         let count = difference.outputs.len();
         let outputs = if count == 0 { "nothing".into() } else { counted(count, "output") };
         add_detail(&format!(
-            "only a digest of the original outputs is recorded, and it differs; the replay gives {outputs}"
+            "only a digest of the original outputs is recorded, and it differs; the replay produces {outputs}"
         ));
         for output in difference.outputs.iter().take(OUTPUTS_LISTED_MAX) {
             add_detail(&format!("  {}", truncate(output)));
@@ -86,7 +86,7 @@ fn describe_boot(lines: &mut Vec<String>, replayed: &ReplayedBoot, is_listed: bo
 
 fn truncate(text: &str) -> String {
     match text.char_indices().nth(CHARS_MAX) {
-        Some((at, _)) => format!("{}...", &text[..at]),
+        Some((end, _)) => format!("{}...", &text[..end]),
         None => text.to_owned(),
     }
 }

@@ -1,4 +1,4 @@
-//! Defines a point in time in a recording: a duration since the start of the recordings, or a date.
+//! A point in time in a recording: an offset from the start of the recordings, or a date.
 
 use std::str::FromStr;
 use std::time::SystemTime;
@@ -20,7 +20,7 @@ impl FromStr for TimeArg {
         let Ok(at) = humantime::parse_rfc3339_weak(text) else {
             return parse_time(text).map(Self::SinceStart);
         };
-        let since = at.duration_since(SystemTime::UNIX_EPOCH).map_err(|_| "allowed: a date after 1970")?;
+        let since = at.duration_since(SystemTime::UNIX_EPOCH).map_err(|_| "expected a date after 1970")?;
         Ok(Self::WallClock(u64::try_from(since.as_micros()).unwrap_or(u64::MAX)))
     }
 }
@@ -40,7 +40,7 @@ impl TimeArg {
     }
 }
 
-/// Returns a text such as `2026-11-28 20:13:01.500000 UTC`.
+/// Formats a time like `2026-11-28 20:13:01.500000 UTC`.
 pub fn format_wall_time(us: u64) -> String {
     let at = SystemTime::UNIX_EPOCH + std::time::Duration::from_micros(us);
     let text = humantime::format_rfc3339_micros(at).to_string();
@@ -50,7 +50,7 @@ pub fn format_wall_time(us: u64) -> String {
 /// Parses a time in the format of reports (`2.310 s` or `2.31s`) or of scenario files (`1m 3s 5ms`).
 fn parse_time(text: &str) -> Result<Span, String> {
     let parsed = humantime::parse_duration(text).ok().and_then(|time| u64::try_from(time.as_nanos()).ok());
-    Ok(Span::from_ns(parsed.ok_or("allowed: a time with its unit, such as 2.31s, 850ms or `1m 3s`")?))
+    Ok(Span::from_ns(parsed.ok_or("expected a time with a unit, such as 2.31s, 850ms or `1m 3s`")?))
 }
 
 #[cfg(test)]
@@ -81,6 +81,6 @@ mod tests {
         }
         let early = when("2025-11-28T20:33:00Z").unwrap().to_offset_ns(base_us).unwrap_err();
         assert!(early.contains("nothing is recorded before 2025-11-28 20:33:01"), "{early}");
-        assert!(when("yesterday").unwrap_err().contains("allowed: a time with its unit"));
+        assert!(when("yesterday").unwrap_err().contains("expected a time with a unit"));
     }
 }

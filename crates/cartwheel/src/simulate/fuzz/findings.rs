@@ -1,4 +1,4 @@
-//! Holds the results of a campaign, and the words that all its outputs share.
+//! The results of a campaign, and the wording shared by all output formats.
 
 use std::fmt;
 use std::time::Duration;
@@ -21,14 +21,14 @@ pub struct Findings<'a> {
     pub campaign: &'a Campaign,
     pub totals: Totals,
     pub failures: Vec<Failure<'a>>,
-    /// The groups of the failures. There are none before the triage.
+    /// The failure groups. Empty before triage.
     pub groups: Vec<Group>,
     /// The number of seeds that the campaign would have run without a failure or a time limit.
     seeds_planned: u64,
     pub stopped_by: Option<StopReason>,
-    /// One sentence for each seed that a signal has cut off.
+    /// One sentence for each seed that was interrupted by a signal.
     pub unfinished: Vec<String>,
-    /// The wall time of all runs, without the triage.
+    /// The wall time of all runs, excluding triage.
     pub took: Duration,
 }
 
@@ -38,7 +38,7 @@ pub struct Failure<'a> {
     pub report: &'a Report,
     pub cause: String,
     pub replay: String,
-    /// The text of the scenario that `replay` runs, if the corpus has changed its faults. The seed alone cannot repeat such a run.
+    /// The text of the scenario that `replay` runs, if it is a corpus mutant. The seed alone cannot reproduce such a run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mutant: Option<String>,
     /// The index in [`Findings::groups`].
@@ -50,12 +50,12 @@ pub struct Failure<'a> {
     pub why: Option<Cause>,
 }
 
-/// The failures that have the same check and the same kind of cause.
+/// Failures of the same check with the same kind of cause.
 pub struct Group {
     pub kind: FailureKind,
     /// Ascending indices in [`Findings::failures`]. There is at least one.
     pub members: Vec<usize>,
-    /// Whether the triage has reached this group before its time was up, or a signal came.
+    /// Whether triage reached this group before running out of time or being interrupted.
     pub is_examined: bool,
     pub recurrence: Option<Recurrence>,
     pub retest: Option<Retest>,
@@ -76,7 +76,7 @@ pub struct Recurrence {
 pub struct Retest {
     pub command: String,
     pub file: String,
-    /// The text of the file, if it is a scenario of the swarm.
+    /// The file's contents, if the scenario came from the swarm.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scenario: Option<String>,
 }
@@ -135,7 +135,7 @@ impl<'a> Findings<'a> {
         &self.failures[group.members[0]]
     }
 
-    /// Returns the group of `failure` if that is its first one.
+    /// Returns the group whose first member is `failure`, if any.
     pub fn group_led_by(&self, failure: &Failure<'_>) -> Option<&Group> {
         let group = &self.groups[failure.group?];
         (self.first_of(group).report.seed == failure.report.seed).then_some(group)
@@ -145,14 +145,14 @@ impl<'a> Findings<'a> {
         group.members.iter().map(|member| self.failures[*member].report.seed).collect()
     }
 
-    /// Names the check, the seeds and the kind of cause of `group`.
+    /// Describes the check, seeds and kind of cause of `group`.
     pub fn describe(&self, group: &Group) -> String {
         let noun = if group.members.len() == 1 { "seed" } else { "seeds" };
         let cause = group.kind.cause().unwrap_or_else(|| "not determined".into());
         format!("{} in {noun} {}; kind of cause: {cause}", group.kind.check(), and(self.seeds_of(group)))
     }
 
-    /// Returns what a CI system shows of `failure`, without the text of any file.
+    /// Returns the summary of `failure` for CI systems, without any file contents.
     pub fn summary(&self, failure: &Failure<'_>) -> String {
         let mut lines = vec![format!("{}.", failure.cause), format!("replay: {}", failure.replay)];
         if let Some(index) = failure.group.filter(|_| self.failures.len() > 1) {
@@ -177,7 +177,7 @@ impl<'a> Findings<'a> {
         }
     }
 
-    /// Says why the campaign has ended early, and which runs that has cut off.
+    /// Explains why the campaign ended early, and which runs were interrupted.
     pub fn stop_note(&self) -> Option<String> {
         Some([&[self.stop_reason()?], &self.unfinished[..]].concat().join("; "))
     }
@@ -195,12 +195,12 @@ impl<'a> Findings<'a> {
         })
     }
 
-    /// Returns why the campaign does not pass, although no seed has failed.
+    /// Returns why the campaign does not pass even though no seed failed.
     pub fn nothing_checked(&self) -> Option<&'static str> {
         self.campaign.has_checked_nothing().then_some(match self.campaign.seeds {
-            0 if self.stopped_by == Some(StopReason::Signal) => "nothing was checked: no seed has ended",
-            0 => "nothing was checked: this --shard has none of the --seeds",
-            _ => "nothing was checked: no guarantee had a case in any seed",
+            0 if self.stopped_by == Some(StopReason::Signal) => "nothing was checked: no seed finished",
+            0 => "nothing was checked: this --shard contains none of the --seeds",
+            _ => "nothing was checked: no seed exercised any guarantee",
         })
     }
 
@@ -252,7 +252,7 @@ impl<'a> Findings<'a> {
 }
 
 impl Group {
-    /// Returns a group for each distinct one of `kinds`, which has the kind of each failure.
+    /// Groups failures by kind. `kinds` yields the kind of each failure.
     pub fn all(kinds: impl Iterator<Item = FailureKind>) -> Vec<Self> {
         let mut groups: Vec<Self> = Vec::new();
         for (member, kind) in kinds.enumerate() {
@@ -271,7 +271,7 @@ impl Group {
     }
 }
 
-/// The text continues the verb "recurs".
+/// Formats text that follows the verb "recurs".
 impl fmt::Display for Recurrence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seeds = plural(self.seeds, "other seed", "other seeds");
@@ -293,5 +293,5 @@ fn cause(report: &Report) -> String {
     }
     let unmet = report.expectations.iter().filter(|expectation| !expectation.holds);
     let unmet = Vec::from_iter(unmet.map(|expectation| expectation.what.as_str()));
-    format!("The run is not what its scenario expects: {}", unmet.join("; "))
+    format!("The run does not meet its scenario's expectations: {}", unmet.join("; "))
 }

@@ -1,8 +1,8 @@
-//! Formats the findings of a campaign as annotations for GitHub Actions.
+//! GitHub Actions annotations for the findings of a campaign.
 
 use super::findings::Findings;
 
-/// GitHub cuts longer messages off.
+/// GitHub truncates longer messages.
 const MESSAGE_BYTES_MAX: usize = 4_096;
 
 /// Returns an error for each group of failures, and a notice if the campaign ended early.
@@ -21,7 +21,7 @@ pub fn annotations(findings: &Findings<'_>) -> Vec<String> {
     errors.chain(empty).chain(notice).collect()
 }
 
-/// Returns a workflow command of GitHub Actions. In a title, `:` and `,` are special too.
+/// Formats a GitHub Actions workflow command. In a title, `:` and `,` must be escaped too.
 fn annotation(kind: &str, title: &str, message: &str) -> String {
     let escape = |text: &str| text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A");
     let title = escape(title).replace(':', "%3A").replace(',', "%2C");

@@ -1,4 +1,4 @@
-//! Writes the findings of a campaign as a JUnit report, which every CI system can show.
+//! JUnit reports of a campaign's findings, for CI systems.
 
 use std::path::Path;
 
@@ -25,7 +25,7 @@ pub fn write(path: &Path, findings: &Findings<'_>) -> Result<(), String> {
     let mut report = Report::new("cartwheel fuzz");
     report.add_test_suite(suite);
     let text = report.to_string().map_err(|error| error.to_string())?;
-    // Jenkins refuses a report with this attribute in `testsuites`. It is allowed in each `testsuite`.
+    // Jenkins rejects a report with this attribute on `testsuites`, although it is allowed on each `testsuite`.
     files::write(path, &text.replacen(" skipped=\"0\"", "", 1))
 }
 

@@ -1,4 +1,4 @@
-//! Runs the seeds of a campaign, and shows its progress.
+//! The main loop of a campaign, with progress reporting.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -17,7 +17,7 @@ use crate::common::output::{print_progress, progress_bar};
 use crate::simulate::arguments::threads;
 use crate::simulate::watch::{OrderedLines, Watch};
 
-/// The sums over all runs that a [`Campaign`] does not have.
+/// Totals across all runs that [`Campaign`] does not track.
 #[derive(Default)]
 pub struct Totals {
     simulated_ns: u128,
@@ -25,18 +25,18 @@ pub struct Totals {
     counters: BTreeSet<Counter>,
     pub pairs: FeaturePairs,
     pub states: ReachedStates,
-    /// The number of seeds in which each fault of the scenario never struck.
+    /// For each fault in the scenario, the number of seeds in which it was never injected.
     pub missed_faults: BTreeMap<String, u64>,
-    /// With a leader, the keys whose histories were checked, and those that were not linearizable.
+    /// In leader mode, the number of keys whose histories were checked, and the number that were not linearizable.
     pub linearizable: (u64, u64),
-    /// The number of seeds that are red as their scenario expects.
+    /// The number of seeds with a `red` verdict that their scenario expects.
     pub expected_red: u64,
-    /// The writes that those seeds have lost.
+    /// The number of writes that those seeds lost.
     pub expected_losses: u64,
     pub lost_writes: u64,
     pub requests: u64,
     pub requests_succeeded: u64,
-    /// The highest 99th percentile of any seed, if a request of this kind has succeeded.
+    /// The highest 99th percentile of any seed, or `None` if no request of this kind succeeded.
     pub get_p99_us_max: Option<u64>,
     pub put_p99_us_max: Option<u64>,
 }
@@ -60,7 +60,7 @@ pub fn search(
     let run = |scenario: &Scenario, seed| {
         let report = watch.run(&format!("seed {seed}"), scenario, seed)?;
         if !report.expectations_hold {
-            // The file of a mutant is written only at the end.
+            // A mutant's file is only written at the end.
             let is_mutant = *scenario != new_scenario(seed);
             let replay = if is_mutant { "a mutant".into() } else { args.replay_command(None, seed) };
             let kind = FailureKind::of_check(&report);
@@ -78,7 +78,7 @@ pub fn search(
         }
         if let Ok(mut totals) = totals.lock() {
             totals.add(report);
-            // In the swarm, each seed has other faults.
+            // In the swarm, each seed has different faults.
             for sentence in
                 report.missed_faults.iter().filter(|_| scenario.is_some() && args.corpus.is_none())
             {

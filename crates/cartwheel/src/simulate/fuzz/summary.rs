@@ -1,4 +1,4 @@
-//! Prints the findings of a campaign for people: the result, then each group of failures, then the totals.
+//! The human-readable summary of a campaign: the result, then each group of failures, then the totals.
 
 use cartwheel_sim::internal::text::{self, milliseconds, plural, row};
 use cartwheel_sim::internal::{Counter, ReachedStates};
@@ -12,7 +12,7 @@ use crate::common::output::print_line;
 use crate::simulate::rows::{print_cause, print_command, print_row, print_rows};
 use crate::simulate::watch;
 
-/// The number of missed faults that are named without `--details`.
+/// How many missed faults are listed without `--details`.
 const MISSED_MAX: usize = 2;
 
 pub fn print_result(args: &Args, findings: &Findings<'_>) {
@@ -33,7 +33,7 @@ pub fn print_result(args: &Args, findings: &Findings<'_>) {
         }
     };
     print_row("result", result);
-    // That a failure has ended the campaign is less important than its story.
+    // The failure itself matters more than the fact that it stopped the campaign, so that note comes later.
     print_rows(stop_row(findings).filter(|_| findings.stopped_by != Some(StopReason::Failure)));
     print_rows(findings.unfinished.iter().map(|run| row("unfinished", run)));
 }
@@ -128,7 +128,7 @@ fn service(findings: &Findings<'_>) -> Vec<String> {
     ]
 }
 
-/// Returns the judges of a campaign without failures, in a few rows.
+/// Returns a few rows that summarize the checks of a campaign without failures.
 fn checks(findings: &Findings<'_>) -> Vec<String> {
     let judgement = &findings.campaign.judgement;
     let name = |judge| match judge {
@@ -145,7 +145,7 @@ fn checks(findings: &Findings<'_>) -> Vec<String> {
     let (held, unchecked): (Vec<_>, Vec<_>) = cases.into_iter().partition(|(_, cases)| *cases > 0);
     let lists = [("held", held), ("not checked", unchecked)].into_iter().filter(|(_, list)| !list.is_empty());
     let mut rows = Vec::from_iter(
-        lists.map(|(label, list)| row(label, Vec::from_iter(list.into_iter().map(|it| it.0)).join(", "))),
+        lists.map(|(label, list)| row(label, Vec::from_iter(list.into_iter().map(|entry| entry.0)).join(", "))),
     );
     rows.extend(text::exemptions(judgement));
     rows
@@ -164,7 +164,7 @@ fn expected_red(findings: &Findings<'_>) -> Option<String> {
 fn all_checks(findings: &Findings<'_>) -> Vec<String> {
     let mut rows = text::judges(&findings.campaign.judgement, findings.totals.lost_writes);
     let words = "The responses for each key fit one order";
-    rows.extend(linearizability(findings).map(|it| row(Report::LINEARIZABLE, format!("{words}: {it}"))));
+    rows.extend(linearizability(findings).map(|verdict| row(Report::LINEARIZABLE, format!("{words}: {verdict}"))));
     rows
 }
 
@@ -188,7 +188,7 @@ fn coverage(findings: &Findings<'_>) -> Vec<String> {
     rows.extend((!unreached.is_empty()).then(|| row("not reached", unreached.join(", "))));
     let missing = findings.totals.pairs.missing();
     let allowed = FeaturePairs::default().missing().len();
-    rows.push(row("pairs", format!("{} of {allowed} pairs of features have met", allowed - missing.len())));
+    rows.push(row("pairs", format!("{} of {allowed} feature pairs were covered", allowed - missing.len())));
     for pairs in missing.chunk_by(|a, b| a[0] == b[0]) {
         let partners = Vec::from_iter(pairs.iter().map(|pair| pair[1]));
         rows.push(row("never met", format!("{} with {}", pairs[0][0], partners.join(", "))));
@@ -202,7 +202,7 @@ fn size(findings: &Findings<'_>) -> String {
         hours @ 1.0.. => format!("{hours:.2} simulated hours"),
         hours => format!("{:.1} simulated seconds", hours * 3_600.0),
     };
-    // Changes of data types are not counted, so a zero would mislead.
+    // Updates to data types are not counted, so a zero would be misleading.
     let writes = match campaign.acked_writes {
         0 => String::new(),
         count => format!(", {}", plural(count, "acknowledged write", "acknowledged writes")),
@@ -216,5 +216,5 @@ fn speed(findings: &Findings<'_>) -> String {
     let hours = findings.simulated_hours() / wall;
     let events = findings.campaign.events as f64 / wall;
     let seeds = findings.campaign.seeds as f64 / wall;
-    format!("each second {hours:.3} simulated hours, {events:.0} events, {seeds:.1} seeds")
+    format!("per second: {hours:.3} simulated hours, {events:.0} events, {seeds:.1} seeds")
 }

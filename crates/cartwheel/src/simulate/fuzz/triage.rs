@@ -1,7 +1,6 @@
-//! Groups the failures of a campaign, and examines the first seed of each group.
+//! Triage of a campaign's failures: grouping them and examining the first seed of each group.
 //!
-//! `--shrink` and `--triage` limit the time for all groups together. Each group gets an equal share of what is left, so a group that
-//! needs less leaves more to the later ones.
+//! `--shrink` and `--triage` limit the total time across all groups. Each group gets an equal share of the remaining time, so a group that finishes early leaves more for later ones.
 
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -23,10 +22,10 @@ use crate::simulate::rerun;
 use crate::simulate::shrink::{self, shrink_within};
 use crate::simulate::watch::{self, Watch};
 
-/// The number of other seeds that show how often a failure recurs.
+/// How many other seeds are run to measure how often a failure recurs.
 const RECURRENCE_SEEDS: usize = 40;
 
-/// The number of seeds that test a fix, if the failure recurs in at least a tenth of the seeds, and if it does not.
+/// How many seeds test a fix. A failure is rare if it recurs in fewer than a tenth of the seeds.
 const RETEST_SEEDS: u64 = 100;
 const RETEST_SEEDS_RARE: u64 = 1_000;
 
@@ -45,7 +44,7 @@ impl<'a> Triage<'a> {
 
     /// Groups the failures by check and kind of cause, in the order of their first seeds.
     ///
-    /// A cause takes another run. Failures for which no time is left are grouped by their check alone.
+    /// Determining a cause takes another run. Once time runs out, the remaining failures are grouped by check alone.
     pub fn group(&mut self) -> Vec<Group> {
         let began = Instant::now();
         let reports = &self.campaign.failures;
@@ -57,7 +56,7 @@ impl<'a> Triage<'a> {
         Group::all(kinds.map(|(kind, report)| kind.unwrap_or_else(|| FailureKind::of_check(report))))
     }
 
-    /// Returns whether further groups can be examined.
+    /// Returns whether there is time to examine more groups.
     pub fn has_time(&self) -> bool {
         !(self.shrink_left.is_zero() && self.triage_left.is_zero())
     }
@@ -103,7 +102,7 @@ impl<'a> Triage<'a> {
         mutant.unwrap_or_else(|| self.args.scenario_of_seed(self.scenario, seed))
     }
 
-    /// Returns `None` if no other seed has ended within `time`.
+    /// Measures how often the failure recurs. Returns `None` if no other seed finishes within `time`.
     fn recurrence(
         &self,
         scenario: &Scenario,
@@ -115,7 +114,7 @@ impl<'a> Triage<'a> {
         let others = Vec::from_iter(others.take(RECURRENCE_SEEDS));
         let watch = Watch::default();
         let outcomes = self.map_within("trying other seeds", &others, time, |seed| {
-            // A panic in one of these runs must not cost the campaign its findings.
+            // A panic in one of these runs must not lose the campaign's findings.
             match catch_unwind(AssertUnwindSafe(|| watch.run(&format!("seed {seed}"), scenario, *seed))) {
                 Ok(None) => None,
                 Ok(Some(report)) if report.expectations_hold => Some(Outcome::Passes),
@@ -123,14 +122,14 @@ impl<'a> Triage<'a> {
                 Ok(Some(_)) | Err(_) => Some(Outcome::FailsOtherwise),
             }
         });
-        let count = |outcome| outcomes.iter().filter(|it| **it == Some(outcome)).count() as u64;
+        let count = |outcome| outcomes.iter().filter(|actual| **actual == Some(outcome)).count() as u64;
         let failures = count(Outcome::Recurs);
         let other_failures = count(Outcome::FailsOtherwise);
         let seeds = failures + other_failures + count(Outcome::Passes);
         (seeds > 0).then_some(Recurrence { seeds, failures, other_failures })
     }
 
-    /// Returns the command that runs `scenario` with many seeds. A scenario of the swarm is written to a file for that.
+    /// Returns the command that runs `scenario` with many seeds. A swarm scenario is written to a file for this purpose.
     fn retest(
         &self,
         scenario: &Scenario,
@@ -148,7 +147,7 @@ impl<'a> Triage<'a> {
                 path
             }
         };
-        let is_common = recurrence.is_some_and(|it| it.failures * 10 >= it.seeds);
+        let is_common = recurrence.is_some_and(|recurrence| recurrence.failures * 10 >= recurrence.seeds);
         let Range { start, end } =
             seeds_from(report.seed, if is_common { RETEST_SEEDS } else { RETEST_SEEDS_RARE });
         let flaw = flaw_option(self.args.flaw);
@@ -156,7 +155,7 @@ impl<'a> Triage<'a> {
         Ok(Retest { command, file: path.display().to_string(), scenario: text })
     }
 
-    /// Calls `work` for each of `items` on all threads. Items that have not begun after `time`, or at a signal, get `None`.
+    /// Calls `work` on each of `items` in parallel. Items that have not started when `time` runs out or a signal arrives yield `None`.
     fn map_within<I: Sync, T: Send + Sync>(
         &self,
         what: &'static str,
@@ -190,7 +189,7 @@ enum Outcome {
     FailsOtherwise,
 }
 
-/// Returns `count` seeds that begin with `seed`, or that contain it if there are too few higher ones.
+/// Returns `count` seeds starting at `seed`, shifted down if the range would overflow.
 fn seeds_from(seed: u64, count: u64) -> Range<u64> {
     let end = seed.saturating_add(count);
     end - count..end

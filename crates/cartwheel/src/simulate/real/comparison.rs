@@ -1,4 +1,4 @@
-//! Sets the figures of a real run beside those of the simulated run with the same scenario and seed.
+//! Comparison of a real run's metrics with those of a simulated run of the same scenario and seed.
 
 use std::fmt;
 
@@ -20,7 +20,7 @@ const COUNTERS: [Counter; 7] = [
     Counter::ReadRepairs,
 ];
 
-/// In JSON, this is the report of the real run with two more fields.
+/// Serializes as the real run's report with two additional fields.
 #[derive(Serialize)]
 pub struct Comparison {
     #[serde(flatten)]
@@ -30,7 +30,7 @@ pub struct Comparison {
     figures: Vec<(String, Figure)>,
 }
 
-/// A value is null if its run had no case of it.
+/// One metric in both runs. A value is null if that run has no data for it.
 #[derive(Serialize)]
 struct Figure {
     simulated: Value,
@@ -40,11 +40,11 @@ struct Figure {
 impl Comparison {
     pub fn new(real: Report, simulated: cartwheel_sim::Report) -> Self {
         let reports = [serde_json::to_value(&simulated), serde_json::to_value(&real)]
-            .map(|report| report.expect("reports consist of JSON's types"));
+            .map(|report| report.expect("reports serialize to JSON"));
         let figure = |path: String| {
-            // Reports leave out the counters that are 0.
+            // Reports omit counters that are 0.
             let absent = if path.starts_with("counters.") { Value::from(0) } else { Value::Null };
-            let value = |report: &Value| path.split('.').try_fold(report, |it, name| it.get(name)).cloned();
+            let value = |report: &Value| path.split('.').try_fold(report, |parent, name| parent.get(name)).cloned();
             let [simulated, real] = reports.each_ref().map(|report| value(report).unwrap_or(absent.clone()));
             (path, Figure { simulated, real })
         };
@@ -52,7 +52,7 @@ impl Comparison {
     }
 }
 
-/// Returns the places of the figures, which are the same in both reports.
+/// Returns the JSON paths of the metrics, which are the same in both reports.
 fn paths() -> Vec<String> {
     let mut paths = Vec::from(["availability", "visits", "visits_succeeded"].map(String::from));
     for kind in ["gets", "puts"] {

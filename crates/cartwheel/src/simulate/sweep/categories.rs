@@ -1,11 +1,11 @@
-//! Gives the values of a setting short names, for an axis or a legend.
+//! Short names for a setting's values, for use on an axis or in a legend.
 
 use toml::{Table, Value};
 
 use super::label;
 use crate::simulate::data_file::frame::{Cell, text};
 
-/// For these settings, 0 is no small value, but has a meaning of its own.
+/// Settings for which 0 has a special meaning instead of being a small value.
 const ZEROS: [(&str, &str); 7] = [
     ("hedge_after", "adaptive"),
     ("storage_wait_max", "none"),
@@ -16,7 +16,7 @@ const ZEROS: [(&str, &str); 7] = [
     ("workload_ledger_every", "never"),
 ];
 
-/// Returns the place of a value on an axis of numbers, if it has one.
+/// Returns a value's position on a numeric axis, if it has one.
 pub fn number(column: &str, cell: &Cell) -> Option<f64> {
     cell.as_f64().filter(|number| *number >= 0.0 && meaning_of_zero(column, cell).is_none())
 }
@@ -43,9 +43,9 @@ fn meaning_of_zero(column: &str, cell: &Cell) -> Option<&'static str> {
 
 /// A table or a list, such as a latency or a list of faults.
 struct Outline {
-    /// The kinds of its parts, such as `crash + partition`. This is empty if they have no kinds.
+    /// The kinds of its parts, such as `crash + partition`. Empty if they have no kinds.
     kind: String,
-    /// Each setting within it: its path, and words for it, such as `lasts 2s`.
+    /// The path and a description, such as `lasts 2s`, of each setting within it.
     settings: Vec<(String, String)>,
 }
 
@@ -82,13 +82,13 @@ impl Outline {
         self.settings.push((path.to_owned(), words));
     }
 
-    /// The name has the kind, and the settings in which others of that kind differ.
+    /// Returns a name made of the kind and the settings that distinguish it from others of that kind.
     fn name_among<'a>(&self, all: impl Iterator<Item = &'a Self> + Clone) -> String {
         let alike = all.filter(|other| other.kind == self.kind);
-        let is_telling =
+        let is_distinguishing =
             |setting: &&(String, String)| alike.clone().any(|other| !other.settings.contains(setting));
         let mut settings: Vec<&str> =
-            self.settings.iter().filter(is_telling).map(|(_, words)| words.as_str()).collect();
+            self.settings.iter().filter(is_distinguishing).map(|(_, words)| words.as_str()).collect();
         if settings.is_empty() && (self.kind.is_empty() || self.settings.len() == 1) {
             settings.extend(self.settings.iter().map(|(_, words)| words.as_str()));
         }
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_says_only_what_tells_its_value_from_the_others() {
+    fn a_name_contains_only_what_distinguishes_its_value() {
         let faults = [
             "[]",
             r#"[{ crash = { at = "1s", lasts = "1s", node = 1 } }]"#,
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_zero_with_a_meaning_is_no_number() {
+    fn a_zero_with_a_special_meaning_is_not_a_number() {
         assert_eq!(names_of("hedge_after_us", [0, 2_000]), ["adaptive", "2 ms"]);
         assert_eq!(number("hedge_after_us", &0.into()), None);
         assert_eq!(number("network_loss", &0.into()), Some(0.0));

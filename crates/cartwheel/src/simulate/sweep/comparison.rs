@@ -1,7 +1,6 @@
-//! Compares the combinations of a sweep with each other, by their means and by paired differences.
+//! Comparison of a sweep's combinations by their means and by paired differences.
 //!
-//! All combinations run with the same seeds. A seed gives each of them the same clients and faults as far as possible, so the
-//! difference between two runs of one seed varies less than the runs do.
+//! All combinations run with the same seeds. As far as possible, a seed produces the same clients and faults in each of them, so the difference between two runs of one seed has less variance than the runs themselves.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -18,8 +17,9 @@ const USUAL_COLUMNS: [&str; 4] = ["availability", "stale_reads/gets_succeeded", 
 
 #[derive(clap::Args)]
 pub struct ComparisonArgs {
-    /// A column to compare and to plot, such as get_p99_us, or the ratio of two, such as stale_reads/gets_succeeded. It can be given
-    /// several times. By default, the summary compares availability, stale reads and p99, and the plot shows availability.
+    /// Column to compare and plot, such as get_p99_us, or a ratio, such as stale_reads/gets_succeeded (can be repeated).
+    ///
+    /// By default, the summary compares availability, stale reads and p99 latency, and the plot shows availability.
     #[arg(long, value_name = "NAME[/NAME]", value_delimiter = ',')]
     column: Vec<String>,
     #[command(flatten)]
@@ -42,7 +42,7 @@ pub struct Combinations<'a> {
 }
 
 impl ComparisonArgs {
-    /// Finds mistakes in the names of columns before the runs.
+    /// Validates the column names before any runs.
     pub fn check(&self, columns: &[Column]) -> Result<(), String> {
         self.column.iter().try_for_each(|name| Quantity::find(name, columns).map(drop))
     }
@@ -51,23 +51,23 @@ impl ComparisonArgs {
         let Some(combinations) = Combinations::of(frame) else { return Ok(()) };
         let quantities = self.quantities(frame, &USUAL_COLUMNS)?;
         if !self.column.is_empty() {
-            let means = combinations.table(0, &quantities, |runs, it| Some(it.estimate(runs)?.to_string()));
-            print_line(&format!("\nmeans over the seeds, with confidence intervals of 95 %:\n{means}"));
+            let means = combinations.table(0, &quantities, |runs, quantity| Some(quantity.estimate(runs)?.to_string()));
+            print_line(&format!("\nmeans over the seeds, with 95 % confidence intervals:\n{means}"));
         }
         if let [first, _, ..] = combinations.runs[..] {
-            let difference = |runs: &[Vec<Cell>], it: &Quantity<'_>| {
-                Some(format!("{:+}", it.difference(runs, first, combinations.settings.end)?))
+            let difference = |runs: &[Vec<Cell>], quantity: &Quantity<'_>| {
+                Some(format!("{:+}", quantity.difference(runs, first, combinations.settings.end)?))
             };
             let table = combinations.table(1, &quantities, difference);
             let first = combinations.name(&first[0]);
             print_line(&format!(
-                "\ndifferences from {first}, paired by seed, with confidence intervals of 95 %:\n{table}"
+                "\ndifferences from {first}, paired by seed, with 95 % confidence intervals:\n{table}"
             ));
         }
         Ok(())
     }
 
-    /// The `samples` of a merged table are empty.
+    /// Draws the plot. `samples` is empty for a merged table.
     pub fn draw(&self, frame: &Frame, samples: &Samples, title: &str) -> Result<(), String> {
         self.plot.draw(frame, &self.quantities(frame, &USUAL_COLUMNS[..1])?, samples, title)
     }
@@ -84,12 +84,12 @@ impl<'a> Quantity<'a> {
     pub fn find(name: &'a str, columns: &[Column]) -> Result<Self, String> {
         let numbers = || columns.iter().enumerate().filter(|(_, column)| column.kind != Kind::Text);
         let position = |name: &str| {
-            numbers().find(|(_, column)| column.name == name).map(|(at, _)| at).ok_or_else(|| {
+            numbers().find(|(_, column)| column.name == name).map(|(index, _)| index).ok_or_else(|| {
                 let similarity = |column: &Column| strsim::jaro_winkler(name, &column.name);
                 let nearest =
-                    numbers().map(|(_, it)| it).max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
+                    numbers().map(|(_, column)| column).max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
                 let nearest = nearest.map_or("", |column| &column.name);
-                format!("--column {name}: no column of numbers has this name; the nearest is {nearest}")
+                format!("--column {name}: no such numeric column; the closest match is {nearest}")
             })
         };
         let (first, second) =
@@ -101,9 +101,9 @@ impl<'a> Quantity<'a> {
         Label::of_quantity(self.name, largest)
     }
 
-    /// A run without the value, or with a divisor of 0, is left out.
+    /// Returns `None` if the run lacks the value or the divisor is 0.
     pub fn value(&self, run: &[Cell]) -> Option<f64> {
-        let number = |at: usize| run[at].as_f64().or_else(|| run[at].as_bool().map(f64::from));
+        let number = |index: usize| run[index].as_f64().or_else(|| run[index].as_bool().map(f64::from));
         Some(number(self.column)? / self.divisor.map_or(Some(1.0), number)?).filter(|value| value.is_finite())
     }
 
@@ -131,7 +131,7 @@ impl<'a> Combinations<'a> {
 
     /// Returns the settings of `run`, such as `r=1 w=2`.
     fn name(&self, run: &[Cell]) -> String {
-        let setting = |at: usize| format!("{}={}", self.frame.columns[at].name, text(&run[at]));
+        let setting = |index: usize| format!("{}={}", self.frame.columns[index].name, text(&run[index]));
         self.settings.clone().map(setting).collect::<Vec<_>>().join(" ")
     }
 

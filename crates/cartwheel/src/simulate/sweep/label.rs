@@ -1,6 +1,6 @@
-//! Turns the names of columns into the words and units of a plot.
+//! Plot labels and units, derived from column names.
 //!
-//! The rules work on names alone, because a merged table has nothing else. A name that no rule knows becomes its own words.
+//! The rules use only the name, because a merged table has no other information. A name that matches no rule is used as is, with spaces for underscores.
 
 use std::fmt;
 
@@ -11,7 +11,7 @@ enum Unit {
     Count,
     /// The values are between 0 and 1.
     Share,
-    /// A value of 1 stands for this many seconds.
+    /// A value of 1 represents this many seconds.
     Time(f64),
     Bytes,
     Other(&'static str),
@@ -19,7 +19,7 @@ enum Unit {
 
 use Unit::{Bytes, Count, Other, Share, Time};
 
-/// The first pattern that matches gives the words. The part of the name at `*` is translated too, and gives the unit in place of `Count`.
+/// Patterns with their labels and units; the first match wins. The part matched by `*` is translated recursively, and its unit replaces `Count`.
 const RULES: &[(&str, &str, Unit)] = &[
     ("r", "read quorum R", Count),
     ("w", "write quorum W", Count),
@@ -114,19 +114,19 @@ const RULES: &[(&str, &str, Unit)] = &[
 pub struct Label {
     words: String,
     unit: String,
-    /// A value of the table is multiplied by this.
+    /// The factor that converts table values to this unit.
     pub factor: f64,
 }
 
 impl Label {
-    /// The unit suits values up to `largest`.
+    /// Returns the label for `column`, with a unit that suits values up to `largest`.
     pub fn of(column: &str, largest: f64) -> Self {
         let (words, unit) = translate(column);
         let (unit, factor) = unit.suiting(largest);
         Self { words, unit: unit.to_owned(), factor }
     }
 
-    /// Works like [`Self::of`] for a column, or for the ratio of two.
+    /// Like [`Self::of`], but also accepts the ratio of two columns.
     pub fn of_quantity(name: &str, largest: f64) -> Self {
         match name.split_once('/') {
             Some((column, divisor)) => Self::of_ratio(column, divisor, largest),
@@ -180,7 +180,7 @@ pub fn value(column: &str, cell: &Cell) -> String {
         (Some(is_on), _) => if is_on { "on" } else { "off" }.to_owned(),
         (_, Some(number)) => {
             let (unit, factor) = translate(column).1.suiting(number.abs());
-            // Twelve digits leave out the error of the product.
+            // Round to twelve digits to hide the floating-point error of the product.
             let number: f64 = format!("{:.11e}", number * factor).parse().unwrap_or(number);
             format!("{number} {unit}").trim_end().to_owned()
         }
@@ -225,7 +225,7 @@ fn translate(name: &str) -> (String, Unit) {
     RULES.iter().find_map(apply).unwrap_or_else(|| (name.replace('_', " "), Count))
 }
 
-/// Changes the first word that is a plural.
+/// Converts the first plural word to its singular.
 fn singular(words: &str) -> String {
     let mut words: Vec<String> = words.split(' ').map(str::to_owned).collect();
     if let Some(plural) = words.iter_mut().find(|word| word.ends_with('s') && !word.ends_with("ss")) {

@@ -1,4 +1,4 @@
-//! Defines the columns that a sweep calculates from the report of each run, such as counters, latencies and broken promises.
+//! The columns that a sweep computes from each run's report, such as counters, latencies and invariant violations.
 
 use std::fmt::Debug;
 
@@ -9,7 +9,7 @@ use cartwheel_sim::report::{
 
 use crate::simulate::data_file::frame::{Cell, Column, Kind, count};
 
-/// The column with a sentence for each fault that never struck.
+/// The column with a sentence for each fault that was never injected.
 pub const MISSED_FAULTS: &str = "missed_faults";
 
 pub struct Measure {
@@ -55,8 +55,7 @@ pub fn measures() -> Vec<Measure> {
     ]);
     all.extend(Counter::ALL.iter().map(|&counter| {
         Measure::new(counter.name(), Kind::Int, move |report| {
-            // The simulator does not recognize stale reads and false conflicts of data types. Only runs with data types have the
-            // promise `Merged`.
+            // The simulator cannot detect stale reads or false conflicts for data types. Only runs with data types have the `Merged` invariant.
             let is_known = ![Counter::StaleReads, Counter::FalseConflicts].contains(&counter)
                 || report.violations_of(Promise::Merged).is_none();
             if is_known { count(report.count_of(counter)) } else { Cell::Null }
@@ -96,15 +95,15 @@ pub fn measures() -> Vec<Measure> {
 fn add_measurements(all: &mut Vec<Measure>) {
     type Number = fn(&Measurements) -> Option<u64>;
     let numbers: [(&str, Number); 9] = [
-        ("visits", |it| Some(it.visits)),
-        ("visits_succeeded", |it| Some(it.visits_succeeded)),
-        ("gets_first_attempt", |it| Some(it.gets_first_attempt)),
-        ("puts_first_attempt", |it| Some(it.puts_first_attempt)),
-        ("converge_us", |it| it.converge_us),
-        ("detect_first_us", |it| it.detect_first_us),
-        ("detect_all_us", |it| it.detect_all_us),
-        ("spread_us", |it| it.spread_us),
-        ("clock_entries_max", |it| it.clock_entries_mean.map(|_| it.clock_entries_max)),
+        ("visits", |measured| Some(measured.visits)),
+        ("visits_succeeded", |measured| Some(measured.visits_succeeded)),
+        ("gets_first_attempt", |measured| Some(measured.gets_first_attempt)),
+        ("puts_first_attempt", |measured| Some(measured.puts_first_attempt)),
+        ("converge_us", |measured| measured.converge_us),
+        ("detect_first_us", |measured| measured.detect_first_us),
+        ("detect_all_us", |measured| measured.detect_all_us),
+        ("spread_us", |measured| measured.spread_us),
+        ("clock_entries_max", |measured| measured.clock_entries_mean.map(|_| measured.clock_entries_max)),
     ];
     all.extend(numbers.map(|(name, of)| {
         Measure::new(name, Kind::Int, move |report| of(&report.measurements).map_or(Cell::Null, count))
@@ -115,8 +114,8 @@ fn add_measurements(all: &mut Vec<Measure>) {
     all.push(Measure::new("first_attempt_availability", Kind::Float, |report| {
         report.first_attempt_availability().into()
     }));
-    // Newer columns come last, so that the others keep their places.
-    all.extend(Traffic::ALL.iter().copied().filter(|it| *it != Traffic::Log).map(bytes_measure));
+    // Newer columns come last, so that existing ones keep their positions.
+    all.extend(Traffic::ALL.iter().copied().filter(|traffic| *traffic != Traffic::Log).map(bytes_measure));
     add_node_measures(all, "copies", |node| node.copies);
     add_node_measures(all, "client_requests", |node| node.client_requests);
     add_node_measures(all, "disk_requests", |node| node.disk_requests);
@@ -124,18 +123,18 @@ fn add_measurements(all: &mut Vec<Measure>) {
         report.measurements.nodes.iter().map(|node| node.copies).sum()
     }));
     all.extend([
-        Measure::new("imbalance", Kind::Float, |it| it.measurements.imbalance.into()),
-        Measure::new("out_of_balance", Kind::Float, |it| it.measurements.out_of_balance.into()),
-        Measure::new("read_your_writes_violations", Kind::Int, |it| {
-            it.measurements.read_your_writes_violations.into()
+        Measure::new("imbalance", Kind::Float, |report| report.measurements.imbalance.into()),
+        Measure::new("out_of_balance", Kind::Float, |report| report.measurements.out_of_balance.into()),
+        Measure::new("read_your_writes_violations", Kind::Int, |report| {
+            report.measurements.read_your_writes_violations.into()
         }),
-        Measure::new("monotonic_reads_violations", Kind::Int, |it| {
-            it.measurements.monotonic_reads_violations.into()
+        Measure::new("monotonic_reads_violations", Kind::Int, |report| {
+            report.measurements.monotonic_reads_violations.into()
         }),
-        Measure::new("gap_us", Kind::Int, |it| it.measurements.gap_us.into()),
-        Measure::count("conflicts", |it| it.measurements.conflicts),
-        Measure::new("elections", Kind::Int, |it| it.measurements.elections.into()),
-        Measure::new("linearizable_broken", Kind::Int, |it| violations(it.oracles.get(Report::LINEARIZABLE))),
+        Measure::new("gap_us", Kind::Int, |report| report.measurements.gap_us.into()),
+        Measure::count("conflicts", |report| report.measurements.conflicts),
+        Measure::new("elections", Kind::Int, |report| report.measurements.elections.into()),
+        Measure::new("linearizable_broken", Kind::Int, |report| violations(report.oracles.get(Report::LINEARIZABLE))),
         bytes_measure(Traffic::Log),
     ]);
     all.extend(Service::ALL.iter().map(|service| {
@@ -143,8 +142,8 @@ fn add_measurements(all: &mut Vec<Measure>) {
             violations(report.judgement.service.get(service))
         })
     }));
-    all.push(Measure::new("converge_broken", Kind::Int, |it| violations(it.oracles.get("Converge"))));
-    all.push(Measure::new("false_suspicions", Kind::Int, |it| it.measurements.false_suspicions.into()));
+    all.push(Measure::new("converge_broken", Kind::Int, |report| violations(report.oracles.get("Converge"))));
+    all.push(Measure::new("false_suspicions", Kind::Int, |report| report.measurements.false_suspicions.into()));
 }
 
 fn bytes_measure(traffic: Traffic) -> Measure {
@@ -153,20 +152,20 @@ fn bytes_measure(traffic: Traffic) -> Measure {
     })
 }
 
-/// Adds the lowest, the mean and the highest value among the members.
+/// Adds the minimum, mean and maximum across the members.
 fn add_node_measures(all: &mut Vec<Measure>, name: &str, of: fn(&NodeLoad) -> u64) {
     let values = move |report: &Report| -> Vec<u64> {
         report.measurements.nodes.iter().filter(|node| node.is_member).map(of).collect()
     };
-    all.push(Measure::new(format!("node_{name}_min"), Kind::Int, move |it| {
-        values(it).into_iter().min().into()
+    all.push(Measure::new(format!("node_{name}_min"), Kind::Int, move |report| {
+        values(report).into_iter().min().into()
     }));
     all.push(Measure::new(format!("node_{name}_mean"), Kind::Float, move |report| {
         let values = values(report);
         (values.iter().sum::<u64>() as f64 / values.len() as f64).into()
     }));
-    all.push(Measure::new(format!("node_{name}_max"), Kind::Int, move |it| {
-        values(it).into_iter().max().into()
+    all.push(Measure::new(format!("node_{name}_max"), Kind::Int, move |report| {
+        values(report).into_iter().max().into()
     }));
 }
 
@@ -175,7 +174,7 @@ fn promise_measure(promise: Promise) -> Measure {
     Measure::new(name, Kind::Int, move |report| violations(report.oracles.get(&promise.to_string())))
 }
 
-/// If a run has not checked something, the result is unknown, so the cell is empty.
+/// Returns the number of violations, or an empty cell if the run did not exercise the check.
 fn violations(ruling: Option<&Ruling>) -> Cell {
     ruling.filter(|ruling| ruling.cases() > 0).map_or(Cell::Null, |ruling| count(ruling.violations()))
 }

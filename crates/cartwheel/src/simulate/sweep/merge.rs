@@ -1,4 +1,4 @@
-//! `cartwheel sweep merge` makes one table of several, with the columns in the order and of the types that a sweep writes.
+//! `cartwheel sweep merge` combines several tables into one, restoring the column order and types that a sweep writes.
 
 mod input;
 
@@ -14,13 +14,13 @@ use crate::simulate::data_file::frame::{Cell, Column, Frame, Kind, Metadata, RUN
 
 #[derive(clap::Args)]
 pub struct Args {
-    /// The tables of one sweep, .parquet or .csv.
+    /// Tables from the same sweep (.parquet or .csv).
     #[arg(required = true)]
     inputs: Vec<PathBuf>,
-    /// The file for the merged table, .parquet or .csv.
+    /// Write the merged table to this .parquet or .csv file.
     #[arg(short, long, value_name = "FILE")]
     output: PathBuf,
-    /// Replace the output file if it exists.
+    /// Overwrite the output file if it exists.
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -38,8 +38,8 @@ pub fn run(args: &Args) -> Result<Frame, String> {
 }
 
 fn warn_of_several_builds(frame: &Frame) {
-    let Some(at) = frame.columns.iter().position(|column| column.name == "build") else { return };
-    let mut builds = frame.rows.iter().filter_map(|row| row[at].as_str());
+    let Some(index) = frame.columns.iter().position(|column| column.name == "build") else { return };
+    let mut builds = frame.rows.iter().filter_map(|row| row[index].as_str());
     if let Some(first) = builds.next()
         && let Some(other) = builds.find(|build| *build != first)
     {
@@ -56,9 +56,9 @@ fn merge(inputs: &[Input]) -> Result<Frame, String> {
         .iter()
         .find(|input| !input.metadata.is_empty())
         .or(inputs.first())
-        .ok_or("a table is missing")?;
+        .ok_or("no input tables")?;
     if model.position(RUN).is_none() {
-        return Err(format!("{}: no column `{RUN}` of whole numbers", model.path.display()));
+        return Err(format!("{}: no integer column `{RUN}`", model.path.display()));
     }
     let measures: Vec<Column> = measures().into_iter().map(|measure| measure.column).collect();
     let column = |name: &String| match measures.iter().find(|measure| measure.name == *name) {
@@ -93,7 +93,7 @@ fn check_column_names(inputs: &[Input]) -> Result<(), String> {
     }
     for input in inputs {
         if let Some((_, name)) =
-            input.names.iter().enumerate().find(|(at, name)| input.position(name) != Some(*at))
+            input.names.iter().enumerate().find(|(index, name)| input.position(name) != Some(*index))
         {
             return Err(format!("{}: two columns have the name `{name}`", input.path.display()));
         }
@@ -101,8 +101,7 @@ fn check_column_names(inputs: &[Input]) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the names of the columns as a sweep writes them: the run, the settings, the seed, and the measures. Other columns count
-/// as settings, unless they were added behind the seed of a table that begins with the run.
+/// Returns the column names in a sweep's order: run, settings, seed, measures. Unknown columns count as settings, unless they were appended after the seed in a table that starts with the run.
 fn usual_order<'a>(input: &'a Input, measures: &[Column]) -> Vec<&'a String> {
     let measure = |name: &String| measures.iter().position(|measure| measure.name == *name);
     let first_measure = input.names.iter().position(|name| measure(name).is_some());
@@ -118,27 +117,26 @@ fn usual_order<'a>(input: &'a Input, measures: &[Column]) -> Vec<&'a String> {
     names
 }
 
-/// Ignores tables without metadata. It fails if the tables belong to different sweeps.
+/// Returns the metadata shared by the tables, ignoring those that have none. Fails if they belong to different sweeps.
 fn common_metadata(inputs: &[Input]) -> Result<Metadata, String> {
     let mut known = inputs.iter().filter(|input| !input.metadata.is_empty());
     let Some(first) = known.next() else { return Ok(Metadata::new()) };
     for other in known {
         let differs = |(name, here): &(String, String)| {
             let (_, there) = other.metadata.iter().find(|(key, there)| key == name && there != here)?;
-            // An error message has a single line, so it cannot contain the scenario.
+            // An error message must be a single line, so it cannot include the scenario.
             Some(if here.contains('\n') { name.clone() } else { format!("{name} ({here}; {there})") })
         };
-        if let Some(how) = first.metadata.iter().find_map(differs) {
+        if let Some(difference) = first.metadata.iter().find_map(differs) {
             let first = first.path.display();
             let other = other.path.display();
-            return Err(format!("{first} and {other} come from different sweeps: {how}"));
+            return Err(format!("{first} and {other} come from different sweeps: {difference}"));
         }
     }
     Ok(first.metadata.clone())
 }
 
-/// Returns the type that a sweep has written, if a table still has its metadata. Otherwise it is the narrowest type that fits all
-/// values, among those of the Parquet tables if possible.
+/// Returns the type that the sweep wrote, if a table still has its metadata. Otherwise returns the narrowest type that fits all values, preferring types declared by Parquet tables.
 fn kind_of_setting(name: &str, inputs: &[Input]) -> Kind {
     if [RUN, "seed"].contains(&name) {
         return Kind::Int;
@@ -154,7 +152,7 @@ fn kind_of_setting(name: &str, inputs: &[Input]) -> Kind {
     kinds.find(|kind| inputs.iter().all(|input| input.fits(name, *kind))).unwrap_or(Kind::Text)
 }
 
-/// Returns the number of runs that are missing in the table, or `None` if the metadata does not contain the total.
+/// Returns the number of runs missing from the table, or `None` if the metadata does not record the total.
 pub fn missing(frame: &Frame) -> Option<u64> {
     let (_, rows) = frame.metadata.iter().find(|(name, _)| name == "cartwheel.rows")?;
     Some(rows.parse::<u64>().ok()?.saturating_sub(frame.rows.len() as u64))
@@ -215,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_that_another_program_has_saved_gives_the_same_rows() {
+    fn a_table_saved_by_another_program_gives_the_same_rows() {
         let merged = |text: &str| merge_inputs(vec![texts(text)]).unwrap();
         let clean =
             merged("run,r,seed,as_expected,availability,lost_writes\n0,1,7,true,0.5,\n1,2,7,false,1.0,12\n");
@@ -242,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn text_becomes_no_formula_and_is_read_back_as_it_was() {
+    fn text_is_not_written_as_a_formula_and_round_trips() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("a.csv");
         let rows = (0..)
@@ -277,9 +275,9 @@ mod tests {
         for (text, reason) in [
             (
                 "run,trace_digest\n0,1.23457E+31\n",
-                "a:2: trace_digest: `1.23457E+31`; allowed: 32 hexadecimal",
+                "a:2: trace_digest: `1.23457E+31`; expected 32 hexadecimal",
             ),
-            ("run,trace_digest\n0,12345678901234500000000000000000\n", "allowed: 32 hexadecimal"),
+            ("run,trace_digest\n0,12345678901234500000000000000000\n", "expected 32 hexadecimal"),
             ("run,seed\n\n0,1.23457E+15\n", "a:3: seed: `1.23457E+15`; a spreadsheet has cut off digits"),
             (
                 "run;events\n0;1.200\n",
@@ -290,6 +288,6 @@ mod tests {
             let error = wrong(vec![texts(text)]);
             assert!(error.contains(reason), "{error}");
         }
-        assert_eq!(wrong(vec![texts("w\none\n")]), "a: no column `run` of whole numbers");
+        assert_eq!(wrong(vec![texts("w\none\n")]), "a: no integer column `run`");
     }
 }

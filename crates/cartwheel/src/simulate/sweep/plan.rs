@@ -1,4 +1,4 @@
-//! Determines the runs of a sweep, and the columns of its table.
+//! The runs of a sweep and the columns of its table.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -20,11 +20,10 @@ use crate::simulate::scenario::RequestFiles;
 use crate::simulate::watch::Watch;
 
 const COMBINATIONS_MAX: usize = 100_000;
-/// The column with the name of the file, in a sweep of several.
+/// The column with the file name, when several files are swept.
 const SCENARIO: &str = "scenario";
 
-/// All runs of a sweep: each combination of values with each seed. The values of the first setting change least often.
-/// Several files count as the last setting.
+/// All runs of a sweep: every combination of values with every seed. The first setting varies slowest. Multiple files count as the last setting.
 pub struct Plan {
     scenarios: Vec<Scenario>,
     settings: Vec<Vec<Cell>>,
@@ -36,23 +35,23 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Loads the scenario of every combination, so that no invalid setting is found only after hours.
+    /// Loads the scenario for every combination up front, so that an invalid setting is not discovered hours later.
     pub fn new(paths: &[PathBuf], varied: &[VariedSetting], seeds: Range<u64>) -> Result<Self, String> {
-        let is_repeated = |&at: &usize| varied[..at].iter().any(|other| other.path() == varied[at].path());
+        let is_repeated = |&index: &usize| varied[..index].iter().any(|other| other.path() == varied[index].path());
         if let Some(twice) = (1..varied.len()).find(is_repeated) {
-            return Err(format!("--vary {}: it occurs twice", varied[twice].path()));
+            return Err(format!("--vary {}: specified twice", varied[twice].path()));
         }
-        for (at, whole) in varied.iter().enumerate() {
-            if let Some(part) = varied[..at].iter().find(|earlier| whole.contains(earlier)) {
+        for (index, whole) in varied.iter().enumerate() {
+            if let Some(part) = varied[..index].iter().find(|earlier| whole.contains(earlier)) {
                 return Err(format!(
-                    "--vary {}: it would overwrite {}; name it first",
+                    "--vary {}: it would overwrite {}; specify it first",
                     whole.path(),
                     part.path()
                 ));
             }
         }
         if i64::try_from(seeds.end).is_err() {
-            return Err(format!("--seeds: up to {}; allowed: up to {}", seeds.end, i64::MAX));
+            return Err(format!("--seeds: {} is too large; the limit is {}", seeds.end, i64::MAX));
         }
         let mut files = paths.iter().map(|path| File::read(path)).collect::<Result<Vec<_>, _>>()?;
         let names = names(paths)?;
@@ -115,7 +114,7 @@ struct File<'a> {
 impl<'a> File<'a> {
     fn read(path: &'a Path) -> Result<Self, String> {
         let text = scenario::read(path)?.into_owned();
-        // The unchanged file is checked first, because its error messages contain line numbers.
+        // Check the unmodified file first, because its error messages have line numbers.
         scenario::warn_of_other_build(&scenario::parse(path, &text)?);
         let table =
             parse_without_seed(&text).map_err(|error| format!("{}: {}", path.display(), error.message()))?;
@@ -123,7 +122,7 @@ impl<'a> File<'a> {
     }
 }
 
-/// Returns the values of the column [`SCENARIO`], which one file alone does not have.
+/// Returns the values of the [`SCENARIO`] column, or nothing for a single file.
 fn names(paths: &[PathBuf]) -> Result<Vec<String>, String> {
     if paths.len() == 1 {
         return Ok(Vec::new());
@@ -137,7 +136,7 @@ fn names(paths: &[PathBuf]) -> Result<Vec<String>, String> {
         .ok_or_else(|| "a scenario occurs twice".into())
 }
 
-/// A sweep does not use the file's seed. A `Table` has no integers from 2^63 on, but a seed can be that large.
+/// Drops the file's seed, which a sweep does not use. A seed can be 2^63 or more, which a `Table` cannot represent.
 fn parse_without_seed(text: &str) -> Result<Table, toml::de::Error> {
     let mut document = DeTable::parse(text)?;
     document.get_mut().remove("seed");
@@ -156,8 +155,7 @@ fn columns(varied: &[VariedSetting], has_several_files: bool, measures: &[Measur
     columns
 }
 
-/// The metadata does not depend on the shard or the machine, so the merged table is the same as that of a single
-/// machine.
+/// Builds the metadata. It is independent of shard and machine, so that a merged table equals one from a single machine.
 fn metadata(files: &[File<'_>], varied: &[VariedSetting], seeds: &Range<u64>, rows: u64) -> Metadata {
     let names: String =
         files.iter().map(|file| format!(" {}", quoted(file.path.file_name().unwrap_or_default()))).collect();
@@ -199,7 +197,7 @@ fn combinations(varied: &[VariedSetting]) -> Result<Vec<Vec<usize>>, String> {
     for vary in varied {
         let values = vary.values.len();
         if all.len().saturating_mul(values) > COMBINATIONS_MAX {
-            return Err(format!("--vary: too many combinations; allowed: up to {COMBINATIONS_MAX}"));
+            return Err(format!("--vary: too many combinations; the limit is {COMBINATIONS_MAX}"));
         }
         let with_each = |one: &Vec<usize>| (0..values).map(|index| [&one[..], &[index]].concat()).collect();
         all = all.iter().flat_map::<Vec<_>, _>(with_each).collect();

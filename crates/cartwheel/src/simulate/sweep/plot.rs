@@ -1,4 +1,4 @@
-//! Draws the result of a sweep: means against a setting, distributions, or the course of runs over time.
+//! Plots of a sweep: means against a setting, distributions, or runs over time.
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -17,17 +17,18 @@ use crate::simulate::timeline;
 
 #[derive(clap::Args)]
 pub struct PlotArgs {
-    /// Draw the columns against the first varied setting into this SVG file, with a line for each combination of the other settings.
+    /// Plot the columns against the first varied setting, with one line per combination of the other settings.
     #[arg(long, value_name = "FILE.svg")]
     plot: Option<PathBuf>,
-    /// Draw cumulative distributions instead, with a line for each combination. get_latency_us, put_latency_us and behind_us have a value
-    /// for each successful request of all seeds. A column has one for each run.
+    /// Plot cumulative distributions instead, with one line per combination.
+    ///
+    /// get_latency_us, put_latency_us and behind_us have one sample per successful request, across all seeds. A column name has one sample per run.
     #[arg(long, value_name = "NAME", value_delimiter = ',', requires = "plot")]
     cdf: Vec<String>,
-    /// Draw the successful requests and their latency over time instead, for the first seed of each combination.
+    /// Plot successful requests and their latency over time instead, for the first seed of each combination.
     #[arg(long, requires = "plot", conflicts_with_all = ["cdf", "log"])]
     over_time: bool,
-    /// Make these axes logarithmic. For a distribution, y stretches the tail: 90 %, 99 % and 99.9 % are equally far apart.
+    /// Use a log scale for these axes. For a distribution, y stretches the tail so that 90 %, 99 % and 99.9 % are evenly spaced.
     #[arg(long, value_name = "AXES", value_delimiter = ',', requires = "plot")]
     log: Vec<Axis>,
 }
@@ -39,7 +40,7 @@ enum Axis {
 }
 
 impl PlotArgs {
-    /// Finds mistakes before the runs. `dimensions` has the number of values of each setting.
+    /// Validates the options before any runs. `dimensions` holds the number of values of each setting.
     pub fn check(&self, columns: &[Column], dimensions: &[usize]) -> Result<(), String> {
         let Some(path) = &self.plot else { return Ok(()) };
         for name in self.cdf.iter().filter(|name| !is_of_requests(name)) {
@@ -54,17 +55,17 @@ impl PlotArgs {
             let lines: usize = dimensions.iter().product();
             if lines > COLOURS {
                 return Err(format!(
-                    "--plot: each of the {lines} combinations needs a line; allowed: up to {COLOURS}"
+                    "--plot: each of the {lines} combinations needs a line; the limit is {COLOURS}"
                 ));
             }
         } else {
             let (_, others) = dimensions
                 .split_first()
-                .ok_or("--plot: no setting is varied, so there is nothing to draw against; add --vary")?;
+                .ok_or("--plot: no setting is varied, so there is nothing to plot against; add --vary")?;
             let lines: usize = others.iter().product();
             if lines > COLOURS {
                 return Err(format!(
-                    "--plot: the settings after the first --vary make {lines} lines; allowed: up to {COLOURS}; name the setting with the \
+                    "--plot: the settings after the first --vary need {lines} lines; the limit is {COLOURS}; put the setting with the \
                      most values first"
                 ));
             }
@@ -72,12 +73,12 @@ impl PlotArgs {
         files::check_plot(path)
     }
 
-    /// Works like [`Self::check`] for a table that has been read from files.
+    /// Like [`Self::check`], for a table read from files.
     pub fn check_for_table(&self, columns: &[Column]) -> Result<(), String> {
         let option = self.cdf.iter().find(|name| is_of_requests(name)).map(|name| format!("--cdf {name}"));
         match option.or_else(|| self.over_time.then(|| "--over-time".into())) {
             Some(option) => Err(format!(
-                "{option}: a table has only a row for each run; give this option to the sweep itself"
+                "{option}: a table has only one row per run; pass this option to the sweep itself"
             )),
             None => self.check(columns, &[1]),
         }
@@ -96,7 +97,7 @@ impl PlotArgs {
     ) -> Result<(), String> {
         let Some(path) = &self.plot else { return Ok(()) };
         let needs_setting = !self.over_time && self.cdf.is_empty();
-        let combinations = Combinations::of(frame).filter(|it| !needs_setting || !it.settings.is_empty());
+        let combinations = Combinations::of(frame).filter(|all| !needs_setting || !all.settings.is_empty());
         let combinations = combinations.ok_or("--plot: the table has no runs with a varied setting")?;
         let mut figure = Figure { title: title.to_owned(), panels: Vec::new() };
         if self.over_time {
@@ -129,12 +130,12 @@ impl PlotArgs {
         let (x_label, x, places) = combinations.horizontal_axis();
         let has_names = matches!(x, Scale::Names(_));
         if has_names && self.log.contains(&Axis::X) {
-            return Err(format!("--log x: the values of \"{x_label}\" are not all numbers; leave it out"));
+            return Err(format!("--log x: the values of \"{x_label}\" are not all numbers; omit this option"));
         }
         let unknown = Estimate { mean: f64::NAN, margin: None };
         let estimates: Vec<_> =
             combinations.runs.iter().map(|runs| quantity.estimate(runs).unwrap_or(unknown)).collect();
-        let y_label = quantity.label(estimates.iter().map(|it| it.mean).fold(0.0, f64::max));
+        let y_label = quantity.label(estimates.iter().map(|estimate| estimate.mean).fold(0.0, f64::max));
         // A line would suggest that there are values between the names.
         let style = if has_names { Style::Dots } else { Style::Line };
         let mut names = Vec::new();
@@ -202,9 +203,9 @@ impl PlotArgs {
 }
 
 impl Combinations<'_> {
-    /// Returns the value of the setting in the column `at`, for each combination.
-    fn values(&self, at: usize) -> Vec<&Cell> {
-        self.runs.iter().map(|runs| &runs[0][at]).collect()
+    /// Returns each combination's value in the given column.
+    fn values(&self, index: usize) -> Vec<&Cell> {
+        self.runs.iter().map(|runs| &runs[0][index]).collect()
     }
 
     fn number_of(&self, run: &[Cell]) -> u64 {
@@ -214,16 +215,16 @@ impl Combinations<'_> {
     /// Describes the values that each combination has in these columns, such as `hint interval: 200 ms`.
     fn legend(&self, columns: Range<usize>) -> Vec<String> {
         let mut parts = vec![Vec::new(); self.runs.len()];
-        for at in columns {
-            let column = &self.frame.columns[at].name;
-            for (parts, name) in parts.iter_mut().zip(categories::names(column, &self.values(at))) {
+        for index in columns {
+            let column = &self.frame.columns[index].name;
+            for (parts, name) in parts.iter_mut().zip(categories::names(column, &self.values(index))) {
                 parts.push(format!("{}: {name}", Label::without_unit(column)));
             }
         }
         parts.iter().map(|parts| parts.join(", ")).collect()
     }
 
-    /// Returns the horizontal axis, and the place on it of each combination.
+    /// Returns the horizontal axis and each combination's position on it.
     fn horizontal_axis(&self) -> (Label, Scale, Vec<f64>) {
         let column = &self.frame.columns[self.settings.start].name;
         let values = self.values(self.settings.start);
@@ -254,7 +255,7 @@ fn distribution(quantity: &Quantity<'_>, runs: &[Vec<Cell>]) -> Vec<(f64, u64)> 
     values.into_iter().map(|value| (value, 1)).collect()
 }
 
-/// A logarithmic axis has no place for 0, and a point at its edge would show a wrong value.
+/// Drops points at or below 0 on a logarithmic axis, where drawing them at the edge would show a wrong value.
 fn drop_points_off_scale(panel: &mut Panel) {
     let [is_x_log, is_y_log] = [&panel.x, &panel.y].map(|scale| matches!(scale, Scale::Logarithmic));
     let mut has_dropped = false;
@@ -266,13 +267,13 @@ fn drop_points_off_scale(panel: &mut Panel) {
     }
     if has_dropped {
         print_progress(&format!(
-            "warning: the plot of \"{}\" leaves out values of 0, which a logarithmic axis cannot show",
+            "warning: the plot of \"{}\" omits values of 0, which a logarithmic axis cannot show",
             panel.title
         ));
     }
 }
 
-/// Appends `item` if it is new.
+/// Returns the index of `item`, appending it if it is new.
 fn index_in<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
     items.iter().position(|other| *other == item).unwrap_or_else(|| {
         items.push(item);
@@ -280,11 +281,11 @@ fn index_in<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
     })
 }
 
-/// The scale is logarithmic for values such as 1, 4, 16, 64, of which most are much nearer to the lowest than to the highest.
+/// Picks a logarithmic scale for values such as 1, 4, 16, 64, most of which are much closer to the lowest than to the highest.
 fn scale_for(mut values: Vec<f64>) -> Scale {
     values.sort_by(f64::total_cmp);
     values.dedup();
-    let [low, middle, high] = [0, (values.len() - 1) / 2, values.len() - 1].map(|at| values[at]);
+    let [low, middle, high] = [0, (values.len() - 1) / 2, values.len() - 1].map(|index| values[index]);
     if low > 0.0 && values.len() > 3 && middle - low < (high - low) / 4.0 {
         Scale::Logarithmic
     } else {

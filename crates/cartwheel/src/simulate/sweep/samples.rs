@@ -1,4 +1,4 @@
-//! Collects what some plots need beyond the rows of a sweep: the distributions of single requests, and the course of runs.
+//! Data that some plots need beyond a sweep's rows: per-request distributions and run timelines.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -8,7 +8,7 @@ use cartwheel_sim::scenario::Span;
 use cartwheel_sim::{OperationRow, Report};
 use hdrhistogram::Histogram;
 
-/// A histogram keeps its values to within 1 %.
+/// Gives the histograms a precision of 1 %.
 const SIGNIFICANT_DIGITS: u8 = 2;
 
 /// A quantity that a successful request can have.
@@ -34,21 +34,21 @@ pub struct Samples {
 
 #[derive(Default)]
 struct Collected {
-    /// By combination and quantity.
+    /// Keyed by combination and quantity.
     histograms: BTreeMap<(u64, &'static str), Histogram<u64>>,
     /// The first run of each combination, with its number and its `duration`.
     courses: BTreeMap<u64, (u64, Span, Report)>,
 }
 
 impl Samples {
-    /// Names that are no [`REQUEST_QUANTITIES`] are ignored.
+    /// Names that are not in [`REQUEST_QUANTITIES`] are ignored.
     pub fn new(names: &[String], keeps_courses: bool, runs_per_combination: u64) -> Self {
         let quantities =
-            REQUEST_QUANTITIES.into_iter().filter(|it| names.iter().any(|name| name == it.name)).collect();
+            REQUEST_QUANTITIES.into_iter().filter(|quantity| names.iter().any(|name| name == quantity.name)).collect();
         Self { quantities, keeps_courses, runs_per_combination, collected: Mutex::default() }
     }
 
-    /// Calls `simulate` for the run with this number, and gives it an observer if one is needed.
+    /// Calls `simulate` for run number `run`, passing an observer if one is needed.
     pub fn collect(
         &self,
         run: u64,
@@ -71,7 +71,7 @@ impl Samples {
             *collected.histograms.entry((combination, quantity.name)).or_insert_with(empty) += histogram;
         }
         if self.keeps_courses && collected.courses.get(&combination).is_none_or(|(first, ..)| run < *first) {
-            // The time after its clients have stopped would look like an outage beside a longer run.
+            // Next to a longer run, the time after the clients stopped would look like an outage.
             let mut report = report.clone();
             report.timeline.retain(|entry| entry.from_ms * 1_000_000 < scenario.duration.ns());
             collected.courses.insert(combination, (run, scenario.duration, report));
@@ -79,15 +79,15 @@ impl Samples {
         Some(report)
     }
 
-    /// Returns each value of a quantity with its count, in order, for the combination of the run with this number.
+    /// Returns the sorted values of a quantity with their counts, for the combination that `run` belongs to.
     pub fn distribution(&self, run: u64, name: &'static str) -> Vec<(f64, u64)> {
         let collected = self.collected();
         let histogram = collected.histograms.get(&(run / self.runs_per_combination, name));
         let values = histogram.into_iter().flat_map(Histogram::iter_recorded);
-        values.map(|it| (it.value_iterated_to() as f64, it.count_at_value())).collect()
+        values.map(|bin| (bin.value_iterated_to() as f64, bin.count_at_value())).collect()
     }
 
-    /// Returns the first run of each combination, after its `duration`.
+    /// Returns the `duration` and report of the first run of each combination.
     pub fn courses(&self) -> Vec<(Span, Report)> {
         self.collected().courses.values().map(|(_, duration, report)| (*duration, report.clone())).collect()
     }

@@ -1,19 +1,19 @@
-//! Estimates a mean from the runs of several seeds.
+//! Means and confidence intervals across seeds.
 
 use std::fmt;
 
-/// Student's t for an interval of 95 %, by the degrees of freedom from 1 on.
+/// Student's t for a 95 % interval, by degrees of freedom starting at 1.
 const STUDENT: [f64; 9] = [12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262];
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Estimate {
     pub mean: f64,
-    /// Half the width of the confidence interval of 95 %. One value has none.
+    /// Half the width of the 95 % confidence interval, or `None` for a single value.
     pub margin: Option<f64>,
 }
 
 impl Estimate {
-    /// Returns `None` without values.
+    /// Returns `None` if there are no values.
     pub fn of(values: impl Iterator<Item = f64>) -> Option<Self> {
         let values: Vec<f64> = values.collect();
         let freedom = values.len().checked_sub(1)?;
@@ -25,17 +25,17 @@ impl Estimate {
     }
 }
 
-/// Beyond the table, the expansion of Cornish and Fisher is right to three decimals.
+/// Returns Student's t. Beyond the table, the Cornish-Fisher expansion is accurate to three decimals.
 fn student(freedom: usize) -> f64 {
     let inverse = 1.0 / freedom as f64;
     let expansion = 1.95996 + inverse * (2.3723 + inverse * (2.8225 + inverse * 2.5558));
     STUDENT.get(freedom - 1).copied().unwrap_or(expansion)
 }
 
-/// Writes two digits of the margin, and the mean to the same place. The flag `+` adds a sign.
+/// Writes the margin to two significant digits and the mean to the same precision. The `+` flag adds a sign.
 impl fmt::Display for Estimate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Equal values can leave a margin of rounding errors.
+        // Rounding errors can give equal values a tiny margin.
         let margin = self.margin.map(|margin| if margin > self.mean.abs() * 1e-12 { margin } else { 0.0 });
         let last_place = margin.filter(|margin| *margin > 0.0).unwrap_or(self.mean.abs() / 100.0);
         let is_whole = last_place == 0.0 || (margin.unwrap_or(0.0) == 0.0 && self.mean.fract() == 0.0);

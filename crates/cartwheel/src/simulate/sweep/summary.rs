@@ -4,23 +4,22 @@ use super::measure::MISSED_FAULTS;
 use crate::common::table::Table;
 use crate::simulate::data_file::frame::{Cell, Frame, RUN, text};
 
-/// Summarizes consecutive rows with the same settings in one line. The settings are the columns between the run number
-/// and the seed. It returns `None` if there are no rows, or if a column is missing.
+/// Summarizes consecutive rows with the same settings in one line. The settings are the columns between the run number and the seed. Returns `None` if there are no rows or a column is missing.
 pub fn summary(frame: &Frame) -> Option<Table> {
     let run = frame.position(RUN)?;
     let seed = frame.position("seed")?;
     let settings = run + 1..seed;
-    let mut header: Vec<&str> = frame.columns[settings.clone()].iter().map(|it| it.name.as_str()).collect();
+    let mut header: Vec<&str> = frame.columns[settings.clone()].iter().map(|column| column.name.as_str()).collect();
     header.extend(["runs", "green", "availability", "lost writes", "stale reads", "stale"]);
     header.extend(["get p99 ms", "put p99 ms"]);
     let mut table = Table::new(header);
     for rows in frame.rows.chunk_by(|one, other| one[settings.clone()] == other[settings.clone()]) {
         let numbers = |name: &str| -> Option<Vec<f64>> {
-            let at = frame.position(name)?;
-            Some(rows.iter().filter_map(|row| row[at].as_f64()).collect())
+            let column = frame.position(name)?;
+            Some(rows.iter().filter_map(|row| row[column].as_f64()).collect())
         };
         let sum = |name: &str| Some(numbers(name)?.iter().sum::<f64>());
-        // Runs of data types have no numbers of stale reads and lost writes.
+        // Runs with data types do not count stale reads or lost writes.
         let known_sum =
             |name: &str| numbers(name).filter(|numbers| !numbers.is_empty()).and_then(|_| sum(name));
         let stale = known_sum("stale_reads");
@@ -30,7 +29,7 @@ pub fn summary(frame: &Frame) -> Option<Table> {
             Some(numbers.iter().sum::<f64>() / numbers.len() as f64)
         };
         let verdict = frame.position("verdict");
-        let is_green = |row: &&Vec<Cell>| verdict.is_some_and(|at| row[at] == "green");
+        let is_green = |row: &&Vec<Cell>| verdict.is_some_and(|column| row[column] == "green");
         let gets = sum("gets_succeeded")?;
         let mut cells: Vec<String> = rows[0][settings.clone()].iter().map(text).collect();
         cells.extend([
@@ -48,7 +47,7 @@ pub fn summary(frame: &Frame) -> Option<Table> {
     (!table.is_empty()).then_some(table)
 }
 
-/// Returns a line for each combination of settings and each fault that never struck in some of its runs.
+/// Returns a line for each combination of settings and each fault that was not injected in some of its runs.
 pub fn missed_faults(frame: &Frame) -> Vec<String> {
     let [Some(run), Some(seed), Some(missed)] = [RUN, "seed", MISSED_FAULTS].map(|name| frame.position(name))
     else {
@@ -56,7 +55,7 @@ pub fn missed_faults(frame: &Frame) -> Vec<String> {
     };
     let mut lines = Vec::new();
     for rows in frame.rows.chunk_by(|one, other| one[run + 1..seed] == other[run + 1..seed]) {
-        let setting = |at: usize| format!(" {}={}", frame.columns[at].name, text(&rows[0][at]));
+        let setting = |column: usize| format!(" {}={}", frame.columns[column].name, text(&rows[0][column]));
         let settings: String = (run + 1..seed).map(setting).collect();
         let mut runs: BTreeMap<&str, usize> = BTreeMap::new();
         for sentence in rows.iter().filter_map(|row| row[missed].as_str()).flat_map(|cell| cell.split(" | "))

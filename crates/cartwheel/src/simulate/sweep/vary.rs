@@ -1,4 +1,4 @@
-//! Parses `--vary PATH=VALUES`, which gives the settings that differ between the runs of a sweep.
+//! Parsing of `--vary PATH=VALUES`, the settings that differ between the runs of a sweep.
 
 use std::fmt;
 use std::str::FromStr;
@@ -31,9 +31,9 @@ const RANGE_MAX: i64 = 100_000;
 pub struct VariedSetting {
     path: Vec<Step>,
     pub values: Vec<Value>,
-    /// The names that the user has given to the values, if any. They stand for the values in the table.
+    /// Optional user-given names, which replace the values in the table.
     names: Vec<Option<String>>,
-    /// The values as the user has written them.
+    /// The values as the user wrote them.
     text: String,
 }
 
@@ -49,7 +49,7 @@ impl FromStr for VariedSetting {
     fn from_str(text: &str) -> Result<Self, String> {
         let (path, values) = text
             .split_once('=')
-            .ok_or("allowed: PATH=VALUE,VALUE,... such as r=1,2,3 or network.loss=0,0.01")?;
+            .ok_or("expected PATH=VALUE,VALUE,... such as r=1,2,3 or network.loss=0,0.01")?;
         let values = values.trim();
         let path = steps(path.trim())?;
         let text = values.to_owned();
@@ -62,7 +62,7 @@ impl FromStr for VariedSetting {
 }
 
 impl VariedSetting {
-    /// The path has the same format as in the error messages for scenario files.
+    /// Returns the path in the format used by scenario error messages.
     pub fn path(&self) -> String {
         self.path.iter().fold(String::new(), |path, step| match step {
             Step::Key(key) if path.is_empty() => key.clone(),
@@ -71,12 +71,12 @@ impl VariedSetting {
         })
     }
 
-    /// Returns whether the values of this setting replace those of `other`, which is a part of it.
+    /// Returns whether `other` is nested in this setting, and would therefore be overwritten by it.
     pub fn contains(&self, other: &Self) -> bool {
         other.path.starts_with(&self.path)
     }
 
-    /// Settings of the cluster have no prefix, unless `is_taken` says that another column already has this name.
+    /// Returns the setting's column. The `cluster_` prefix is dropped, unless `is_taken` reports that the shorter name is in use.
     pub fn column(&self, is_taken: impl Fn(&str) -> bool) -> Column {
         let path = self.path().replace(['.', '['], "_").replace(']', "");
         let name = path.strip_prefix("cluster_").unwrap_or(&path);
@@ -89,7 +89,7 @@ impl VariedSetting {
 
     pub fn cells(&self) -> Vec<Cell> {
         if let Some((_, counts)) = self.durations() {
-            return counts.into_iter().map(|it| count(u64::try_from(it).unwrap_or(u64::MAX))).collect();
+            return counts.into_iter().map(|units| count(u64::try_from(units).unwrap_or(u64::MAX))).collect();
         }
         let kind = self.kind();
         let cell = |(value, name): (&Value, &Option<String>)| {
@@ -98,7 +98,7 @@ impl VariedSetting {
         self.values.iter().zip(&self.names).map(cell).collect()
     }
 
-    /// Sets value `index` in a scenario. This does not check whether the scenario is still valid; the loader does.
+    /// Applies value `index` to a scenario. Validating the result is left to the loader.
     pub fn apply(&self, index: usize, scenario: &mut Value) -> Result<(), String> {
         let mut place = scenario;
         for (depth, step) in (1..).zip(&self.path) {
@@ -169,7 +169,7 @@ impl fmt::Display for VariedSetting {
     }
 }
 
-/// Returns the element at `step`. It creates a missing table, but not a missing array element.
+/// Returns the element at `step`, creating a missing table but not a missing array element.
 fn child<'a>(value: &'a mut Value, step: &Step) -> Option<&'a mut Value> {
     match (value, step) {
         (Value::Table(table), Step::Key(key)) => {
@@ -196,7 +196,7 @@ fn steps(path: &str) -> Result<Vec<Step>, String> {
         }
     }
     match &steps[..] {
-        [Step::Key(key)] if key == "seed" => Err("allowed: anything but seed; --seeds sets the seeds".into()),
+        [Step::Key(key)] if key == "seed" => Err("seed cannot be varied; use --seeds".into()),
         [Step::Key(key)] if !TOP_LEVEL_KEYS.contains(&key.as_str()) => {
             Ok(vec![Step::Key("cluster".into()), Step::Key(key.clone())])
         }
@@ -204,7 +204,7 @@ fn steps(path: &str) -> Result<Vec<Step>, String> {
     }
 }
 
-/// Parses `A..B` (without B) or `A..=B` (with B), as in Rust.
+/// Parses an exclusive (`A..B`) or inclusive (`A..=B`) range, as in Rust.
 fn range(text: &str) -> Result<Option<Vec<Value>>, String> {
     let Some((from, to)) = text.split_once("..") else { return Ok(None) };
     let (to, is_inclusive) = to.strip_prefix('=').map_or((to, false), |to| (to, true));
@@ -219,13 +219,13 @@ fn range(text: &str) -> Result<Option<Vec<Value>>, String> {
     Ok(Some((from..end).map(Value::Integer).collect()))
 }
 
-/// Commas separate the values. Each value is a TOML value or a word without quotes, and can have `NAME=` before it.
+/// Parses comma-separated values. Each is a TOML value or a bare word, optionally prefixed with `NAME=`.
 fn list(text: &str) -> Result<(Vec<Option<String>>, Vec<Value>), String> {
     let mut names = Vec::new();
     let mut values = Vec::new();
     for item in split(text) {
         let is_name = |name: &str| {
-            !name.trim().is_empty() && name.chars().all(|it| it.is_alphanumeric() || " _-+%".contains(it))
+            !name.trim().is_empty() && name.chars().all(|letter| letter.is_alphanumeric() || " _-+%".contains(letter))
         };
         let named = item.split_once('=').filter(|(name, _)| is_name(name));
         let name = named.map(|(name, _)| name.trim().to_owned());
@@ -252,7 +252,7 @@ fn list(text: &str) -> Result<(Vec<Option<String>>, Vec<Value>), String> {
 
 fn value(text: &str) -> Result<Value, String> {
     if text.is_empty() {
-        return Err("a value is missing; allowed: PATH=VALUE,VALUE,...".into());
+        return Err("a value is missing; expected PATH=VALUE,VALUE,...".into());
     }
     let parsed = format!("value = {text}").parse::<Table>().ok().filter(|table| table.len() == 1);
     let parsed = parsed.and_then(|mut table| table.remove("value"));
@@ -260,7 +260,7 @@ fn value(text: &str) -> Result<Value, String> {
         Some(value) => Ok(value),
         // Accept durations and words without the quotes that TOML requires.
         None if !text.contains(['"', '\'', '{', '}', '[', ']', '\n']) => Ok(Value::String(text.to_owned())),
-        None => Err(format!("`{text}` is not a value; allowed: TOML values, bare words and durations")),
+        None => Err(format!("`{text}` is not a value; expected a TOML value, a bare word or a duration")),
     }
 }
 
@@ -270,15 +270,15 @@ fn split(text: &str) -> Vec<&str> {
     let mut begin = 0;
     let mut depth = 0_i32;
     let mut quote = None;
-    for (at, letter) in text.char_indices() {
+    for (index, letter) in text.char_indices() {
         match (quote, letter) {
             (Some(open), letter) if letter == open => quote = None,
             (None, '"' | '\'') => quote = Some(letter),
             (None, '{' | '[') => depth += 1,
             (None, '}' | ']') => depth -= 1,
             (None, ',') if depth == 0 => {
-                parts.push(&text[begin..at]);
-                begin = at + 1;
+                parts.push(&text[begin..index]);
+                begin = index + 1;
             }
             _ => {}
         }

@@ -30,7 +30,7 @@ fn lossy_directory() -> tempfile::TempDir {
     directory
 }
 
-/// Pastes the command that tests a fix, which must be red with the planted bug, and green for its first seed without.
+/// Runs the printed retest command. It must fail with the planted bug, and its first seed must pass without it.
 fn assert_tests_the_fix(directory: &Path, group: &Value) {
     let command = group["retest"]["command"].as_str().unwrap();
     let red = format!("{command} --shrink 0s --triage 0s --failures again");
@@ -40,7 +40,7 @@ fn assert_tests_the_fix(directory: &Path, group: &Value) {
 }
 
 #[test]
-fn each_group_has_its_own_story_in_every_output() {
+fn each_group_has_its_own_explanation_in_every_output() {
     let directory = lossy_directory();
     let dir = directory.path();
     let args = ["fuzz", "--scenario", FILE, "--seeds", "12", "--keep-going", "--junit", "report.xml"];

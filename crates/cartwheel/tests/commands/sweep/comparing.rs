@@ -46,7 +46,7 @@ fn a_setting_with_words_has_them_on_its_axis() {
 fn a_wrong_column_or_plot_is_refused_before_the_runs() {
     let directory = directory();
     for (args, reason) in [
-        (&["--column", "get_p99"][..], "the nearest is get_p99_us"),
+        (&["--column", "get_p99"][..], "the closest match is get_p99_us"),
         (&["--plot", "a.svg"], "add --vary"),
         (&["--vary", "r=1,2", "--plot", "a.png"], ".svg"),
     ] {
@@ -77,12 +77,12 @@ fn lists_of_faults_and_files_are_categories() {
 }
 
 #[test]
-fn an_adaptive_delay_is_no_number() {
+fn an_adaptive_delay_is_not_a_number() {
     assert_has_texts(&plot_of(&["small.toml", "--vary", "hedge_after=0s,2ms"]), &["adaptive", "2 ms"]);
 }
 
 #[test]
-fn a_plot_can_show_distributions_or_the_course_of_runs() {
+fn a_plot_can_show_distributions_or_runs_over_time() {
     let plot = plot_of(&["small.toml", "--vary", "r=1,3", "--cdf", "get_latency_us,gets", "--log", "x,y"]);
     assert_has_texts(
         &plot,

@@ -8,7 +8,7 @@ fn merged_shards_equal_the_whole_table() {
     for name in ["parquet", "csv"] {
         let file = |part: &str| format!("{part}.{name}");
         run_six(here, &["-o", &file("whole")]);
-        // The last shard has one row less than the others. The order of the inputs does not matter.
+        // The last shards have one row fewer than the others. The order of the inputs does not matter.
         for shard in 1..=4 {
             run_six(here, &["--shard", &format!("{shard}/4"), "-o", &file(&shard.to_string())]);
         }
@@ -34,7 +34,7 @@ fn tables_can_be_converted_between_formats() {
     assert_eq!(read_file(here, "whole.csv"), read_file(here, "back.csv"));
 }
 
-/// `saved/make.py` has written the tables.
+/// The tables were written by `saved/make.py`.
 #[test]
 fn tables_of_polars_and_pandas_get_their_types_back() {
     let directory = directory();

@@ -31,7 +31,7 @@ fn the_file_name_must_determine_the_format() {
     let here = directory.path();
     assert_eq!(
         run_refused(here, &["small.toml", "-o", "all.xlsx"]),
-        "all.xlsx: the file extension is unknown; allowed: .parquet, .csv"
+        "all.xlsx: unknown file extension; expected .parquet or .csv"
     );
     assert!(
         run_refused(here, &["small.toml", "-o", "nowhere/all.csv"]).contains("there is no directory nowhere")
@@ -40,7 +40,7 @@ fn the_file_name_must_determine_the_format() {
         run_refused(here, &["missing.toml", "-o", "all.csv"]).starts_with("missing.toml: cannot read it")
     );
     assert!(
-        run_refused(here, &["small.toml", "--vary", "r=1", "--vary", "cluster.r=2"]).contains("occurs twice")
+        run_refused(here, &["small.toml", "--vary", "r=1", "--vary", "cluster.r=2"]).contains("specified twice")
     );
 }
 
@@ -50,7 +50,7 @@ fn existing_files_are_replaced_only_with_force() {
     let here = directory.path();
     std::fs::write(here.join("all.csv"), "precious").unwrap();
     let again = [&["small.toml"], &SIX_RUNS[..], &["-o", "all.csv"]].concat();
-    assert_eq!(run_refused(here, &again), "all.csv: the file already exists; --force replaces it");
+    assert_eq!(run_refused(here, &again), "all.csv: the file already exists; use --force to overwrite it");
     assert_eq!(read_file(here, "all.csv"), b"precious");
     run_six(here, &["-o", "all.csv", "--force"]);
     assert!(read_file(here, "all.csv").starts_with(b"run,r,seed,"));

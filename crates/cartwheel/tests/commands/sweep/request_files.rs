@@ -1,4 +1,4 @@
-//! Tests how commands find, play and protect the file of requests of a scenario.
+//! Tests how commands find, replay and protect a scenario's request file.
 
 use std::path::Path;
 use std::process::Command;
@@ -65,7 +65,7 @@ fn a_bad_row_is_refused_before_the_runs() {
 }
 
 #[test]
-fn an_assumed_unit_and_a_doubtful_key_are_named_once() {
+fn an_assumed_unit_and_a_suspicious_key_are_reported_once() {
     let directory = directory();
     write(directory.path(), "a.csv", "ts,key,op\n1709287200000,7.0,put\n1709287200100,8.0,get\n");
     let output = sweep(directory.path(), &["study/played.toml", "--vary", "r=1,2", "--seeds", "1"]);
@@ -82,7 +82,7 @@ fn no_output_replaces_the_requests() {
     std::os::unix::fs::symlink("study/a.csv", here.join("link.csv")).unwrap();
     for output in ["study/a.csv", "link.csv"] {
         let error = run_refused(here, &["study/played.toml", "-o", output, "--force"]);
-        assert!(error.ends_with("it has the requests of the scenario; name another file"), "{error}");
+        assert!(error.ends_with("it is the scenario's request file; choose another file"), "{error}");
         for option in ["--operations", "--report", "--trace"] {
             assert_eq!(simulate(here, &[option, output]), Some(2), "{option}");
         }

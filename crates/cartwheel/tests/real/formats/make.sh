@@ -3,14 +3,14 @@
 #
 #     unshare -rn faketime --exclude-monotonic -m -f -2y ./make.sh /path/to/cartwheel 2
 #
-# `unshare` creates a separate network. So the nodes can use addresses where nothing listens on other machines. The data contains them.
-# `faketime` lets the short times to live be over even for a machine whose clock is behind.
+# `unshare` creates a separate network, so that the addresses stored in the data can be ones where nothing listens on other machines.
+# `faketime` ensures that the short TTLs have expired even on a machine whose clock is behind.
 set -eu
 cartwheel=$(realpath "$1")
 here=$(realpath "$2")
 ip link set lo up
 cd "$(mktemp -d)"
-# From 0.1.1 on, nodes send large sets as deltas, stamp tombstones, and number retries.
+# From 0.1.1 on, nodes send large sets as deltas, give tombstones a retention timestamp, and number retries.
 has_format_3() { [ "$("$cartwheel" -V)" != "cartwheel 0.1.0" ]; }
 century=3155760000
 retention=
@@ -69,7 +69,7 @@ if has_format_3; then
     # Both nodes confirm the tombstone in two rounds.
     sleep 10
 fi
-# The releases that export also let values expire.
+# The releases that can export also support expiry.
 can_export() { "$cartwheel" export --help >/dev/null 2>&1; }
 if can_export; then
     data_type set "k?ttl=$century" '{"add_all":["milk","eggs"]}'
@@ -86,7 +86,7 @@ if can_export; then
     "$cartwheel" export "$here/export.jsonl" --node http://127.0.0.1:8001
     put -d over "$keys/expired-before?ttl=1"
 fi
-# The journal has the later changes of a large set as amendments. So the node is killed, and leaves its journal.
+# The journal holds later updates of a large set as deltas. Kill the node, so that it leaves its journal behind.
 signal=TERM
 if has_format_3; then
     signal=KILL

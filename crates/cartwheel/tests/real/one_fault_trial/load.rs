@@ -26,7 +26,7 @@ pub enum Fate {
 type Fates = Vec<(String, Fate)>;
 
 pub struct Load {
-    /// The workers do not rest before this time. They end when the sender is dropped.
+    /// The workers do not pause before this time. They stop when the sender is dropped.
     hurry_until: watch::Sender<Instant>,
     workers: JoinSet<Fates>,
     python: Child,
@@ -78,7 +78,7 @@ impl Load {
         Self { hurry_until, workers, python: python.expect("Python"), python_output }
     }
 
-    /// Returns while the workers run without a rest, so that a fault meets writes in all their stages.
+    /// Makes the workers run without pausing, and returns while they do, so that a fault hits writes at every stage.
     pub fn hurry(&mut self) {
         self.hurry_until.send_replace(Instant::now() + 2 * REST);
         writeln!(self.python.stdin.as_mut().expect("a pipe")).expect("Python runs");

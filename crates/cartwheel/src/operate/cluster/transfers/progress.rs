@@ -1,4 +1,4 @@
-//! Estimates how many bytes each node has yet to fetch, and how long that takes.
+//! Estimates of how many bytes each node has yet to fetch, and how long that will take.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -10,10 +10,10 @@ use serde::Serialize;
 use crate::common::survey::{NodeSurvey, Survey};
 use crate::operate::cluster::space::{UNKNOWN, bytes};
 
-/// A rate is the average over this time.
+/// The window over which rates are averaged.
 const WINDOW: Duration = Duration::from_secs(15);
 
-/// `None` stands for a figure that is not known.
+/// Transfer progress. A field is `None` if its value is unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Progress {
     pub bytes_fetched: Option<u64>,
@@ -40,7 +40,7 @@ impl Progress {
         Self { bytes_fetched, bytes_left, bytes_per_second, seconds_left }
     }
 
-    /// Returns the progress of nodes that fetch at the same time.
+    /// Returns the combined progress of nodes that fetch concurrently.
     pub fn total(nodes: &[Self]) -> Self {
         let fetching = || nodes.iter().filter(|node| node.bytes_left != Some(0));
         let seconds: Option<Vec<u64>> = nodes.iter().map(|node| node.seconds_left).collect();
@@ -52,7 +52,7 @@ impl Progress {
         }
     }
 
-    /// Returns the bytes that are fetched and left, the rate, and the time left.
+    /// Returns the cells for bytes fetched, bytes left, rate and time left.
     pub fn cells(self) -> [String; 4] {
         let (rate, time) = if self.bytes_left == Some(0) {
             (Some("-".to_owned()), Some("-".to_owned()))
@@ -71,7 +71,7 @@ impl Progress {
     }
 }
 
-/// Returns the space that the present ring change takes on each node. It is empty if the asked node runs an earlier release.
+/// Returns the space that the current ring change needs on each node. Empty if the queried node runs an earlier release.
 pub fn space(survey: &Survey) -> Vec<SpaceReport> {
     let report = |node: &NodeSurvey| {
         let member = survey.cluster.members.iter().find(|member| member.name == node.name)?;
@@ -87,12 +87,12 @@ pub fn space(survey: &Survey) -> Vec<SpaceReport> {
     reports
 }
 
-/// Measures how fast the nodes fetch, from successive surveys.
+/// Fetch rates, measured from successive surveys.
 #[derive(Default)]
 pub struct Rates {
-    /// The numbers of records that each node had fetched, oldest first.
+    /// Each node's counts of fetched records, oldest first.
     samples: BTreeMap<String, VecDeque<(Instant, u64)>>,
-    /// The average space that a record takes, over all nodes.
+    /// The average size of a record on disk, across all nodes.
     record_bytes: Option<u64>,
 }
 
@@ -116,7 +116,7 @@ impl Rates {
 
     fn note_count(&mut self, node: &str, count: Option<u64>, now: Instant) {
         let samples = self.samples.entry(node.to_owned()).or_default();
-        // The count begins at 0 after a restart.
+        // The count resets to 0 when the node restarts.
         samples.retain(|(at, earlier)| now - *at <= WINDOW && Some(*earlier) <= count);
         samples.extend(count.map(|count| (now, count)));
     }

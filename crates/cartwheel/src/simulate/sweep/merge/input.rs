@@ -1,4 +1,4 @@
-//! Reads a table of a sweep that another program may have saved again, and gives its cells back their types.
+//! Reading of a sweep table that another program may have re-saved, restoring the types of its cells.
 
 use std::path::{Path, PathBuf};
 
@@ -14,18 +14,18 @@ const DIGEST: &str = "trace_digest";
 pub struct Input {
     pub path: PathBuf,
     pub names: Vec<String>,
-    /// A column of a CSV file has no type, nor has one in which all values are null.
+    /// The declared column types. CSV columns and all-null columns have none.
     kinds: Vec<Option<Kind>>,
     pub metadata: Metadata,
     notation: Notation,
-    /// The cells have the types of the file.
+    /// The rows, with cells typed as in the file.
     pub rows: Vec<(Place, Vec<Cell>)>,
 }
 
 impl Input {
     pub fn read(path: &Path) -> Result<Self, String> {
         let mut file = Rows::open(path, |name| [RUN, "seed"].contains(&name))?;
-        let columns = Vec::from_iter((0..file.names().len()).filter(|at| !is_index(&file.names()[*at])));
+        let columns = Vec::from_iter((0..file.names().len()).filter(|index| !is_index(&file.names()[*index])));
         file.select(&columns)?;
         let notation = file.notation(&columns);
         let mut rows = Vec::new();
@@ -45,13 +45,13 @@ impl Input {
             };
             rows.push((file.place(), columns.iter().map(cell).collect::<Vec<_>>()));
         }
-        let has_values = |at: usize| rows.iter().any(|(_, row)| !row[at].is_null());
+        let has_values = |index: usize| rows.iter().any(|(_, row)| !row[index].is_null());
         let metadata = file.metadata();
-        let kind = |(at, column): (usize, &usize)| {
-            file.kind(*column).filter(|_| !metadata.is_empty() || has_values(at))
+        let kind = |(index, column): (usize, &usize)| {
+            file.kind(*column).filter(|_| !metadata.is_empty() || has_values(index))
         };
         let kinds = columns.iter().enumerate().map(kind).collect();
-        let names = columns.iter().map(|at| unguarded(&file.names()[*at]).to_owned()).collect();
+        let names = columns.iter().map(|index| unguarded(&file.names()[*index]).to_owned()).collect();
         Ok(Self { path: path.to_owned(), names, kinds, metadata, notation, rows })
     }
 
@@ -63,31 +63,31 @@ impl Input {
         self.kinds[self.position(name)?]
     }
 
-    /// Returns whether all values of the column can have the type.
+    /// Returns whether all values in the column can be converted to `kind`.
     pub fn fits(&self, name: &str, kind: Kind) -> bool {
-        let at = self.position(name);
-        self.rows.iter().filter_map(|(_, row)| row.get(at?)).all(|cell| self.convert(cell, kind).is_ok())
+        let index = self.position(name);
+        self.rows.iter().filter_map(|(_, row)| row.get(index?)).all(|cell| self.convert(cell, kind).is_ok())
     }
 
-    /// Returns whether a number in the column is written as `2.0` is, which a sweep does only in columns of fractions.
+    /// Returns whether any number in the column is written like `2.0`, which a sweep does only in float columns.
     pub fn has_decimals(&self, name: &str) -> bool {
-        let at = self.position(name);
-        let mut texts = self.rows.iter().filter_map(|(_, row)| row.get(at?)?.as_str());
+        let index = self.position(name);
+        let mut texts = self.rows.iter().filter_map(|(_, row)| row.get(index?)?.as_str());
         texts.any(|text| text.ends_with(".0"))
     }
 
-    /// The input must have all `columns`.
+    /// Converts the rows to the types of `columns`, all of which must be present.
     pub fn typed_rows(&self, columns: &[Column]) -> Result<Vec<Vec<Cell>>, String> {
         let places = Vec::from_iter(columns.iter().filter_map(|column| self.position(&column.name)));
         let row = |(place, row): &(Place, Vec<Cell>)| {
-            let cell = |(Column { name, kind }, at): (&Column, &usize)| {
-                let cell = self.convert(&row[*at], *kind).map_err(|error| error.problem(kind.name()));
+            let cell = |(Column { name, kind }, index): (&Column, &usize)| {
+                let cell = self.convert(&row[*index], *kind).map_err(|error| error.problem(kind.name()));
                 let cell = cell.and_then(|cell| match name.as_str() {
                     DIGEST => intact_digest(cell),
                     MISSED_FAULTS if value(&cell).is_missing() => Ok(Cell::Null),
                     _ => Ok(cell),
                 });
-                cell.map_err(|problem| place.wrong(&self.path, name, value(&row[*at]), &problem))
+                cell.map_err(|problem| place.wrong(&self.path, name, value(&row[*index]), &problem))
             };
             columns.iter().zip(&places).map(cell).collect()
         };
@@ -112,7 +112,7 @@ impl Input {
     }
 }
 
-/// pandas and polars give these names to the numbers of rows.
+/// Returns whether `name` is one that pandas or polars gives to a row index.
 fn is_index(name: &str) -> bool {
     ["", "index", "level_0", "row_nr"].contains(&name)
         || name.starts_with("Unnamed: ")
@@ -128,17 +128,17 @@ fn value(cell: &Cell) -> Value<'_> {
     }
 }
 
-/// A spreadsheet takes a digest without letters, or with only an `e`, for a number, and keeps 15 of its digits.
+/// Rejects a mangled digest. A spreadsheet treats a digest with no letters, or only an `e`, as a number and keeps 15 digits of it.
 fn intact_digest(cell: Cell) -> Result<Cell, String> {
     let is_intact = |digest: &str| {
         let is_rounded =
-            digest.bytes().all(|it| it.is_ascii_digit()) && digest.ends_with("00000000000000000");
-        digest.len() == 32 && digest.bytes().all(|it| it.is_ascii_hexdigit()) && !is_rounded
+            digest.bytes().all(|byte| byte.is_ascii_digit()) && digest.ends_with("00000000000000000");
+        digest.len() == 32 && digest.bytes().all(|byte| byte.is_ascii_hexdigit()) && !is_rounded
     };
     if cell.as_str().is_none_or(is_intact) {
         Ok(cell)
     } else {
-        Err("allowed: 32 hexadecimal digits; a spreadsheet keeps them only if it imports the column as text"
+        Err("expected 32 hexadecimal digits; a spreadsheet keeps them only if it imports the column as text"
             .into())
     }
 }

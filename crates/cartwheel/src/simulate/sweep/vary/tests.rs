@@ -64,7 +64,7 @@ fn a_value_is_set_at_its_path() {
 }
 
 #[test]
-fn a_name_stands_for_its_value_in_the_table() {
+fn a_name_replaces_its_value_in_the_table() {
     let faults = vary("fault=no fault=[], crash=[{ crash = { node = 1 } }]");
     assert_eq!(faults.path(), "fault");
     assert_eq!(faults.cells(), ["no fault", "crash"]);
