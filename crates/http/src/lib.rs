@@ -1,5 +1,4 @@
-//! Implements a small HTTP/1.1 client for nodes. The `cartwheel` command uses it, and so do the test runs on real nodes
-//! and on simulated machines.
+//! A small HTTP/1.1 client for talking to nodes, used by the `cartwheel` command and by test runs on real nodes and simulated machines.
 
 mod versions;
 
@@ -18,20 +17,20 @@ use tokio::net::TcpStream;
 
 pub use versions::{Version, versions};
 
-/// A node takes a value with 1,000 headers, and adds some of its own when it returns it.
+/// A node accepts a value with 1,000 headers, and adds a few more when it returns that value.
 const HEADERS_MAX: usize = 1_100;
-/// Over protocol buffers, the metadata can be as large as a value.
+/// Metadata written over protocol buffers can be as large as a value.
 const HEAD_BYTES_MAX: usize = 1 << 30;
 
-/// Can send several requests to a node, one after the other.
+/// A connection to a node, reusable for sequential requests.
 pub struct Connection(SendRequest<Full<Bytes>>);
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The connection broke before the response.
+    /// The connection failed before a response arrived.
     #[error(transparent)]
     NoResponse(hyper::Error),
-    /// The body of the response is incomplete or too long.
+    /// The response body is incomplete or too long.
     #[error(transparent)]
     Body(Box<dyn std::error::Error + Send + Sync>),
 }
@@ -52,7 +51,7 @@ impl Connection {
         self.0.is_closed()
     }
 
-    /// Sends a request, and waits for the whole response. Its body may have up to `body_bytes_max` bytes.
+    /// Sends a request and waits for the full response. Fails if the body exceeds `body_bytes_max`.
     pub async fn send(
         &mut self,
         request: Request<Bytes>,
@@ -66,12 +65,12 @@ impl Connection {
     }
 }
 
-/// Opens a new connection for the request.
+/// Sends a `GET` over a new connection.
 pub async fn get(node: SocketAddr, path: &str, body_bytes_max: usize) -> io::Result<Response<Bytes>> {
     send_once(node, Request::get(path), Bytes::new(), body_bytes_max).await
 }
 
-/// Opens a new connection for the request.
+/// Sends a `POST` with a JSON body over a new connection.
 pub async fn post_json(
     node: SocketAddr,
     path: &str,

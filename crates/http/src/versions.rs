@@ -4,14 +4,14 @@ use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderName, HeaderValue, Response};
 
-/// In a multipart response, each version has header fields of its own.
+/// One version of a key. In a multipart response, each version has its own headers.
 #[derive(Debug)]
 pub struct Version {
     pub headers: HeaderMap,
     pub value: Bytes,
 }
 
-/// Returns the versions in a response with the status 200, 300 or 404. It fails if a multipart body is malformed.
+/// Returns the versions in a response with status 200, 300 or 404. Fails if a multipart body is malformed.
 pub fn versions(response: &Response<Bytes>) -> Result<Vec<Version>, String> {
     let headers = response.headers();
     let body = response.body();
@@ -22,29 +22,29 @@ pub fn versions(response: &Response<Bytes>) -> Result<Vec<Version>, String> {
     }
 }
 
-/// Works on the bytes of the multipart body, because values are binary.
+/// Splits a multipart body. Operates on bytes, because values are binary.
 fn parts(headers: &HeaderMap, body: &Bytes) -> Result<Vec<Version>, String> {
     let content_type = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let boundary = content_type
-        .and_then(|it| it.split_once("boundary="))
+        .and_then(|value| value.split_once("boundary="))
         .map(|(_, boundary)| format!("\r\n--{boundary}"))
-        .ok_or_else(|| format!("several versions as {content_type:?}, not as multipart/mixed"))?;
+        .ok_or_else(|| format!("multiple versions in {content_type:?}, expected multipart/mixed"))?;
     let mut parts = Vec::new();
     // The text before the first boundary is not a part.
-    let mut at = find(body, boundary.as_bytes()).ok_or("a multipart body without a boundary")?;
+    let mut offset = find(body, boundary.as_bytes()).ok_or("multipart body has no boundary")?;
     loop {
-        let rest = body.slice(at + boundary.len()..);
+        let rest = body.slice(offset + boundary.len()..);
         if rest.starts_with(b"--") {
             return Ok(parts);
         }
-        let length = find(&rest, boundary.as_bytes()).ok_or("a multipart body without an end")?;
+        let length = find(&rest, boundary.as_bytes()).ok_or("multipart body is not terminated")?;
         parts.push(part(&rest.slice(..length))?);
-        at += boundary.len() + length;
+        offset += boundary.len() + length;
     }
 }
 
 fn part(part: &Bytes) -> Result<Version, String> {
-    let head = find(part, b"\r\n\r\n").ok_or("a part without an end of its headers")?;
+    let head = find(part, b"\r\n\r\n").ok_or("headers of a part are not terminated")?;
     let text = String::from_utf8_lossy(&part[..head]);
     let field = |(name, value): (&str, &str)| {
         Some((HeaderName::try_from(name).ok()?, HeaderValue::try_from(value.trim()).ok()?))
@@ -53,8 +53,8 @@ fn part(part: &Bytes) -> Result<Version, String> {
     Ok(Version { headers, value: part.slice(head + 4..) })
 }
 
-fn find(bytes: &[u8], what: &[u8]) -> Option<usize> {
-    bytes.windows(what.len()).position(|window| window == what)
+fn find(bytes: &[u8], needle: &[u8]) -> Option<usize> {
+    bytes.windows(needle.len()).position(|window| window == needle)
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Defines what operators can ask of a node, and the reports that they get. `http` has the routes.
+//! Operator requests and the reports they return. The routes are in `http`.
 
 pub mod capacity;
 pub(crate) mod cluster;

@@ -1,4 +1,4 @@
-//! Implements what the servers for HTTP and protocol buffers share: ports, connections, and the way to the server task.
+//! Code shared by the HTTP and protocol buffers servers: ports, connections, and the channel to the server task.
 
 pub(crate) mod api;
 pub(crate) mod connection;

@@ -1,5 +1,4 @@
-//! Defines the configuration file of a node. The file is TOML. Unknown keys are errors. Every error is a single line
-//! that names the file, the key, the problem and the allowed values.
+//! A node's TOML configuration file. Unknown keys are errors. Every error is a single line that gives the file, the key, the problem and the allowed values.
 
 mod checks;
 pub(crate) mod endpoint;
@@ -35,8 +34,7 @@ use crate::health::Health;
 use crate::peers::contact::Addresses;
 use crate::planted_bugs::PlantedBug;
 
-/// Peers call a silent member at least every two seconds. A request that arrives during this time still succeeds, because the default
-/// timeout is longer.
+/// Peers redial an unresponsive member at least every two seconds. A request that arrives during this wait still succeeds, because the default request timeout is longer.
 const FOUNDING_WAIT: Duration = Duration::from_millis(4_500);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,7 +45,7 @@ pub enum ReadPolicySetting {
     Hedged,
 }
 
-/// `docs/operate/configuration.md` describes each setting.
+/// The contents of a configuration file. `docs/operate/configuration.md` describes each setting.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ConfigFile {
@@ -174,7 +172,7 @@ pub enum LogFormat {
 pub enum FlightValues {
     #[default]
     Whole,
-    /// Only the length of the value, and a hash instead of its content.
+    /// The value's length and a hash, in place of its content.
     Hashes,
 }
 
@@ -192,16 +190,16 @@ fn number<const DEFAULT: u32, T: From<u32>>() -> T {
 
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The paths in this value are relative to the working directory of the process.
+    /// The configuration, with paths relative to the process's working directory.
     pub file: ConfigFile,
     pub core: NodeConfig,
-    /// Clones share these counters, so they do not start again at zero when a process starts its node again.
+    /// Shared between clones, so that these counters are not reset when a process restarts its node.
     pub(crate) storage_failures: Arc<AtomicU64>,
     pub(crate) damaged_files: Arc<AtomicU64>,
     pub(crate) health: Health,
-    /// The commit from which the program was built, for the metrics.
+    /// The commit that the binary was built from, for the metrics.
     pub commit: Option<&'static str>,
-    /// Only tests can set this.
+    /// For tests only.
     #[doc(hidden)]
     pub planted_bug: Option<PlantedBug>,
 }
@@ -214,14 +212,12 @@ pub struct SettingsError {
 }
 
 impl Settings {
-    /// An error describes the first problem in one line.
+    /// Reads and validates a configuration file. The error describes the first problem in one line.
     pub fn load(path: &Path) -> Result<Self, SettingsError> {
         Self::load_with(path, [])
     }
 
-    /// Reads a configuration file, and overrides its settings with those in an environment: `CARTWHEEL_SET_HTTP`
-    /// overrides `http`, and `CARTWHEEL_SET_TLS__CA` overrides `ca` in the table `tls`. An error says whether the
-    /// problem is in the file or in the environment.
+    /// Reads a configuration file, and applies overrides from `environment`: `CARTWHEEL_SET_HTTP` overrides `http`, and `CARTWHEEL_SET_TLS__CA` overrides `ca` in the `tls` table. Errors state whether the problem is in the file or in the environment.
     pub fn load_with(
         path: &Path,
         environment: impl IntoIterator<Item = (String, String)>,
@@ -232,7 +228,7 @@ impl Settings {
         Self::new(file.resolve(path.parent().unwrap_or(Path::new("")))).map_err(fail)
     }
 
-    /// An error names the key, the problem, and the allowed values.
+    /// Validates `file`. Errors give the key, the problem and the allowed values.
     pub fn new(file: ConfigFile) -> Result<Self, String> {
         file.check()?;
         let ring = file.first_ring()?;
@@ -249,8 +245,7 @@ impl Settings {
         })
     }
 
-    /// Returns the configuration file with the defaults of all settings that it omits. The one exception is
-    /// `flight_bytes_max`, whose default depends on the size of the disk.
+    /// Returns the configuration with defaults filled in for all omitted settings, except for `flight_bytes_max`, whose default depends on the disk size.
     pub fn with_defaults(&self) -> ConfigFile {
         let core = &self.core;
         let ms = |duration: Duration| Some(duration.as_millis() as u64);
@@ -291,7 +286,7 @@ impl Settings {
 }
 
 impl ConfigFile {
-    /// Creates a configuration file in which only these settings differ from the defaults.
+    /// Creates a configuration with the given settings, and defaults for all others.
     pub fn new(
         cluster: String,
         node: String,
@@ -305,12 +300,12 @@ impl ConfigFile {
         Self { cluster, node, members, ..file }
     }
 
-    /// Describes the settings that can never change after the founding of a cluster.
+    /// Describes the settings that are fixed when a cluster is bootstrapped.
     pub(crate) fn shape_text(&self) -> String {
         format!("{} partitions, n = {}", self.partitions, self.n)
     }
 
-    /// Returns true if the configuration lists this node as a member. Otherwise, it is a new node that has to join.
+    /// Returns `true` if the configuration lists this node as a member. Otherwise, the node has to join.
     pub fn is_founder(&self) -> bool {
         self.members.iter().any(|member| member.name == self.node)
     }
@@ -331,9 +326,7 @@ impl ConfigFile {
         Ok(Addresses { peer, http, https })
     }
 
-    /// Returns twice the maximum size of a value, but within fixed limits. The
-    /// lower limit is the result for the default of `body_bytes_max`. The upper limit exists because nodes that
-    /// cannot reach each other may each accept this much, and all of it must later fit into one record.
+    /// Returns twice the maximum value size, clamped. The lower bound corresponds to the default `body_bytes_max`. The upper bound exists because partitioned nodes may each accept this much, and all of it must later fit into one record.
     fn siblings_bytes_default(&self) -> u64 {
         const MIN: u64 = 16 << 20;
         const MAX: u64 = 48 << 20;
@@ -410,37 +403,35 @@ fn parse(text: &str) -> Result<ConfigFile, String> {
     })
 }
 
-/// Formats a syntax error such as `line 3: http: invalid float`. The parser does not know the key, so it is taken from
-/// the line.
+/// Formats a syntax error such as `line 3: http: invalid float`. The parser does not report the key, so it is extracted from the line.
 fn syntax_error(text: &str, line: usize, message: &str) -> String {
     let (key, value) = text.lines().nth(line - 1).unwrap_or_default().split_once('=').unwrap_or_default();
     let key = key.trim();
     let value = value.split('#').next().unwrap_or_default().trim();
     let is_bare_text = !value.is_empty() && !value.contains(['"', '\'', '[', ']', '{', '}', '=']);
     let quoted = format!("{key} = {}", toml::Value::from(value));
-    let hint = if is_bare_text && is_remedy(text, line, &quoted) {
-        format!("; text needs quotes: {quoted}")
+    let hint = if is_bare_text && is_fixed_by(text, line, &quoted) {
+        format!("; strings need quotes: {quoted}")
     } else {
         String::new()
     };
     format!("line {line}: {}{hint}", with_key(key, message))
 }
 
-/// Checks whether the wrong line with this number would be right if it were `replacement`.
-fn is_remedy(text: &str, number: usize, replacement: &str) -> bool {
+/// Returns whether replacing line `number` with `replacement` would fix the error on that line.
+fn is_fixed_by(text: &str, number: usize, replacement: &str) -> bool {
     let mut lines: Vec<&str> = text.lines().collect();
     lines[number - 1] = replacement;
     let key = replacement.split(' ').next().unwrap_or_default();
     match cartwheel_toml::parse::<ConfigFile>(&lines.join("\n")) {
         Ok(_) => true,
         Err(Mistake::Value { path, .. }) => path.rsplit('.').next() != Some(key),
-        // The parser has not checked the types, because there is another syntax error, perhaps in the same line.
+        // Another syntax error, possibly on the same line, kept the parser from checking types.
         Err(Mistake::Syntax { line, .. }) => line != number,
     }
 }
 
-/// Formats an error such as `line 3: n: invalid value ..`. An error that concerns the whole file has no path and no
-/// line.
+/// Formats an error such as `line 3: n: invalid value ..`. An error about the file as a whole has no path or line.
 pub(crate) fn with_line(text: &str, path: &str, message: &str) -> String {
     let line = find_line(text, path).map(|line| format!("line {line}: ")).unwrap_or_default();
     format!("{line}{}", with_key(path, message))
@@ -484,11 +475,11 @@ mod tests {
         assert_eq!((settings.core.w, settings.core.r), (Quorum::All, Quorum::Count(1)));
         assert_eq!(settings.core.ring.members(), [NodeId::from_name("n1")]);
         let written = toml::to_string(&settings.file).expect("serializable");
-        assert_eq!(parse(&written), Ok(settings.file), "what dev writes, serve reads");
+        assert_eq!(parse(&written), Ok(settings.file), "`serve` can read what `dev` writes");
     }
 
     #[test]
-    fn the_defaults_are_the_settings_of_a_node_without_them() {
+    fn explicit_defaults_are_equivalent_to_omitted_settings() {
         let settings = parse(GOOD).and_then(Settings::new).expect("valid");
         let written = toml::to_string(&settings.with_defaults()).expect("serializable");
         let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operate/configuration.md");
@@ -590,7 +581,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_against_unknown_callers_are_checked() {
+    fn tls_settings_and_request_limits_are_checked() {
         assert_refused(&[
             (
                 GOOD.replace("n = 1", "https = \"127.0.0.1:8443\"\nn = 1"),
@@ -608,11 +599,11 @@ mod tests {
             (format!("{GOOD}\n[tls]\nca = \"a\"\nkey = \"c\""), "missing field `certificate`"),
             (
                 GOOD.replace("n = 1", "header_bytes_max = 100\nn = 1"),
-                "header_bytes_max: 100 is not allowed; allowed are 8192..=1048576",
+                "header_bytes_max: 100 is not allowed; expected 8192..=1048576",
             ),
             (
                 GOOD.replace("n = 1", "bodies_bytes_max = 1000\nn = 1"),
-                "bodies_bytes_max: 1000 is not allowed; allowed are 8388608 (body_bytes_max)..=",
+                "bodies_bytes_max: 1000 is not allowed; expected 8388608 (body_bytes_max)..=",
             ),
         ]);
     }
@@ -636,7 +627,7 @@ mod tests {
             ),
             (
                 GOOD.replace("n = 1", "reap_after_ms = 5\nn = 1"),
-                "reap_after_ms: 5 is not allowed; allowed are 0 (never)",
+                "reap_after_ms: 5 is not allowed; expected 0 (never)",
             ),
             (
                 GOOD.replace("n = 1", "background_rate_min = 9\nbackground_rate_max = 8\nn = 1"),
@@ -644,13 +635,13 @@ mod tests {
             ),
             (
                 GOOD.replace("n = 1", "background_rate_max = 0\nn = 1"),
-                "background_rate_max: 0 is not allowed; allowed are 1..=",
+                "background_rate_max: 0 is not allowed; expected 1..=",
             ),
             (
                 GOOD.replace("n = 1", "swim_interval_ms = 9\nn = 1"),
-                "swim_interval_ms: 9 is not allowed; allowed are 10..=",
+                "swim_interval_ms: 9 is not allowed; expected 10..=",
             ),
-            (format!("{GOOD}\nweight = 0"), "member.weight: 0 is not allowed; allowed are 1..=65535"),
+            (format!("{GOOD}\nweight = 0"), "member.weight: 0 is not allowed; expected 1..=65535"),
             (GOOD.replace("node = \"n1\"", "node = \"n9\""), "peer: 127.0.0.1:8099 belongs to member \"n1\""),
             (
                 GOOD.replace("n = 1", "advertise = \"10.0.0.1:8099\"\nn = 1"),
@@ -668,12 +659,12 @@ mod tests {
             ),
             (
                 GOOD.replace("n = 1", "body_bytes_max = 0\nn = 1"),
-                "body_bytes_max: 0 is not allowed; allowed are 1..=",
+                "body_bytes_max: 0 is not allowed; expected 1..=",
             ),
-            (GOOD.replace("r = 1", "r = 2"), "r: 2 is not allowed; allowed are 1..=1 (n), one, quorum, all"),
+            (GOOD.replace("r = 1", "r = 2"), "r: 2 is not allowed; expected 1..=1 (n), one, quorum, all"),
             (
                 GOOD.replace("r = 1", "hint_interval_ms = 0"),
-                "hint_interval_ms: 0 is not allowed; allowed are 1..=",
+                "hint_interval_ms: 0 is not allowed; expected 1..=",
             ),
             (GOOD.replace("8098", "port"), "http: invalid socket address syntax"),
             (
@@ -688,7 +679,7 @@ mod tests {
     fn quotes_are_suggested_only_where_they_help() {
         let hint = |line: &str| {
             let error = error_of(&GOOD.replace("data = \"data\"", line));
-            error.split_once("; text needs quotes: ").map(|(_, hint)| hint.to_owned())
+            error.split_once("; strings need quotes: ").map(|(_, hint)| hint.to_owned())
         };
         assert_eq!(hint("data = C:\\data").as_deref(), Some("data = 'C:\\data'"));
         assert_eq!(hint("data = \"data\"\npartitions = 64,"), None);
@@ -697,12 +688,12 @@ mod tests {
     }
 
     #[test]
-    fn a_syntax_error_names_the_line_and_the_key() {
+    fn a_syntax_error_reports_the_line_and_the_key() {
         let cases = [
             (GOOD.replace("n = 1", "n = = 1"), "line 7: n: "),
             (
                 GOOD.replace("\"127.0.0.1:8098\"", "127.0.0.1:8098 # for clients"),
-                "; text needs quotes: http = \"127.0.0.1:8098\"",
+                "; strings need quotes: http = \"127.0.0.1:8098\"",
             ),
             (GOOD.replace("\"127.0.0.1:8098\"", "127.0.0.1:8098"), "line 5: http: "),
             (GOOD.replace("\"data\"", "\"data"), "line 4: data: "),

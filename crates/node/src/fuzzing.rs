@@ -1,5 +1,4 @@
-//! Defines the functions that first process bytes from unknown callers, for `fuzz/` and for the test that runs its
-//! corpus. None of them may panic, whatever the bytes are.
+//! Entry points into the code that first parses unauthenticated input, for `fuzz/` and for the test that replays its corpus. None of them may panic on any input.
 
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
@@ -52,8 +51,7 @@ pub fn peer_frames(bytes: &[u8]) {
     }
 }
 
-/// Works like [`peer_frames`], but adds the checksums, which would stop most inputs of a fuzzer. Each frame of the input has a byte
-/// for its kind, a byte for its length, and its payload.
+/// Like [`peer_frames`], but computes the checksums, which would otherwise reject most fuzzer inputs. Each input frame consists of a kind byte, a length byte and the payload.
 pub fn link(mut bytes: &[u8]) {
     const KINDS: [Kind; 4] = [Kind::Whole, Kind::Chunk, Kind::Probe, Kind::Ack];
     let mut frames = BytesMut::new();
@@ -66,14 +64,13 @@ pub fn link(mut bytes: &[u8]) {
     peer_frames(&frames);
 }
 
-/// Decodes one message without its frame, because the checksum of the frame would stop most inputs of a fuzzer. A
-/// message that can be decoded must survive another encoding and decoding.
+/// Decodes one unframed message, because the frame checksum would reject most fuzzer inputs. Any message that decodes must round-trip.
 pub fn message(bytes: &[u8]) {
     if let Ok(message) =
         cartwheel_wire::AmendmentReader::default().decode_message(Bytes::copy_from_slice(bytes))
     {
         let decoded = cartwheel_wire::decode_message(cartwheel_wire::encode_message(&message));
-        assert_eq!(decoded.ok(), Some(message), "a message survives its encoding");
+        assert_eq!(decoded.ok(), Some(message), "a message must round-trip");
     }
 }
 
@@ -87,12 +84,12 @@ pub fn hello(bytes: &[u8]) {
     if let Ok(caller) = result {
         assert!(
             !caller.name.is_empty() && caller.name != "n2",
-            "a peer has a name, and not that of this node"
+            "a peer must have a name other than this node's"
         );
     }
 }
 
-/// Parses an HTTP request: a line with method and path, lines with headers, an empty line, and the body.
+/// Parses an HTTP request: a line with the method and path, header lines, an empty line, and the body.
 pub fn http(bytes: &[u8]) {
     let Some((head, body)) = request(bytes) else { return };
     let id = request_id(&head.headers);
@@ -124,11 +121,9 @@ pub fn http(bytes: &[u8]) {
     }
 }
 
-/// Parses the bytes that a client sends to the protocol-buffers port: frames, their messages, and the operations that
-/// result from them.
+/// Parses input to the protocol buffers port: frames, their messages, and the resulting operations.
 ///
-/// For each message that can be decoded, the node must be able to determine the required permission, and must have
-/// estimated the memory for its lists before decoding it.
+/// For every message that decodes, the node must be able to determine the required permission, and must have estimated the memory for its lists before decoding it.
 pub fn pb(bytes: &[u8]) {
     let mut buffer = BytesMut::from(bytes);
     let defaults = Defaults::new(3);
@@ -177,12 +172,12 @@ fn request(bytes: &[u8]) -> Option<(Parts, &[u8])> {
     Some((request.body(()).ok()?.into_parts().0, body))
 }
 
-/// A cluster state, as it occurs on disk and in gossip, must survive another encoding and decoding.
+/// Decodes a cluster state, as stored on disk and gossiped. Any state that decodes must round-trip.
 pub fn cluster(bytes: &[u8]) {
     if let Ok(cluster) = cartwheel_wire::decode_cluster(bytes) {
         let decoded =
             cartwheel_wire::encode_cluster(&cluster).and_then(|bytes| cartwheel_wire::decode_cluster(&bytes));
-        assert_eq!(decoded.ok(), Some(cluster), "a state survives its encoding");
+        assert_eq!(decoded.ok(), Some(cluster), "a state must round-trip");
     }
 }
 

@@ -1,8 +1,6 @@
-//! Decides whether the node is healthy.
+//! The node's health checks.
 //!
-//! Once a second, [`monitor`] gathers [`Facts`], and [`verdict`] turns them into the outcome of each [`Check`]. [`Health`]
-//! keeps the result, and logs each change. The routes, the metrics, the alerts, the status page and `cluster status` all
-//! show that result, and have no thresholds of their own. Reading it waits neither for the disk nor for the server task.
+//! Once a second, [`monitor`] gathers [`Facts`], and [`verdict`] derives the outcome of each [`Check`] from them. [`Health`] stores the result and logs changes. The routes, metrics, alerts, status page and `cluster status` all show that result, and have no thresholds of their own. Reading it never blocks on the disk or the server task.
 
 mod damping;
 mod disk_probe;
@@ -18,7 +16,7 @@ use self::damping::DampedOutcome;
 use self::verdict::{Facts, Outcome, verdict};
 use crate::sync::lock;
 
-/// A check has the name of the problem that it looks for.
+/// A health check, named after the problem that it detects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Check {
     NotServing,
@@ -67,7 +65,7 @@ pub struct HealthReport {
 pub struct CheckReport {
     pub name: String,
     pub state: CheckState,
-    /// Why the check has failed, or could not be made.
+    /// Why the check failed or could not run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
@@ -94,15 +92,14 @@ impl HealthReport {
 
     /// Returns whether a load balancer should send requests to the node.
     ///
-    /// With a bad disk or clock, a node still answers with the help of the other replicas. All nodes can have such a fault
-    /// at once, and must then go on serving what they can.
+    /// A node with a bad disk or clock can still answer using the other replicas. Such a fault can also hit all nodes at once, and they must then keep serving what they can.
     pub(crate) fn takes_traffic(&self) -> bool {
         self.state(Check::NotServing) == CheckState::Passed
             && self.state(Check::NoQuorum) != CheckState::Failed
     }
 }
 
-/// The present outcome of each check. Clones share it, so it outlives a node whose store has failed.
+/// The current outcome of each check. Shared between clones, so it outlives a node whose store has failed.
 #[derive(Clone, Debug)]
 pub(crate) struct Health(Arc<Mutex<[DampedOutcome; Check::ALL.len()]>>);
 
@@ -113,7 +110,7 @@ impl Default for Health {
 }
 
 impl Health {
-    /// Runs all checks on `facts`, and logs those that begin or cease to fail.
+    /// Runs all checks against `facts`, and logs those that start or stop failing.
     pub fn update(&self, facts: &Facts) {
         let now = Instant::now();
         for damped in lock(&self.0).iter_mut() {
@@ -137,13 +134,13 @@ impl Health {
 }
 
 fn log_change(check: Check, outcome: &Outcome) {
-    // Every start goes through these phases.
+    // Every startup goes through these phases.
     let is_routine = matches!(check, Check::NotServing | Check::CatchingUp);
     let check = check.name();
     match outcome {
         Outcome::Failed(why) if is_routine => tracing::info!(check, why, "health check fails"),
         Outcome::Failed(why) => tracing::warn!(check, why, "health check fails"),
         Outcome::Passed => tracing::info!(check, "health check passes"),
-        Outcome::Unknown(why) => tracing::info!(check, why, "health check cannot be made"),
+        Outcome::Unknown(why) => tracing::info!(check, why, "health check cannot be run"),
     }
 }

@@ -1,5 +1,4 @@
-//! Implements the HTTP server. It serves Riak's API, which `cartwheel-riak` parses, and the API for operators
-//! (`/cartwheel/...`, see `admin`).
+//! The HTTP server. It serves Riak's API, which `cartwheel-riak` parses, and the admin API (`/cartwheel/...`, see `admin`).
 
 mod admin;
 mod body;
@@ -47,7 +46,7 @@ use crate::runtime;
 use crate::security::{Access, Action, Denial, Origin, Principal, Reauthorization};
 use crate::tls::{Stream, Transport};
 
-/// The time that a client has to read its last response if another client needs the connection.
+/// How long an evicted client has to read its last response.
 const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 enum RequestFailure {
@@ -119,16 +118,14 @@ pub(crate) async fn serve_connection(stream: Stream, client: ClientConnection) {
     discard_input(&mut stream, &client.permit, &mut stop, api.bodies.timeout).await;
 }
 
-/// Closes the sending side of `stream` after the last response. It returns `None` if the connection was evicted before
-/// any request was accepted.
+/// Serves requests, and shuts down the write side of `stream` after the last response. Returns `None` if the connection was evicted before any request was accepted.
 async fn serve_requests(
     stream: &mut WriteTimeoutStream,
     client: &Arc<ClientConnection>,
 ) -> Option<hyper::Result<()>> {
     let service = service_fn(|request: Request<Incoming>| {
         let client = Arc::clone(client);
-        // A connection without an accepted request stays pending, and can be evicted, until its client has proven
-        // its identity. Any other must be busy before hyper reads on, and finds that the client has closed its side.
+        // A connection without an accepted request stays pending, and evictable, until its client has authenticated. Any other connection must be marked busy before hyper reads further and sees that the client has half-closed.
         if client.permit.state() != ConnectionState::Pending {
             client.permit.set_state(ConnectionState::Busy);
         }
@@ -164,7 +161,7 @@ async fn serve_requests(
 }
 
 impl ClientApi {
-    /// This also returns the connection's next state. The connection stays pending if the client may not use the API.
+    /// Returns the response and the connection's next state, which stays pending if the client is not admitted.
     async fn handle_request(
         &self,
         request: Request<Incoming>,
@@ -173,7 +170,7 @@ impl ClientApi {
         let (head, body) = request.into_parts();
         let mut body = RequestBody::new(&head, body);
         let (mut response, state) = self.respond(&head, &mut body, client).await;
-        // A refused request may have an unread body. A client that reuses its connection must know whether that works.
+        // A rejected request may leave its body unread. If it cannot be drained, tell the client not to reuse the connection.
         if !self.bodies.discard(&mut body).await {
             response.close_connection();
         }
@@ -203,13 +200,13 @@ impl ClientApi {
         (response, ConnectionState::Idle)
     }
 
-    /// Returns the response to a client without permission. The exact reason only appears in the log.
+    /// Returns the response for a client that lacks permission. The exact reason only goes to the log.
     fn deny(&self, origin: &Origin, Denial { refusal, reason }: &Denial) -> Response {
         self.log_refusal(origin, reason);
         refused(refusal)
     }
 
-    /// The client must have proven its identity.
+    /// Handles a request from an authenticated client.
     async fn run_request(
         &self,
         head: &Parts,

@@ -1,14 +1,12 @@
-//! Runs the production node: tokio carries out what the core decides.
+//! The production node, which runs the sans-IO core on Tokio.
 //!
-//! One task, the server task (`server`), owns the core's `Node`. It receives all inputs through bounded channels:
+//! A single task, the server task (`server`), owns the core's `Node`. It receives all inputs through bounded channels:
 //!
-//! - requests of clients, from the HTTP and protocol buffers connections (`http`, `pb`),
-//! - messages of peers, from the incoming peer connections (`peers::listener`),
-//! - completions, from the threads of the store.
+//! - client requests, from the HTTP and protocol buffers connections (`http`, `pb`),
+//! - peer messages, from the incoming peer connections (`peers::listener`),
+//! - storage completions, from the store's threads.
 //!
-//! It sends the node's outputs to the store, to the queues of the outgoing peer connections (`peers::outgoing`), and to
-//! the waiting clients. The only other state that tasks share is the list of nodes that the cluster knows. The flight
-//! recorder also receives the node's inputs (`server::flight`), and never delays the server task.
+//! It routes the node's outputs to the store, the outgoing peer queues (`peers::outgoing`) and the waiting clients. The only other state shared between tasks is the list of nodes known to the cluster. The flight recorder also receives the node's inputs (`server::flight`), but never delays the server task.
 
 mod admin;
 mod clients;

@@ -1,4 +1,4 @@
-//! Starts and stops a node, and covers the times in which it has no open store.
+//! Startup, shutdown, and the periods in which a node has no open store.
 
 pub mod degraded;
 pub(crate) mod restore;

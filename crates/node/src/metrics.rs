@@ -1,7 +1,6 @@
-//! Defines the metrics for Prometheus (`/metrics`), and the statistics under Riak's names (`/stats`).
+//! Prometheus metrics (`/metrics`) and Riak-compatible statistics (`/stats`).
 //!
-//! Client requests are counted when they end. All other metrics come from the node's [`Report`] when they are
-//! requested (see [`collector`]).
+//! Client requests are counted when they finish. All other metrics are derived from the node's [`Report`] at scrape time (see [`collector`]).
 
 mod collector;
 pub(crate) mod counters;
@@ -56,7 +55,7 @@ impl Operation {
         }
     }
 
-    /// Returns the value of the label `operation`.
+    /// Returns the value of the `operation` label.
     pub fn name(self) -> &'static str {
         match self {
             Self::Get => "get",
@@ -82,13 +81,13 @@ pub(crate) struct Metrics {
     pb_connects: Counter,
     pb_connections: Gauge,
     riak: Mutex<Requests>,
-    /// The series for successful requests of each [`Operation`]. They are looked up in their families only once.
+    /// The series for each [`Operation`]'s successful requests, cached to avoid lookups in their families.
     successes: [SuccessSeries; OPERATIONS],
 }
 
 const OPERATIONS: usize = Operation::List as usize + 1;
 
-/// Each series is created for its first value, so that the metrics have no series that are never used.
+/// Each series is created on first use, so that unused series are not exported.
 #[derive(Debug, Default)]
 struct SuccessSeries {
     ok: OnceLock<Counter>,
@@ -96,12 +95,12 @@ struct SuccessSeries {
     value_bytes: OnceLock<Histogram>,
 }
 
-/// Creates a histogram whose buckets go from half a millisecond to 16 seconds.
+/// Creates a histogram with buckets from half a millisecond to 16 seconds.
 fn durations() -> Histogram {
     Histogram::new(exponential_buckets(0.0005, 2.0, 16))
 }
 
-/// Creates a histogram whose buckets go from 64 bytes to 64 MiB.
+/// Creates a histogram with buckets from 64 bytes to 64 MiB.
 fn sizes() -> Histogram {
     Histogram::new(exponential_buckets(64.0, 4.0, 11))
 }
@@ -124,46 +123,45 @@ impl Metrics {
         let registry = &mut metrics.registry;
         registry.register(
             "requests",
-            "Requests of clients, by what they asked and how it ended",
+            "Client requests, by operation and outcome",
             metrics.requests.clone(),
         );
         registry.register_with_unit(
             "request_duration",
-            "How long requests took that succeeded",
+            "Duration of successful requests",
             Unit::Seconds,
             metrics.durations.clone(),
         );
         registry.register(
             "siblings",
-            "Versions shown by a get that found something",
+            "Versions returned by gets that found the key",
             metrics.siblings.clone(),
         );
         registry.register_with_unit(
             "value_size",
-            "Bytes of all versions that a get showed, or of what a put wrote",
+            "Size of all versions returned by a get, or of the value written by a put",
             Unit::Bytes,
             metrics.value_bytes.clone(),
         );
         registry.register(
             "quorum_unmet",
-            "Requests that failed because a quorum was not met, by the quorum",
+            "Requests that failed because a quorum was not met, by quorum",
             metrics.quorums_unmet.clone(),
         );
         registry.register(
             "pb_connects",
-            "Connections that clients made to the protocol-buffers port",
+            "Client connections made to the protocol buffers port",
             metrics.pb_connects.clone(),
         );
         registry.register(
             "pb_connections",
-            "Open client connections to the protocol-buffers port",
+            "Open client connections to the protocol buffers port",
             metrics.pb_connections.clone(),
         );
         metrics
     }
 
-    /// `written` is the size of the written value. The request is counted when it finishes, or when the returned value is
-    /// dropped because the client has disconnected.
+    /// Starts measuring a request that writes `written` bytes. It is counted when it finishes, or when the returned value is dropped because the client disconnected.
     pub fn begin_request(&self, operation: Operation, written: Option<usize>) -> RunningRequest<'_> {
         RunningRequest { metrics: self, operation, written, began: Instant::now(), is_finished: false }
     }
@@ -191,7 +189,7 @@ impl Metrics {
         OpenConnection(self.pb_connections.clone())
     }
 
-    /// Returns all metrics in the text format of Prometheus (OpenMetrics).
+    /// Returns all metrics in the OpenMetrics text format.
     pub fn text(&self, report: Report) -> String {
         let mut text = String::new();
         let mut report_registry = Registry::with_prefix(PREFIX);
@@ -282,7 +280,7 @@ impl Drop for RunningRequest<'_> {
     }
 }
 
-/// A listing is only counted when it ends, and not if its client cancels it.
+/// Measures a listing. It is only counted when it finishes, not if its client cancels it.
 #[derive(Debug)]
 pub(crate) struct ListingMetrics {
     requests: Family<Labels<2>, Counter>,

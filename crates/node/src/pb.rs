@@ -1,12 +1,11 @@
-//! Implements the protocol buffers server. It serves Riak's binary API, which `cartwheel-riak` parses.
+//! The protocol buffers server. It serves Riak's binary API, which `cartwheel-riak` parses.
 //!
-//! Each connection repeats these steps: read a frame, run the request, write the response. A client may send more
-//! requests in the meantime. They wait in the connection, so responses are sent in the order of the requests.
+//! Each connection loops over reading a frame, running the request and writing the response. Pipelined requests queue up in the connection, so responses are sent in request order.
 //!
 //! - `incoming` reads frames, and limits their size, time and memory.
-//! - `outgoing` writes to clients that may be slow.
-//! - `session` knows whether the client has to start TLS or to log in first.
-//! - `dispatch` finds the function for each request.
+//! - `outgoing` writes to potentially slow clients.
+//! - `session` tracks whether the client still has to start TLS or log in.
+//! - `dispatch` routes each request to its handler.
 
 mod dispatch;
 mod incoming;
@@ -30,11 +29,11 @@ use self::session::Session;
 enum RequestFailure {
     Refused(#[from] Refusal),
     Denied(#[from] Denial),
-    /// The client has disconnected, or reads nothing.
+    /// The client has disconnected or stopped reading.
     Disconnected(#[from] io::Error),
 }
 
-/// `tls` is for clients that start TLS.
+/// Serves one connection. `tls` is used if the client starts TLS.
 pub(crate) async fn serve(stream: Stream, client: ClientConnection, tls: &Transport) {
     let _metrics = client.api.metrics.open_pb_connection();
     let mut session = Session::new(client, tls);

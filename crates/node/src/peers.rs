@@ -1,5 +1,4 @@
-//! Manages the connections to all other nodes: those in the configuration, those in the cluster's state, and a few
-//! unknown nodes that have connected to this one.
+//! Connections to all other nodes: those in the configuration, those in the cluster state, and a limited number of unknown nodes that have connected to this one.
 
 mod callers;
 pub(crate) mod clocks;
@@ -39,8 +38,7 @@ use crate::runtime::Clock;
 struct Link {
     peer: Arc<Peer>,
     task: JoinHandle<()>,
-    /// The number of links made before this one and including it. Of the unknown nodes, the one with the oldest link is
-    /// dropped first.
+    /// The link's position in creation order. Among unknown nodes, the oldest link is dropped first.
     order: u64,
 }
 
@@ -55,12 +53,12 @@ pub(crate) struct Peers {
     links: BTreeMap<NodeId, Link>,
     pub roster: Roster,
     credentials: Arc<Credentials>,
-    /// The channel tells the node the time of a peer, and that a peer refuses it because another process runs under its name.
+    /// Carries the peers' clock readings to the core, and reports that a peer has rejected this node because another process is running under its name.
     peer_inputs: mpsc::Sender<PeerInput>,
     queue_max: usize,
     configured: BTreeMap<NodeId, Endpoint>,
     links_made: u64,
-    /// The core must use this clock, because the readings of the peers' clocks refer to it.
+    /// The core must use this clock, because peer clock readings are relative to it.
     pub clock: Clock,
     clock_jumps: u64,
     planted_bug: Option<PlantedBug>,
@@ -113,8 +111,7 @@ impl Peers {
         self.roster.add(node);
     }
 
-    /// Records that the caller has connected from `ip`, and the address that it has reported. New nodes, and nodes with
-    /// a new address, get their replies at the reported address.
+    /// Records that `caller` connected from `ip`, and the address that it advertised. Joining nodes, and nodes whose address has changed, are answered at that address.
     pub fn on_caller(&mut self, caller: &Caller, ip: IpAddr) {
         if let Some(addresses) = Addresses::parse(&caller.address) {
             self.link(&caller.name, addresses.peer);
@@ -143,7 +140,7 @@ impl Peers {
         self.links.insert(node, Link { peer, task, order: self.links_made });
     }
 
-    /// If there are too many links to nodes that the cluster does not know, the function drops the oldest of them.
+    /// Drops the oldest link to a node that the cluster does not know, if there are too many such links.
     fn drop_excess_unknown(&mut self) {
         let unknown_links = || self.links.iter().filter(|(node, _)| !self.roster.knows(**node));
         if unknown_links().count() > UNKNOWN_CALLERS_MAX {
@@ -152,12 +149,12 @@ impl Peers {
         }
     }
 
-    /// From now on, the handshake uses `cluster` to check callers.
+    /// Makes future handshakes check callers against `cluster`.
     pub fn on_cluster_saved(&self, cluster: &Arc<Cluster>) {
         self.credentials.saved_cluster.replace(Arc::clone(cluster));
     }
 
-    /// Disconnects from a member that has left or was removed. If that node connects again, it is told so.
+    /// Disconnects from a member that has left or been removed. If that node reconnects, it is told its status.
     pub fn on_status(&self, node: NodeId, status: MemberStatus) {
         if let Some(link) = self.links.get(&node).filter(|_| status.is_gone()) {
             link.peer.disconnect();
@@ -188,7 +185,7 @@ impl Peers {
         }
     }
 
-    /// Asks all peers for their time if the core has counted a further jump of this node's clock.
+    /// Measures all peers' clocks again if the core has detected another jump of this node's clock.
     pub fn on_clock_jumps(&mut self, jumps: u64) {
         if std::mem::replace(&mut self.clock_jumps, jumps) != jumps {
             self.iter().for_each(Peer::doubt_clock);

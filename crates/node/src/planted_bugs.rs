@@ -1,22 +1,19 @@
-//! Defines the planted bugs of the driver. Each one disables the line of code that normally prevents it. The suite
-//! under madsim must detect all of them.
+//! Bugs that tests can switch on in the driver. Each one disables the line of code that normally prevents it, and the madsim suite must detect them all.
 //!
-//! Only tests can set a planted bug, as with the core's `Flaw`: the shipped node has no setting for it.
+//! As with the core's `Flaw`, the shipped node has no setting for them.
 
 use std::fmt;
 use std::str::FromStr;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum PlantedBug {
-    /// The node writes a message without flushing the connection, unless the message is part of a batch. The message
-    /// leaves with the next batch.
+    /// The node does not flush a message unless it is part of a batch, so it only goes out with the next batch.
     LoneFrameUnflushed,
     /// The node never reconnects to a peer that has refused a connection.
     RefusedPeerForgotten,
-    /// When the node suspects a peer, it numbers new calls from the oldest running one. A response can then reach
-    /// the client whose call has the same number.
+    /// When the node suspects a peer, it restarts call numbering from the oldest call in flight. A response can then reach another client whose call has the same number.
     CallsRenumbered,
-    /// The node does not look for stored hints when it starts.
+    /// The node does not scan for stored hints at startup.
     HintScanSkipped,
 }
 

@@ -1,10 +1,6 @@
-//! Provides the node's access to its machine: time, randomness, and the threads or tasks that do the store's work. This
-//! is the only module that knows whether the machine is simulated.
+//! The node's access to its machine: time, randomness, and the threads or tasks that run the store. This is the only module that knows whether the machine is simulated.
 //!
-//! With `--cfg madsim`, the crate named `tokio` is madsim's. Tasks, timers and sockets are then simulated, and the seed
-//! of the simulation determines the clocks and the randomness of the C library. This module only has to choose how the
-//! store's workers run: as threads (`runtime/real.rs`), or as tasks whose steps take simulated time
-//! (`runtime/simulated.rs`).
+//! With `--cfg madsim`, the `tokio` crate is madsim's. Tasks, timers and sockets are then simulated, and the simulation's seed determines the C library's clocks and randomness. That leaves this module to choose how the store's workers run: as threads (`runtime/real.rs`), or as tasks whose steps take simulated time (`runtime/simulated.rs`).
 
 #[cfg(not(madsim))]
 #[path = "runtime/real.rs"]
@@ -23,7 +19,7 @@ pub(crate) use machine::{
     JoinSet, blocking, has_input_ended, keep_alive, limit_unsent, peek, start_store, unique,
 };
 
-/// The monotonic time counts from the start of this node.
+/// A clock whose monotonic time counts from the node's startup.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
     epoch: tokio::time::Instant,
@@ -47,7 +43,7 @@ impl Clock {
     }
 }
 
-/// A timer whose time changes often. Setting a timer can take a system call, so it is only set again for an earlier time.
+/// A timer whose deadline changes often. Arming a timer can take a system call, so it is only re-armed for an earlier deadline.
 pub(crate) struct Alarm {
     clock: Clock,
     timer: Option<(Instant, Pin<Box<tokio::time::Sleep>>)>,
@@ -58,7 +54,7 @@ impl Alarm {
         Self { clock, timer: None }
     }
 
-    /// Waits until `at`, or until the earlier time of a call that was cancelled. `None`: the caller needs no wake-up.
+    /// Waits until `at`, or until an earlier deadline left by a cancelled call. `None` means that the caller needs no wakeup.
     pub async fn ring_by(&mut self, at: Option<Instant>) {
         if let Some(at) = at
             && self.timer.as_ref().is_none_or(|(set, _)| at < *set)
@@ -84,8 +80,7 @@ pub(crate) fn unix_seconds() -> i64 {
     i64::try_from(since_epoch.as_secs()).unwrap_or(i64::MAX)
 }
 
-/// Returns random bytes that nobody can guess. It panics if the machine has no source of randomness: the node could
-/// then not create unique ids for requests and stores.
+/// Returns unpredictable random bytes. Panics if the machine has no source of randomness, because the node could then not create unique IDs for requests and stores.
 pub(crate) fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
     if let Err(error) = getrandom::fill(&mut bytes) {
@@ -94,7 +89,7 @@ pub(crate) fn random<const N: usize>() -> [u8; N] {
     bytes
 }
 
-/// The timers of HTTP connections. hyper's own timers always use the real tokio, even on a simulated machine.
+/// The timer for HTTP connections. hyper's own always uses the real Tokio, even on a simulated machine.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Timer;
 

@@ -1,15 +1,14 @@
-//! Authenticates clients and checks their permissions, with Riak's model of users, groups, sources and grants.
+//! Client authentication and authorization, following Riak's model of users, groups, sources and grants.
 //!
-//! The security policy comes from two places: a file on this node, which has priority, and the state of the cluster,
-//! which operators can change on any node and which gossip spreads.
+//! The security policy has two origins: a local file, which takes precedence, and the gossiped cluster state, which operators can change on any node.
 //!
 //! - `policy` makes the decisions, without I/O.
-//! - `file` reads the file, and `shared` reads the state of the cluster.
-//! - `operators` runs the commands of operators.
-//! - `password` creates and checks password hashes, and `checks` limits how many are checked at the same time.
-//! - `required_permissions` lists the permissions for each kind of request, and `access` finds the kind of a request.
+//! - `file` reads the file, and `shared` reads the cluster state.
+//! - `operators` runs operator commands.
+//! - `password` creates and verifies password hashes, and `checks` limits concurrent verifications.
+//! - `required_permissions` lists the permissions for each kind of request, and `access` classifies requests.
 //! - `gate` authenticates clients before the API serves them.
-//! - `reauthorization` checks the permission again during a long request.
+//! - `reauthorization` rechecks permissions during a long request.
 
 mod access;
 mod checks;

@@ -1,5 +1,4 @@
-//! Implements the server task, which owns the [`Node`]. It passes inputs to the node one after another, and executes
-//! the node's outputs.
+//! The server task, which owns the [`Node`]. It feeds the node one input at a time, and executes its outputs.
 
 mod admin;
 pub(crate) mod events;
@@ -35,7 +34,7 @@ use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_riak::serve::{Reply, Step};
 use cartwheel_store::StoreHandle;
 pub(crate) use listings::{ListingCall, PartSender};
-pub(crate) use standstill::Standstills;
+pub(crate) use standstill::PauseDetector;
 use tokio::sync::{mpsc, oneshot};
 
 use self::events::EventLog;
@@ -62,13 +61,13 @@ use crate::planted_bugs::PlantedBug;
 use crate::runtime::{Alarm, Clock};
 use crate::security::SharedPolicy;
 
-/// The maximum number of inputs that the server takes from one channel before it turns to the others.
+/// The maximum number of inputs taken from one channel before the others get a turn.
 const BATCH_MAX: usize = 256;
-/// A node that serves a single client gets at most this many inputs in a round.
+/// The most inputs per round that a node serving a single client receives.
 const QUIET_ROUND_MAX: usize = 2;
-/// The maximum number of peer messages that wait in the channel. When it is full, the tasks that read from peers wait.
+/// The capacity of the channel for peer messages. When it is full, the tasks that read from peers wait.
 pub(crate) const MESSAGES_MAX: usize = 4096;
-/// The maximum time that a stopping node waits for its running requests and storage operations.
+/// How long a stopping node waits for in-flight requests and storage operations.
 const DRAIN_MAX: Duration = Duration::from_secs(3);
 
 type ReplySender = oneshot::Sender<Result<Reply, ClientError>>;
@@ -82,8 +81,7 @@ pub(crate) struct ClientCall {
 }
 
 impl ClientCall {
-    /// Creates the channel to the server task. It can hold as many requests as the node may run at a time. A smaller
-    /// channel would refuse requests of a burst that the node accepts.
+    /// Creates the channel to the server task, with room for as many requests as the node may run concurrently. A smaller channel would reject part of a burst that the node could handle.
     pub fn channel(requests_max: u32) -> (mpsc::Sender<Self>, mpsc::Receiver<Self>) {
         mpsc::channel(requests_max as usize)
     }
@@ -92,7 +90,7 @@ impl ClientCall {
 #[derive(Debug)]
 pub(crate) enum NodeRequest {
     Status(oneshot::Sender<Report>),
-    /// A question why the store may lack data that it should have.
+    /// Asks why the store may be missing data that it should have.
     LackOfData(oneshot::Sender<Option<String>>),
     Health(oneshot::Sender<NodeFacts>),
     Cluster(oneshot::Sender<ClusterReport>),
@@ -112,8 +110,7 @@ pub(crate) enum NodeRequest {
 pub(crate) struct Inputs {
     pub client_calls: mpsc::Receiver<ClientCall>,
     pub peer: mpsc::Receiver<PeerInput>,
-    /// This channel is unbounded, because the store must never wait for the server task while the server task waits for
-    /// the store. The core's `storage_inflight_max` limits the number of completions in it.
+    /// Unbounded, because the store must never block on the server task while the server task is waiting for the store. The core's `storage_inflight_max` bounds the number of completions.
     pub completions: mpsc::UnboundedReceiver<Vec<StorageCompletion>>,
     pub requests: mpsc::Receiver<NodeRequest>,
     pub stop: StopSignal,
@@ -122,8 +119,7 @@ pub(crate) struct Inputs {
 pub(crate) struct Server {
     pub node: Node,
     pub clock: Clock,
-    /// The time at which the current round of the main loop began. The core gets this time for every input of the
-    /// round.
+    /// When the current round of the main loop started. The core is given this time with every input in the round.
     pub now: Now,
     pub out: Outbox,
     pub store: StoreHandle,
@@ -134,13 +130,13 @@ pub(crate) struct Server {
     pub flight: Flight,
     pub slow: SlowRequests,
     pub calls: BTreeMap<CallId, (Key, ReplySender)>,
-    pub standstills: Standstills,
+    pub pauses: PauseDetector,
     pub admin_calls: BTreeMap<CallId, AdminCall>,
     pub listings: BTreeMap<CallId, PartSender>,
     pub next_call: u64,
-    /// The requests of the current round. The store gets them together when the round ends.
+    /// The current round's storage requests, which are submitted together when it ends.
     pub storage_requests: Vec<StorageRequest>,
-    /// The results of reads that needed no thread of the store. The core gets them after the input that caused them.
+    /// The results of reads that were served without a store thread. The core receives them after the input that caused them.
     pub cached_reads: VecDeque<StorageCompletion>,
     pub stop_reason: Option<RunError>,
     pub has_logged_ready: bool,
@@ -150,20 +146,18 @@ pub(crate) struct Server {
     pub security: SharedPolicy,
     pub data: PathBuf,
     pub current_defaults: CurrentDefaults,
-    /// The node started with nothing that it would lose if it joined as a new member.
+    /// Whether the node started with nothing that it would lose by joining as a new member.
     pub may_rejoin: bool,
-    /// The configuration lists no other node, and the log has not warned of that yet.
+    /// Whether the configuration lists no other node, and no warning about that has been logged yet.
     pub lists_only_itself: bool,
 }
 
 impl Server {
-    /// Runs until the stop signal, then finishes running requests for at most [`DRAIN_MAX`]. The function returns the
-    /// store, so that the caller can close it.
+    /// Runs until the stop signal, then drains in-flight requests for at most [`DRAIN_MAX`]. Returns the store for the caller to close.
     pub async fn run(mut self, mut inputs: Inputs) -> Result<StoreHandle, RunError> {
         self.execute_outputs();
         self.check_members();
-        // The store's first completion reports how much data it has. It must be the first input, because the core
-        // compares the messages of peers with it.
+        // The store's first completion reports how much data it holds. It must be the first input, because the core checks peer messages against it.
         for completion in inputs.completions.try_recv().unwrap_or_default() {
             self.input(Input::Storage(completion));
         }
@@ -185,7 +179,7 @@ impl Server {
             if drained_by.is_some_and(|at| self.is_drained(at)) {
                 return Ok(self.store);
             }
-            self.standstills.note_running(self.clock.instant(self.now.monotonic));
+            self.pauses.note_running(self.clock.instant(self.now.monotonic));
             let pulse = Some(self.now.monotonic + standstill::PULSE);
             let wake =
                 [pulse, self.node.next_timeout(), self.flight.due(), drained_by].into_iter().flatten().min();
@@ -201,7 +195,7 @@ impl Server {
                 }
             }
             if was_busy {
-                // The other tasks read what has arrived meanwhile. A larger round needs fewer system calls for each request.
+                // Let the other tasks read what has arrived in the meantime. Larger rounds need fewer system calls per request.
                 tokio::task::yield_now().await;
             }
             self.now = self.clock.now();
@@ -213,7 +207,7 @@ impl Server {
             take_queued(&mut client_calls, || inputs.client_calls.try_recv().ok());
             was_busy = client_calls.len() + peer_inputs.len() + completions.len() > QUIET_ROUND_MAX
                 || self.calls.len() > 1;
-            let failed = completions.iter().flatten().any(|it| *it == StorageCompletion::SyncFailed);
+            let failed = completions.iter().flatten().any(|completion| *completion == StorageCompletion::SyncFailed);
             completions.drain(..).flatten().for_each(|completion| self.input(Input::Storage(completion)));
             if failed {
                 return Err(RunError::StoreFailed);
@@ -263,7 +257,7 @@ impl Server {
         }
     }
 
-    /// A caller that no longer waits for the response is ignored.
+    /// Answers a request, ignoring callers that have stopped waiting.
     fn on_node_request(&mut self, request: NodeRequest) {
         match request {
             NodeRequest::Status(answer) => drop(answer.send(self.report())),
@@ -297,8 +291,8 @@ impl Server {
         if answer.is_closed() {
             return;
         }
-        // The node may have stood still since the round began.
-        let Some(step) = self.standstills.admit(step, &socket, received_at, tokio::time::Instant::now())
+        // The node may have been paused since the round started.
+        let Some(step) = self.pauses.admit(step, &socket, received_at, tokio::time::Instant::now())
         else {
             return drop(answer.send(Err(ClientError::Overloaded { limit: 0 })));
         };
@@ -317,7 +311,7 @@ impl Server {
         self.input_from(input, None);
     }
 
-    /// `bytes` is the encoded message if a peer sent the input.
+    /// `bytes` is the encoded message, if the input came from a peer.
     fn input_from(&mut self, input: Input, bytes: Option<&Bytes>) {
         self.handle(input, bytes);
         while let Some(completion) = self.cached_reads.pop_front() {
@@ -398,7 +392,7 @@ impl Server {
         self.events.log(event, |node| self.peers.name(node));
     }
 
-    /// Returns the preference list of `key`: its homes in order. Fallbacks replace the suspected homes.
+    /// Returns the preference list for `key`: its homes in order, with fallbacks in place of suspected ones.
     fn preference_list_of(&self, key: &Key) -> Vec<RpbBucketKeyPreflistItem> {
         let status = self.node.status();
         let ring = &status.cluster().ring;
@@ -408,10 +402,10 @@ impl Server {
         let suspected = status.suspected();
         let mut fallbacks = list.fallbacks().iter().filter(|node| !suspected.contains(node));
         let owners = ring.owners();
-        let item = |(place, home): (usize, &NodeId)| {
-            // Find the first partition that `home` owns, counted from the partition of the key.
+        let item = |(position, home): (usize, &NodeId)| {
+            // Find the first partition that `home` owns, starting from the key's partition.
             let steps = (0..owners.len()).find(|step| owners[(first + step) % owners.len()] == *home);
-            let steps = steps.unwrap_or(place);
+            let steps = steps.unwrap_or(position);
             let is_home = !suspected.contains(home);
             let node = if is_home { *home } else { *fallbacks.next()? };
             let partition = i64::try_from((first + steps) % owners.len()).ok()?;
@@ -420,8 +414,7 @@ impl Server {
         list.homes().iter().enumerate().filter_map(item).collect()
     }
 
-    /// Returns the name of a node for Riak's clients, in the form `riak@HOST`. Clients use the part after `@` as the
-    /// host. A node whose name contains `@` keeps its name.
+    /// Returns a node's name for Riak clients, as `riak@HOST`, since they use the part after `@` as the host. A name that already contains `@` is returned unchanged.
     fn riak_name(&self, node: NodeId) -> String {
         let name = self.peers.name(node);
         let status = self.node.status();
@@ -442,11 +435,11 @@ impl Server {
     fn explain(&self, why: NotReadyReason) -> String {
         match why {
             NotReadyReason::Occupied { peer } => format!(
-                "it is turned away by {}, which listens to another process under the same name; stop one of the two",
+                "it is turned away by {}, which has accepted another process under the same name; stop one of the two",
                 self.peers.name(peer)
             ),
             NotReadyReason::Starting if self.lists_only_itself && self.may_rejoin => {
-                format!("{why}, and listens for former peers before it founds a cluster (founding_wait_ms)")
+                format!("{why}, and is listening for former peers before it bootstraps a cluster (founding_wait_ms)")
             }
             NotReadyReason::Starting => format!("{why}, and {}", self.awaited_peers()),
             other @ NotReadyReason::OldCopy { .. } => other.to_string(),
@@ -460,7 +453,7 @@ impl Server {
         let silent: Vec<String> = silent.map(|(node, _)| self.peers.name(*node)).collect();
         if !silent.is_empty() {
             return format!(
-                "waits until most founders have started; it has not heard from {} yet",
+                "is waiting for most founding members to start; it has not heard from {} yet",
                 silent.join(", ")
             );
         }
@@ -503,7 +496,7 @@ impl Server {
             flight: self.flight.report(),
             peers: self.peers.iter().map(PeerReport::of).collect(),
             slow_requests: self.slow.report(),
-            // The HTTP API fills in these fields, because only its tasks know them, or may wait for the disk.
+            // The HTTP API fills in these fields, because only its tasks have the information or may block on the disk.
             health: None,
             disk: None,
             memory: None,
@@ -521,8 +514,7 @@ fn take_queued<T>(batch: &mut Vec<T>, mut next: impl FnMut() -> Option<T>) {
     }
 }
 
-/// Checks whether the channel can still deliver inputs. The main loop must not poll a closed and empty channel, because
-/// it would return at once, again and again.
+/// Returns whether the channel can still deliver inputs. The main loop must not poll a closed, empty channel, which is always ready and would make it spin.
 fn is_open<T>(channel: &mpsc::Receiver<T>) -> bool {
     !(channel.is_closed() && channel.is_empty())
 }

@@ -1,6 +1,6 @@
-//! Implements TLS for the connections with peers and with clients. Only this module reads certificates.
+//! TLS for peer and client connections. This is the only module that reads certificates.
 //!
-//! The rest of the node sees a [`Stream`], which may be encrypted or not, and a [`Proof`] of the other side's identity.
+//! The rest of the node sees a [`Stream`], which may or may not be encrypted, and a [`Proof`] of the other side's identity.
 
 mod caller;
 mod configs;
@@ -34,7 +34,7 @@ pub(crate) struct Certificates {
 }
 
 impl Certificates {
-    /// The node's own certificates come first.
+    /// Reports all certificates, the node's own first.
     pub fn report(&self) -> Vec<CertificateReport> {
         let mut reports = [self.peers.report(), self.clients.report()].concat();
         reports.sort_by_key(|report| !report.is_own());

@@ -1,12 +1,11 @@
-//! Runs the functions of the fuzzers on their corpus (`fuzz/corpus`). Each file is used unchanged, cut off at each
-//! byte, and with each bit flipped.
+//! Runs the fuzz targets on their corpus (`fuzz/corpus`). Each file is run unchanged, truncated at every byte, and with every bit flipped.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use cartwheel_node::fuzzing::TARGETS;
 
-/// Only the beginning of longer files is cut off and changed.
+/// Only this many leading bytes of a file are truncated and flipped.
 const MUTATED_BYTES_MAX: usize = 400;
 
 fn corpus(target: &str) -> Vec<PathBuf> {

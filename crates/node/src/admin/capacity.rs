@@ -1,7 +1,6 @@
-//! Estimates the space that a ring change takes on each node. This module has no side effects.
+//! Estimates of the disk space that a ring change needs on each node. This module has no side effects.
 //!
-//! Keys are spread evenly over the partitions, so the size of a partition follows from the data and the number of partitions of a
-//! member. A node gives a partition up only after the change, so it needs space for its old and its new ones together.
+//! Keys are spread evenly over partitions, so a partition's size is a member's data size divided by its partition count. A node drops a partition only after the change, so it needs room for its old and new partitions at the same time.
 
 mod survey;
 #[cfg(test)]
@@ -17,25 +16,25 @@ use serde::{Deserialize, Serialize};
 use crate::admin::cluster::Names;
 use crate::admin::disk::DiskReport;
 
-/// A node that grows beyond this share of its capacity is nearly full, in percent. The estimates can be off by the rest.
+/// The percentage of its capacity above which a growing node is nearly full. The remainder is the margin for estimation error.
 const NEARLY_FULL_PERCENT: u64 = 85;
 
-/// The numbers of partitions that a node holds in the course of a ring change.
+/// How many partitions a node holds at each stage of a ring change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holding {
     /// The partitions that the node holds now.
     pub now: u64,
-    /// Those of them that it has fetched in the change in progress.
+    /// The subset of `now` that it fetched during the current change.
     pub fetched: u64,
-    /// The partitions that it has yet to fetch in that change. It may hold parts of them.
+    /// The partitions that it still has to fetch in that change. It may hold parts of them.
     pub fetching: u64,
-    /// The old and the new partitions together.
+    /// Old and new partitions combined.
     pub peak: u64,
     pub after: u64,
 }
 
 impl Holding {
-    /// Returns the holdings for the change `ring`, which is either that of `cluster` or a planned one.
+    /// Returns each node's holding for the change to `ring`, which is either the cluster's current ring or a planned one.
     pub(crate) fn of_all(cluster: &Cluster, ring: &Ring) -> BTreeMap<NodeId, Self> {
         let n = ring.n_of_sets().into_iter().fold(cluster.n, u8::max);
         let mut holdings: BTreeMap<NodeId, Self> = BTreeMap::new();
@@ -64,26 +63,26 @@ impl Holding {
     }
 }
 
-/// The space that a ring change takes on one node.
+/// The space that a ring change needs on one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SpaceReport {
     pub node: String,
     pub holding: Holding,
-    /// Whether the node has lost data that it has yet to fetch again.
+    /// Whether the node has lost data that it still has to fetch again.
     pub recovering: bool,
     pub disk: Option<DiskSpace>,
-    /// The reason why `disk` is missing.
+    /// Why `disk` is missing.
     pub unknown: Option<String>,
-    /// `None`: no member has reported the size of its data.
+    /// `None` if no member has reported its data size.
     pub estimate: Option<Estimate>,
 }
 
 /// The sizes that a node has reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskSpace {
-    /// The size of the data, without the deleted values that a compaction will drop.
+    /// The data size, excluding deleted values that compaction will drop.
     pub data_bytes: u64,
-    /// The node refuses writes when its data has about this size.
+    /// The approximate data size at which the node rejects writes.
     pub capacity_bytes: u64,
     pub free_bytes: u64,
 }
@@ -93,9 +92,9 @@ pub struct DiskSpace {
 pub struct Estimate {
     /// The size of a partition.
     pub partition_bytes: u64,
-    /// The size of what the node has yet to fetch.
+    /// The amount that the node still has to fetch.
     pub growth_bytes: u64,
-    /// The space that it needs for its old and new partitions together.
+    /// The space needed for old and new partitions combined.
     pub peak_bytes: u64,
     pub after_bytes: u64,
 }
@@ -115,7 +114,7 @@ impl SpaceReport {
         Self { node, holding, recovering: false, disk: None, unknown: None, estimate: None }
     }
 
-    /// Returns a report without sizes for each node that takes part in `plan`.
+    /// Returns a report without sizes for each node involved in `plan`.
     pub(crate) fn unmeasured(cluster: &Cluster, plan: &Plan) -> Vec<Self> {
         let holdings = Holding::of_all(cluster, &plan.ring);
         let report = |node: NodeId| Self {
@@ -128,7 +127,7 @@ impl SpaceReport {
         reports
     }
 
-    /// Records the node's report about its disk, or the reason why there is none.
+    /// Records the node's disk report, or the reason it is missing.
     pub fn set_disk(&mut self, report: Result<Option<DiskReport>, String>) {
         let disk = report.and_then(|report| {
             let disk = report.as_ref().and_then(DiskSpace::of);
@@ -157,7 +156,7 @@ impl SpaceReport {
         self.disk.filter(|_| !self.recovering)?.data_bytes.checked_div(self.holding.now)
     }
 
-    /// Whether the node's data consists of whole partitions, none of which belongs to a change that may be taken back.
+    /// Returns whether the node holds only complete partitions, none of them from a change that could still be cancelled.
     fn is_at_rest(&self) -> bool {
         !self.recovering && self.holding.fetched + self.holding.fetching == 0
     }
@@ -179,7 +178,7 @@ impl SpaceReport {
 impl DiskSpace {
     fn of(report: &DiskReport) -> Option<Self> {
         let data_bytes = report.data_bytes?;
-        // Deleted values are counted before compression. A store with more than a quarter of them is compacted within a minute.
+        // Deleted bytes are counted before compression. A store that is more than a quarter deleted values is compacted within a minute.
         let deleted_bytes = report.deleted_bytes.min(data_bytes / 4);
         Some(Self {
             data_bytes: data_bytes - deleted_bytes,
@@ -189,9 +188,9 @@ impl DiskSpace {
     }
 }
 
-/// Gives each of `reports` its estimate, if any of them tells the size of a partition.
+/// Fills in each report's estimate, provided that the partition size can be derived from at least one report.
 pub fn estimate(reports: &mut [SpaceReport]) {
-    // The median is right even if some members have missed writes, or hold records of other nodes.
+    // The median stays accurate even if some members missed writes or hold records for other nodes.
     let at_rest = reports.iter().filter(|report| report.is_at_rest());
     let mut sizes: Vec<u64> = at_rest.filter_map(SpaceReport::partition_bytes).collect();
     if sizes.is_empty() {

@@ -1,5 +1,4 @@
-//! Implements the cluster part of the admin API: reports for operators, and the changes that operators request. This module
-//! has no side effects.
+//! The cluster part of the admin API: reports, and the changes that operators request. This module has no side effects.
 
 use std::collections::BTreeMap;
 use std::hash::Hash;
@@ -18,50 +17,48 @@ use crate::peers::contact::Addresses;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterReport {
     pub cluster: String,
-    /// A hexadecimal number that distinguishes two clusters with the same name. A new cluster
-    /// gets its identity soon after its founding.
+    /// A hexadecimal number that distinguishes clusters with the same name. Assigned shortly after the cluster is bootstrapped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity: Option<String>,
     pub node: String,
     pub serves: bool,
     pub ring: RingReport,
-    /// All current and former members, and the nodes that want to join, by name.
+    /// All current and former members and all joining nodes, sorted by name.
     pub members: Vec<MemberReport>,
     pub staged: Vec<ChangeReport>,
-    /// The progress of new homes that fetch partitions, in the current ring change.
+    /// The progress of partition transfers in the current ring change.
     pub transfers: TransferReport,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RingReport {
-    /// The number of changes since the founding.
+    /// The number of ring changes since the cluster was bootstrapped.
     pub epoch: u64,
     /// A hash of the ring's content, in hexadecimal.
     pub fingerprint: String,
     /// The phase of the ring change: `settled`, `copying` or `switching`.
     pub phase: String,
     pub n: u8,
-    /// The N after the changes that are committed, if that is another one.
+    /// The value of N once the committed changes complete, if it differs from `n`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_n: Option<u8>,
-    /// The lowest `n_val` of a bucket or a bucket type, if any has its own.
+    /// The lowest `n_val` of any bucket or bucket type that overrides it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lowest_n_val: Option<u8>,
     /// The owner of each partition, in order.
     pub owners: Vec<String>,
     /// The owners after the current ring change.
     pub next_owners: Option<Vec<String>>,
-    /// The homes of each partition, from which clients read. The first one is the owner. The list is empty in the
-    /// reports of earlier releases.
+    /// The homes that clients read from, for each partition, owner first. Empty in reports from earlier releases.
     #[serde(default)]
     pub homes: Vec<Vec<String>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberReport {
-    /// If this node does not know the name, it reports the member's id in hexadecimal.
+    /// The member's name, or its ID in hexadecimal if this node does not know the name.
     pub name: String,
-    /// The id is in hexadecimal.
+    /// The member's ID in hexadecimal.
     pub node_id: String,
     pub peer: Option<String>,
     pub http: Option<String>,
@@ -69,9 +66,9 @@ pub struct MemberReport {
     pub https: Option<String>,
     /// One of `joining`, `member`, `leaving`, `left` and `removed`.
     pub status: String,
-    /// The share of the ring that the member should own, relative to the weights of the others.
+    /// The member's share of the ring, relative to the other members' weights.
     pub weight: u16,
-    /// Members of one zone can fail together.
+    /// The failure domain: members of one zone can fail together.
     pub zone: String,
     /// The member's state as seen by the reporting node: `self`, `alive`, `unheard`, `suspected`, `down`, or `-` if it is
     /// not an active member.
@@ -79,19 +76,19 @@ pub struct MemberReport {
     pub owns: usize,
     /// The number of partitions that the member will own after the current ring change.
     pub owns_next: usize,
-    /// This is true if the member is known to have saved the current state of the ring.
+    /// Whether the member is known to have saved the current ring.
     pub knows_ring: bool,
-    /// This is true if the member has lost data, and has not reported yet that it has fetched everything again.
+    /// Whether the member has lost data and has not yet reported that its recovery is complete.
     #[serde(default)]
     pub recovering: bool,
-    /// The progress of this member as a new home that fetches partitions, in the current ring change.
+    /// The progress of transfers to this member in the current ring change.
     pub transfers: TransferReport,
-    /// The partitions of which the member is a home, in the course of the current ring change. Earlier releases do not report them.
+    /// How many partitions the member holds during the current ring change. Not reported by earlier releases.
     #[serde(default)]
     pub holding: Option<Holding>,
 }
 
-/// Counts the partitions that new homes have to fetch, and those that they have fetched.
+/// How many partitions new homes have to fetch, and how many they have fetched.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TransferReport {
     pub all: usize,
@@ -103,16 +100,16 @@ pub struct TransferReport {
 pub struct ChangeReport {
     pub node: String,
     pub change: ChangeKind,
-    /// The weight that `join` or `set` assigns. The default is 1 for `join`, and the present weight for `set`.
+    /// The weight that `join` or `set` assigns. Defaults to 1 for `join`, and to the current weight for `set`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub weight: Option<u16>,
-    /// The zone that `join` or `set` assigns. The default is no zone for `join`, and the present zone for `set`.
+    /// The zone that `join` or `set` assigns. Defaults to no zone for `join`, and to the current zone for `set`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
-    /// The name of the new node in a `replace`.
+    /// The name of the replacement node in a `replace`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub with: Option<String>,
-    /// The member in a `replace` is dead, so the new node fetches the data from the other homes.
+    /// Whether the replaced member is dead, in which case its replacement fetches the data from the other homes.
     #[serde(default)]
     pub dead: bool,
 }
@@ -120,43 +117,42 @@ pub struct ChangeReport {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ChangeKind {
-    /// A new node becomes a member.
+    /// A joining node becomes a member.
     Join,
-    /// A member gets another weight or zone.
+    /// A member's weight or zone changes.
     Set,
-    /// A member hands off its data, and leaves.
+    /// A member hands off its data and leaves.
     Leave,
-    /// A new node takes over the partitions of a member.
+    /// A joining node takes over a member's partitions.
     Replace,
-    /// A dead member is removed for ever.
+    /// A dead member is removed permanently.
     Remove,
 }
 
-/// The effect of a commit, before or after it.
+/// The effect of a planned or completed commit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlanReport {
     pub plan: String,
     pub changes: Vec<ChangeReport>,
     pub moves: Vec<MoveReport>,
     pub balance: Vec<BalanceReport>,
-    /// The number of copies of partitions that new homes have to fetch. Each partition has N homes, and the owner is one
-    /// of them.
+    /// The number of partition replicas that new homes have to fetch. Each partition has N homes, including its owner.
     pub copies: usize,
     /// The number of partitions whose homes are all declared dead.
     #[serde(default)]
     pub abandoned: usize,
-    /// The N after the commit, if that is higher than before.
+    /// The value of N after the commit, if the commit raises it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub n: Option<u8>,
-    /// Whether the ring change in progress begins anew with these changes.
+    /// Whether these changes restart the ring change in progress.
     #[serde(default)]
     pub restarts: bool,
-    /// The space that the change takes on each node. The list is empty in the reports of earlier releases.
+    /// The space that the change needs on each node. Empty in reports from earlier releases.
     #[serde(default)]
     pub space: Vec<SpaceReport>,
 }
 
-/// A partition that changes its owner.
+/// A partition whose owner changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MoveReport {
     pub partition: u32,
@@ -170,18 +166,17 @@ pub struct BalanceReport {
     pub node: String,
     pub before: u32,
     pub after: u32,
-    /// The number of copies of partitions that the node has to fetch.
+    /// The number of partition replicas that the node has to fetch.
     pub fetches: usize,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CommitRequest {
-    /// The [`PlanReport::plan`] that the operator has seen. The node then commits exactly this plan or nothing. If it
-    /// is `None`, the node commits whatever is staged.
+    /// The [`PlanReport::plan`] that the operator reviewed. The node commits exactly this plan or nothing. If `None`, it commits whatever is staged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<String>,
-    /// The change is committed even if it has to wait for a node that cannot be reached, or if the data will not fit.
+    /// Whether to commit even if the change must wait for an unreachable node, or the data will not fit.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
 }
@@ -195,7 +190,7 @@ pub struct RaiseRequest {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CancelRequest {
-    /// These newcomers are removed, instead of handing over what they hold.
+    /// Joining nodes to remove without handing off their data.
     #[serde(default)]
     pub dead: Vec<String>,
 }
@@ -205,7 +200,7 @@ pub struct AdminAnswer {
     pub staged: Vec<ChangeReport>,
     /// The effect of the staged changes, or of the changes that were committed.
     pub plan: Option<PlanReport>,
-    /// The reason why the staged changes cannot be committed at present.
+    /// Why the staged changes cannot be committed right now.
     pub problem: Option<AdminError>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub staged_n: Option<u8>,
@@ -213,11 +208,11 @@ pub struct AdminAnswer {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AdminError {
-    /// The kind of problem, for programs.
+    /// The machine-readable kind of error.
     pub error: String,
-    /// The problem in one line, for people.
+    /// A one-line, human-readable description.
     pub message: String,
-    /// The original error. Riak's APIs use it, because they describe the problem in Riak's words.
+    /// The original error, which the Riak APIs translate into Riak's wording.
     #[serde(skip)]
     pub(crate) why: Option<Box<PlanError>>,
 }
@@ -324,7 +319,7 @@ fn transfers(cluster: &Cluster) -> BTreeMap<NodeId, TransferReport> {
 }
 
 fn lowest_n_val(cluster: &Cluster) -> Option<u8> {
-    let of_types = cluster.types.values().map(|it| &it.props);
+    let of_types = cluster.types.values().map(|bucket_type| &bucket_type.props);
     cluster.props.values().chain(of_types).filter_map(|props| props.value.n_val).min()
 }
 
@@ -341,9 +336,9 @@ fn member(
     MemberReport {
         name: Names(cluster).of(node),
         node_id: format!("{:016x}", node.0),
-        peer: addresses.as_ref().map(|it| it.peer.to_string()),
-        http: addresses.as_ref().and_then(|it| it.http.clone()).map(String::from),
-        https: addresses.and_then(|it| it.https).map(String::from),
+        peer: addresses.as_ref().map(|addresses| addresses.peer.to_string()),
+        http: addresses.as_ref().and_then(|addresses| addresses.http.clone()).map(String::from),
+        https: addresses.and_then(|addresses| addresses.https).map(String::from),
         status: cluster.status(node).unwrap_or(member.status).to_string(),
         weight: member.share.value.weight,
         zone: member.share.value.zone.clone(),
@@ -398,19 +393,19 @@ impl ChangeReport {
             ("with", self.with.is_some() && !is_replace, "replace"),
             ("dead", self.dead && !is_replace, "replace"),
         ];
-        if let Some((field, _, allowed_for)) = misplaced.iter().find(|(_, is, _)| *is) {
-            return Err(AdminError::new("invalid", format!("{field}: goes with {allowed_for} only")));
+        if let Some((field, _, allowed_for)) = misplaced.iter().find(|(_, is_misplaced, _)| *is_misplaced) {
+            return Err(AdminError::new("invalid", format!("{field}: only valid for {allowed_for}")));
         }
         if self.zone.as_ref().is_some_and(|zone| zone.len() > cartwheel_wire::limits::NAME_BYTES_MAX) {
-            return Err(AdminError::new("invalid", "zone: at most 255 bytes are allowed"));
+            return Err(AdminError::new("invalid", "zone: the limit is 255 bytes"));
         }
         let change = match self.change {
             ChangeKind::Join => Change::Join(self.share(Share::default())),
             ChangeKind::Set if self.weight.is_none() && self.zone.is_none() => {
-                return Err(AdminError::new("invalid", "set: a weight or a zone is needed"));
+                return Err(AdminError::new("invalid", "set: a weight or a zone is required"));
             }
             ChangeKind::Set => {
-                // If another change of this share is staged, start from its values.
+                // If a change to this member's share is already staged, start from its values.
                 let present = match cluster.staged.value.get(&node) {
                     Some(Change::Reshare(share)) => Some(share),
                     _ => cluster.members.get(&node).map(|member| &member.share.value),
@@ -421,7 +416,7 @@ impl ChangeReport {
             ChangeKind::Remove => Change::Remove,
             ChangeKind::Replace => {
                 let with = self.with.as_deref().ok_or_else(|| {
-                    AdminError::new("invalid", "replace: with, the name of the newcomer, is needed")
+                    AdminError::new("invalid", "replace: with, the name of the new node, is required")
                 })?;
                 let departure = if self.dead { Departure::Dead } else { Departure::Alive };
                 Change::Replace { with: cluster.member_id(with), departure }
@@ -454,8 +449,7 @@ impl ChangeReport {
     }
 }
 
-/// Converts an error of the core into a refusal that uses the names of nodes. `requested` is the change that the
-/// operator wanted to stage.
+/// Converts a core error into an `AdminError` that refers to nodes by name. `requested` is the change that the operator tried to stage.
 pub(crate) fn refusal(cluster: &Cluster, error: &PlanError, requested: Option<&ChangeReport>) -> AdminError {
     let names = Names(cluster);
     let kind = match error {
@@ -482,11 +476,11 @@ pub(crate) fn refusal(cluster: &Cluster, error: &PlanError, requested: Option<&C
             } else {
                 "name one of them"
             };
-            format!("{name} has not made itself known to this cluster; known are {}; {advice}", names.list())
+            format!("{name} has not contacted this cluster; known nodes are {}; {advice}", names.list())
         }
         PlanError::Status { node, status, needed } => {
             let advice = if status.is_gone() && is_new(*node) {
-                "; start the node again, with an empty data directory if it was removed, and it asks to join anew"
+                "; restart the node, with an empty data directory if it was removed, and it will ask to join again"
             } else {
                 ""
             };
@@ -519,12 +513,12 @@ impl PlanReport {
         }
         let moves = plan.moves();
         let mut balance = Vec::new();
-        for it in &moves.shares {
-            let fetches = fetches.get(&it.node).copied().unwrap_or(0);
+        for share in &moves.shares {
+            let fetches = fetches.get(&share.node).copied().unwrap_or(0);
             balance.push(BalanceReport {
-                node: names.of(it.node),
-                before: it.before,
-                after: it.after,
+                node: names.of(share.node),
+                before: share.before,
+                after: share.after,
                 fetches,
             });
         }
@@ -534,12 +528,12 @@ impl PlanReport {
         Self {
             plan: fingerprint(plan),
             changes: changes(cluster, &plan.changes),
-            moves: moves.moves.iter().map(|it| move_report(it.partition, it.from, it.to)).collect(),
+            moves: moves.moves.iter().map(|moved| move_report(moved.partition, moved.from, moved.to)).collect(),
             balance,
             copies: fetches.values().sum(),
             abandoned: cluster.abandoned_partitions(plan),
             n: plan.raised_n().map(|[_, after]| after),
-            // After a commit, the change in progress is that of the plan itself.
+            // After a commit, the change in progress is this plan's own change.
             restarts: cluster.is_restarted_by(&plan.changes)
                 && plan.ring.next_homes() != cluster.ring.next_homes(),
             space: SpaceReport::unmeasured(cluster, plan),
@@ -547,7 +541,7 @@ impl PlanReport {
     }
 }
 
-/// Returns a hash of the plan. It is the same on every node.
+/// Returns a hash of the plan that is the same on every node.
 pub(crate) fn fingerprint(plan: &Plan) -> String {
     let mut bytes = CanonicalBytes::default();
     plan.hash(&mut bytes);
@@ -577,7 +571,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_of_operators_become_changes_of_the_core() {
+    fn operator_requests_convert_to_core_changes() {
         let n2 = NodeId::from_name("n2");
         let with = NodeId::from_name("n9");
         let share = |weight, zone: &str| Share { weight, zone: zone.to_owned() };
@@ -597,9 +591,9 @@ mod tests {
         for (json, why) in [
             (r#"{"node":"n2","change":"explode"}"#, "unknown variant `explode`"),
             (r#"{"node":"n2","change":"leave","now":true}"#, "unknown field `now`"),
-            (r#"{"node":"n2","change":"leave","weight":2}"#, "weight: goes with join and set only"),
-            (r#"{"node":"n2","change":"set"}"#, "set: a weight or a zone is needed"),
-            (r#"{"node":"n2","change":"replace"}"#, "replace: with, the name of the newcomer, is needed"),
+            (r#"{"node":"n2","change":"leave","weight":2}"#, "weight: only valid for join and set"),
+            (r#"{"node":"n2","change":"set"}"#, "set: a weight or a zone is required"),
+            (r#"{"node":"n2","change":"replace"}"#, "replace: with, the name of the new node, is required"),
         ] {
             let refused = change(json).expect_err(json);
             assert!(refused.contains(why), "{refused:?} should say {why:?}");

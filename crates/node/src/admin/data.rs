@@ -1,4 +1,4 @@
-//! Defines the requests and responses under `/cartwheel/data/`, and the lines of an export. This module has no side effects.
+//! The requests and responses under `/cartwheel/data/`, and the lines of an export file. This module has no side effects.
 
 use std::fmt::{self, Write};
 
@@ -15,12 +15,12 @@ use cartwheel_wire::{decode_record, encode_record, key_fits};
 use serde::{Deserialize, Serialize};
 use serde_json::Map;
 
-/// The maximum number of keys in a page, and in one request of an import.
+/// The maximum number of keys per page and per import request.
 pub const KEYS_PER_REQUEST_MAX: usize = 512;
-/// The largest record fits, in base64.
+/// Large enough for the largest record in base64.
 pub const LINE_BYTES_MAX: usize = MESSAGE_BYTES_MAX / 3 * 4;
 
-/// Bytes of a client. In JSON they are a string if they are UTF-8, and else `{"base64": "..."}`.
+/// Bytes supplied by a client. Serialized to JSON as a string if they are UTF-8, and as `{"base64": "..."}` otherwise.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "JsonBytes", into = "JsonBytes")]
 pub struct UserBytes(pub Vec<u8>);
@@ -64,8 +64,7 @@ impl UserBytes {
     }
 }
 
-/// Escapes control characters and invalid UTF-8, so that the text cannot steer a terminal. `{:#}` keeps line feeds and tabs.
-/// Otherwise, a text with escapes has its backslashes doubled, so that it can be read back.
+/// Escapes control characters and invalid UTF-8, so that the text cannot control a terminal. `{:#}` keeps line feeds and tabs. Without `#`, backslashes are doubled in any text that needs escapes, so that it can be parsed back.
 impl fmt::Display for UserBytes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let keeps_backslashes =
@@ -93,9 +92,9 @@ pub struct PageRequest {
     #[serde(rename = "type", default = "UserBytes::default_type")]
     pub bucket_type: UserBytes,
     pub bucket: Option<UserBytes>,
-    /// Only keys that begin with this count.
+    /// Restricts the page to keys with this prefix.
     pub prefix: Option<UserBytes>,
-    /// The `next` of the page before.
+    /// The previous page's `next`.
     pub after: Option<UserBytes>,
 }
 
@@ -108,7 +107,7 @@ impl PageRequest {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Page<T> {
     pub found: T,
-    /// `None`: this is the last page.
+    /// `None` on the last page.
     pub next: Option<UserBytes>,
 }
 
@@ -117,7 +116,7 @@ pub struct BucketSize {
     pub keys: u64,
     /// The keys for which a client gets more than one version.
     pub keys_with_siblings: u64,
-    /// The size of all values, once, without their metadata.
+    /// The total size of the values, excluding metadata and replication.
     pub bytes: u64,
 }
 
@@ -137,13 +136,13 @@ pub struct PropsLine {
     pub bucket_type: UserBytes,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bucket: Option<UserBytes>,
-    /// Only a bucket type has this.
+    /// Only set for a bucket type.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub active: Option<bool>,
     pub props: Map<String, serde_json::Value>,
 }
 
-/// A key with its whole state.
+/// A key with its full state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct KeyLine {
@@ -151,9 +150,9 @@ pub struct KeyLine {
     pub bucket_type: UserBytes,
     pub bucket: UserBytes,
     pub key: UserBytes,
-    /// The versions as a store encodes them, in base64. So every field of a version travels.
+    /// The versions in the store's encoding, in base64, so that no field is lost.
     pub versions: String,
-    /// The checksum of the encoded versions. Replicas compare only dots, so they would never notice another value under the same dot.
+    /// The checksum of the encoded versions. Replicas compare only dots, so they would never detect a different value under the same dot.
     pub crc32c: u32,
 }
 
@@ -170,21 +169,21 @@ impl KeyLine {
         })
     }
 
-    /// Refuses what no client could have written.
+    /// Decodes the line, rejecting anything that no client could have written.
     pub(crate) fn decode(&self) -> Result<(Key, Siblings), String> {
         let key = Key::typed(&self.bucket_type.0, &self.bucket.0, &self.key.0);
         if key.bucket().is_empty() || key.key().is_empty() || !key_fits(&key) {
-            return Err(format!("bucket and key must not be empty, and have at most {KEY_BYTES_MAX} bytes"));
+            return Err(format!("bucket and key must not be empty, and are limited to {KEY_BYTES_MAX} bytes"));
         }
         let bytes = BASE64_STANDARD.decode(&self.versions);
-        let bytes = bytes.map_err(|error| format!("the versions of {key} are not in base64: {error}"))?;
+        let bytes = bytes.map_err(|error| format!("the versions of {key} are not valid base64: {error}"))?;
         if crc32c::crc32c(&bytes) != self.crc32c {
             return Err(format!("the versions of {key} do not match their checksum"));
         }
         let length = bytes.len();
         let undecodable = |why| format!("the versions of {key} cannot be decoded: {why}");
         let record = decode_record(bytes.into()).map_err(|error| undecodable(error.to_string()))?;
-        // The decoder skips fields that it does not know.
+        // The decoder skips unknown fields.
         if encode_record(&record).is_ok_and(|known| known.len() < length) {
             return Err(format!(
                 "the versions of {key} have fields that this release would lose; upgrade it"
@@ -208,24 +207,24 @@ impl KeyLine {
 #[serde(deny_unknown_fields)]
 pub struct ImportRequest {
     pub lines: Vec<KeyLine>,
-    /// This is true if keys that were deleted since the export are written again.
+    /// Whether to restore keys that were deleted after the export.
     #[serde(default)]
     pub undelete: bool,
 }
 
-/// An import reports one of these for each key. The response lists them in order, and ends with the first one that is refused.
+/// The result of importing one key. The response lists outcomes in order, and stops at the first `Refused`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ImportOutcome {
     Imported,
-    /// The cluster had these versions already.
+    /// The cluster already had these versions.
     Unchanged,
-    /// Later writes have replaced these versions, and stay.
+    /// Later writes superseded these versions, and are kept.
     Outdated,
-    /// The key was deleted later, and stays so.
+    /// The key was deleted later, and stays deleted.
     Deleted,
     Undeleted,
-    /// Only a request with the query `expired=true` gets this. Other callers may not know it, and get `Deleted`.
+    /// Only returned if the request has the query `expired=true`. Other callers may not understand it, and get `Deleted` instead.
     Expired,
     Refused(String),
 }

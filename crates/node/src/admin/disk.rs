@@ -1,4 +1,4 @@
-//! Reports the size and the health of a node's disk.
+//! The size and health of a node's disk.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, UNIX_EPOCH};
@@ -17,55 +17,54 @@ const DISK_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct DiskReport {
     pub disk_bytes: u64,
     pub free_bytes: u64,
-    /// The node refuses writes with less free space.
+    /// The free space below which the node rejects writes.
     pub needed_bytes: u64,
     /// The size of the tables and the journal.
     pub store_bytes: u64,
-    /// The size of the data, without the journal. Earlier releases do not report it.
+    /// The data size, excluding the journal. Not reported by earlier releases.
     #[serde(default)]
     pub data_bytes: Option<u64>,
-    /// The node refuses writes when its data has about this size. Earlier releases do not report it.
+    /// The approximate data size at which the node rejects writes. Not reported by earlier releases.
     #[serde(default)]
     pub capacity_bytes: Option<u64>,
     /// The size of the values that were deleted since the last compaction.
     pub deleted_bytes: u64,
-    /// The flushes whose tables are not merged yet. Writes slow down with more than ten.
+    /// The number of flushes whose tables have not been merged yet. Writes slow down above ten.
     pub unmerged_flushes: u64,
     pub merges: u64,
-    /// The damaged files that the process has found.
+    /// The number of damaged files that this process has found.
     pub damaged_files: u64,
     pub scrubs: Rounds,
-    /// The bytes that the last scrub has read, and those that it had to read.
+    /// The bytes that the last scrub has read, out of `scrub_bytes`.
     pub scrub_bytes_read: u64,
     pub scrub_bytes: u64,
-    /// The end of the last scrub, in seconds since 1970.
+    /// When the last scrub finished, in seconds since the Unix epoch.
     pub scrubbed_at: Option<u64>,
     pub compactions: Rounds,
-    /// The keys with a value, and those with only tombstones. They are not known until the node has read all its
-    /// partitions after the start.
+    /// The number of keys with a value; `tombstones` counts those with only tombstones. Both are `None` until the node has scanned all its partitions after startup.
     #[serde(default)]
     pub keys: Option<u64>,
     #[serde(default)]
     pub tombstones: Option<u64>,
 }
 
-/// The numbers of the scrubs or compactions that have begun and ended last. They count from 1 after each opening of the store.
+/// The sequence numbers of the last scrub or compaction to start and to finish. They restart at 1 whenever the store is opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rounds {
     pub begun: u64,
     pub ended: u64,
 }
 
-/// The response to a request for a scrub or a compaction. That is over when [`Rounds::ended`] has reached its number.
+/// The response to a scrub or compaction request. The operation is complete once [`Rounds::ended`] reaches `number`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoundReport {
     pub number: u64,
 }
 
 impl ClientApi {
-    /// Returns `None` if the disk hangs, so that the rest of a status is still shown.
+    /// Returns `None` if the disk hangs, so that the rest of the status can still be shown.
     pub async fn disk_report(&self) -> Option<DiskReport> {
-        // Each request would leave another thread waiting for the disk.
+        // Every request would leave one more thread blocked on the disk.
         if self.health.report().state(Check::DiskHung) == CheckState::Failed {
             return None;
         }
@@ -94,7 +93,7 @@ impl DiskReport {
             scrub_bytes: scrub.bytes,
             scrubbed_at: scrub
                 .ended_at
-                .and_then(|at| at.duration_since(UNIX_EPOCH).ok())
+                .and_then(|time| time.duration_since(UNIX_EPOCH).ok())
                 .map(|since| since.as_secs()),
             compactions: Rounds { begun: usage.compaction_begun, ended: usage.compaction_ended },
             keys: counts.map(|counts| counts.keys),

@@ -1,4 +1,4 @@
-//! Asks all members for their health (`GET /cartwheel/cluster/health`).
+//! The health of all members (`GET /cartwheel/cluster/health`).
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::health::HealthReport;
 use crate::peers::inquiry::{Content, Question};
 use crate::server::NodeRequest;
 
-/// What a member has said about its health.
+/// The health that a member reported.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum MemberHealth {
@@ -19,7 +19,7 @@ pub enum MemberHealth {
 }
 
 impl MemberHealth {
-    /// Reads only the health, because the rest of the summary differs between releases.
+    /// Parses only the health, because the rest of the summary differs between releases.
     fn of_summary(summary: Content) -> Self {
         #[derive(Deserialize)]
         struct Summary {
@@ -31,7 +31,7 @@ impl MemberHealth {
         }
         let health = summary.and_then(|json| {
             let summary: Summary = serde_json::from_slice(&json).map_err(|error| error.to_string())?;
-            summary.status.health.ok_or_else(|| "its release reports no health".to_owned())
+            summary.status.health.ok_or_else(|| "its release does not report health".to_owned())
         });
         health.map_or_else(|error| Self::Unknown { error }, Self::Known)
     }
@@ -55,6 +55,6 @@ mod tests {
     #[test]
     fn a_member_of_an_earlier_release_does_not_count_as_healthy() {
         let health = MemberHealth::of_summary(Ok(r#"{"status": {"serves": true}}"#.into()));
-        assert_eq!(health, MemberHealth::Unknown { error: "its release reports no health".to_owned() });
+        assert_eq!(health, MemberHealth::Unknown { error: "its release does not report health".to_owned() });
     }
 }

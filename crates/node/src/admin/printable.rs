@@ -1,10 +1,10 @@
-//! Turns the bytes of users into text that cannot control a terminal, or forge a line of the log.
+//! Escaping of user-supplied bytes, so that they cannot control a terminal or forge a log line.
 
 use cartwheel_core::Key;
 
 const NAME_CHARS_MAX: usize = 200;
 
-/// Keeps printable characters of any script, and escapes all else. `…` stands for what follows `chars_max` characters.
+/// Keeps printable characters of any script and escapes everything else. Truncates with `…` after `chars_max` characters.
 pub(crate) fn printable(bytes: &[u8], chars_max: usize) -> String {
     let escape = |char: char| match char {
         '"' | '\'' => char.to_string(),

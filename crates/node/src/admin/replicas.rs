@@ -1,7 +1,6 @@
-//! Shows a key on its replicas: `GET /replicas?type=TYPE&bucket=BUCKET&key=KEY`.
+//! The state of a key on each replica: `GET /replicas?type=TYPE&bucket=BUCKET&key=KEY`.
 //!
-//! The node asks every member for its record, because any member can have a hint. It compares the records, and sends
-//! them nowhere.
+//! The node asks every member for its record, because any member can hold a hint. It only compares the records, and repairs nothing.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -27,9 +26,9 @@ const PREVIEW_CHARS_MAX: usize = 60;
 pub struct ObjectReport {
     pub key: String,
     pub partition: u32,
-    /// This is true if all homes have answered, and none lacks a version that another node has shown.
+    /// Whether all homes answered, and none lacks a version that another node reported.
     pub homes_agree: bool,
-    /// The result in words.
+    /// A human-readable summary.
     pub verdict: String,
     /// The homes in order, then the other members that have a record or did not answer.
     pub replicas: Vec<ReplicaReport>,
@@ -42,50 +41,50 @@ pub struct ReplicaReport {
     pub node: String,
     pub is_home: bool,
     pub state: ReplicaState,
-    /// The reason why the state is unknown.
+    /// Why the state is unknown.
     pub error: Option<String>,
     /// The dots of its versions.
     pub versions: Vec<String>,
     /// The dots of the current versions that it does not have.
     pub lacks: Vec<String>,
-    /// The highest dot of each actor that it knows.
+    /// The highest dot that the replica has seen from each actor.
     pub vector_clock: Vec<String>,
     /// The homes to which it still has to deliver the key.
     pub hints: Vec<String>,
 }
 
-/// Compares the state of a replica with the merged state of all that have answered.
+/// How a replica's state compares with the merged state of all replicas that answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ReplicaState {
     Current,
     Behind,
-    /// The replica has no version, but another one has.
+    /// The replica has no version, but another replica does.
     Missing,
-    /// No replica that has answered has a version.
+    /// None of the replicas that answered has a version.
     Empty,
     Unknown,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VersionReport {
-    /// A dot has the form `NODE.ACTOR:COUNTER`.
+    /// The dot, formatted as `NODE.ACTOR:COUNTER`.
     pub dot: String,
-    /// This is false if another version replaces this one when the replicas merge.
+    /// Whether the version survives when the replicas are merged.
     pub is_current: bool,
     /// The vector clock that the writer had read.
     pub past: Vec<String>,
-    /// The time is in the form of RFC 3339.
+    /// The write time, in RFC 3339 format.
     pub written_at: String,
     /// One of `value`, `tombstone`, `counter`, `set`, `gset`, `map` and `hll`.
     pub kind: String,
     pub bytes: u64,
     pub content_type: Option<String>,
-    /// The beginning of a value, with escapes for what is not printable.
+    /// The start of the value, with unprintable characters escaped.
     pub preview: Option<String>,
 }
 
-/// The place of a key in the ring. During a ring change, `homes` has the old and the new ones.
+/// A key's position in the ring. During a ring change, `homes` includes both the old and the new homes.
 #[derive(Debug)]
 pub(crate) struct KeyPlace {
     pub partition: u32,
@@ -93,10 +92,10 @@ pub(crate) struct KeyPlace {
     pub policy: Policy,
 }
 
-/// Names are percent-encoded bytes, and `+` stands for a space.
+/// Parses a key from a query string. Names are percent-encoded bytes, with `+` for a space.
 pub(crate) fn key_in(query: Option<&str>) -> Result<Key, AdminError> {
     let invalid =
-        |why: &str| AdminError::new("invalid", format!("{why}; use ?bucket=B&key=K, and perhaps &type=T"));
+        |why: &str| AdminError::new("invalid", format!("{why}; use ?bucket=B&key=K, and optionally &type=T"));
     let mut names: [Option<Vec<u8>>; 3] = Default::default();
     for pair in query.unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
@@ -104,7 +103,7 @@ pub(crate) fn key_in(query: Option<&str>) -> Result<Key, AdminError> {
         let index = index.ok_or_else(|| invalid(&format!("{name:?} is not a parameter")))?;
         let value: Vec<u8> = percent_decode_str(&value.replace('+', " ")).collect();
         if value.is_empty() || names[index].replace(value).is_some() {
-            return Err(invalid(&format!("{name} is empty, or given twice")));
+            return Err(invalid(&format!("{name} is empty or given twice")));
         }
     }
     let [bucket_type, Some(bucket), Some(key)] = names else {
@@ -112,7 +111,7 @@ pub(crate) fn key_in(query: Option<&str>) -> Result<Key, AdminError> {
     };
     let key = Key::typed(bucket_type.as_deref().unwrap_or(Key::DEFAULT_TYPE), &bucket, &key);
     let max = cartwheel_wire::limits::KEY_BYTES_MAX;
-    let too_long = || AdminError::new("invalid", format!("type, bucket and key have more than {max} bytes"));
+    let too_long = || AdminError::new("invalid", format!("type, bucket and key exceed {max} bytes"));
     Some(key).filter(cartwheel_wire::key_fits).ok_or_else(too_long)
 }
 
@@ -249,7 +248,7 @@ fn has(state: &Siblings, dot: Dot) -> bool {
     state.versions().iter().any(|version| version.dot == dot)
 }
 
-/// A short hash stands for the three long numbers of the actor. Only people read it.
+/// Formats a dot for humans, abbreviating the actor's three long numbers to a short hash.
 fn dot_text(Dot { actor, counter }: Dot, names: &Directory) -> String {
     let hash = xxh3_64([actor.store.0, actor.boot, actor.sequence].map(u64::to_le_bytes).as_flattened());
     format!("{}.{:08x}:{counter}", names.name(actor.node), hash >> 32)
@@ -264,7 +263,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_query_names_exactly_one_key() {
+    fn a_query_identifies_exactly_one_key() {
         assert_eq!(key_in(Some("key=a+%ff%2B&bucket=b")), Ok(Key::new(b"b", b"a \xff+")));
         assert_eq!(key_in(Some("type=t&bucket=b&key=..")), Ok(Key::typed(b"t", b"b", b"..")));
         let long = format!("bucket=b&key={}", "k".repeat(32_000));

@@ -1,4 +1,4 @@
-//! Defines the content of `GET /cartwheel/status`, and some other reports.
+//! The response to `GET /cartwheel/status`, and related reports.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -23,68 +23,66 @@ pub struct Report {
     #[serde(flatten)]
     pub about: NodeInfo,
     pub serves: bool,
-    /// The reason why the node takes no part in the cluster. It is `None` if the node takes part.
+    /// Why the node is being held back from participating in the cluster, if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held_back: Option<String>,
     #[serde(skip)]
     pub(crate) is_starting: bool,
-    /// `None`: the node runs a release that does not report it.
+    /// `None` if the node's release does not report it.
     #[serde(default)]
     pub health: Option<HealthReport>,
     /// The node's status as a member, or `unknown` if the node has not learned it yet.
     pub member: String,
     pub ring: String,
-    /// This is true if no change of members or of the ring is in progress, as far as this node knows.
+    /// Whether no membership or ring change is in progress, as far as this node knows.
     pub membership_idle: bool,
     pub requests_running: usize,
     pub storage_in_flight: usize,
-    /// Fallbacks replace these peers.
+    /// The peers that this node suspects, and uses fallbacks for.
     pub suspected: Vec<String>,
-    /// The members that are down according to all members.
+    /// The members that the cluster agrees are down.
     pub down: Vec<String>,
-    /// This is true if no hint waits for delivery. A node that has just started does not know this yet, and reports
-    /// false.
+    /// Whether no hints are awaiting delivery. `false` right after startup, until the node has checked.
     pub hints_idle: bool,
     pub hints: Vec<HintReport>,
-    /// This is true if the node compares no partition with another home, and has nothing to fetch.
+    /// Whether the node has no exchange in progress and nothing to fetch.
     pub anti_entropy_idle: bool,
-    /// Keys that anti-entropy found to differ since the start, in exchanges that this node led.
+    /// The number of differing keys found since startup, in anti-entropy exchanges that this node led.
     pub keys_repaired: u64,
-    /// The exchanges that the node still needs to fetch its missing data.
+    /// The number of exchanges still needed to fetch the node's missing data.
     pub fetches: usize,
-    /// The records that these exchanges have stored since the start. Earlier releases do not report them.
+    /// The number of records that those exchanges have stored since startup. Not reported by earlier releases.
     #[serde(default)]
     pub records_fetched: Option<u64>,
-    /// Partitions that the node has not recovered yet after it lost its disk.
+    /// The number of partitions still to be recovered after a disk loss.
     pub recovering: usize,
-    /// Partitions whose hash trees are still being built after the start. Other homes cannot compare them with this
-    /// node.
+    /// The number of partitions whose Merkle trees are still being built after startup. Other homes cannot run exchanges on them yet.
     #[serde(default)]
     pub trees_missing: usize,
-    /// Partitions that may contain records for other homes.
+    /// The number of partitions that may contain records for other homes.
     pub handoff_open: usize,
-    /// Records that the node has handed off to their homes and deleted since the start.
+    /// The number of records handed off to their homes and deleted since startup.
     pub records_given: u64,
-    /// Tombstones that the node has deleted since the start.
+    /// The number of tombstones reaped since startup.
     pub reaped: u64,
-    /// `None`: background work is not throttled.
+    /// `None` if background work is not throttled.
     pub background: Option<BackgroundReport>,
-    /// `None`: the disk hangs, or the node runs a release that does not report it.
+    /// `None` if the disk hangs, or if the node's release does not report it.
     #[serde(default)]
     pub disk: Option<DiskReport>,
-    /// `None`: the system is not Linux.
+    /// `None` on systems other than Linux.
     #[serde(default)]
     pub memory: Option<MemoryReport>,
     #[serde(default)]
     pub slow_requests: SlowReport,
     pub counters: Counters,
-    /// The counters at the beginning of the last minute, for `GET /stats`.
+    /// The counters as of one minute ago, for `GET /stats`.
     #[serde(skip)]
     pub(crate) minute_ago: Counters,
-    /// `None`: the flight recorder is off.
+    /// `None` if the flight recorder is off.
     pub flight: Option<FlightReport>,
     pub peers: Vec<PeerReport>,
-    /// The list is empty without TLS.
+    /// Empty if TLS is not configured.
     #[serde(default)]
     pub certificates: Vec<CertificateReport>,
     #[serde(default)]
@@ -92,14 +90,14 @@ pub struct Report {
 }
 
 impl Report {
-    /// Returns why the node takes no client requests, provided that it takes none.
+    /// Explains why the node rejects client requests. Only meaningful if it is not serving.
     pub(crate) fn why_not_serving(self) -> String {
         let node = &self.about.node;
         self.held_back.unwrap_or_else(|| match self.member.as_str() {
             "left" => "it has left its cluster".to_owned(),
             "removed" => "it was removed from its cluster".to_owned(),
             _ => format!(
-                "it is not a member yet; let it join with `cartwheel cluster join {node}` and `commit`"
+                "it is not a member yet; add it with `cartwheel cluster join {node}` and `commit`"
             ),
         })
     }
@@ -110,15 +108,14 @@ impl Report {
     }
 }
 
-/// The limit for background work (hint delivery, anti-entropy, handoff and the deletion of tombstones), which protects
-/// client requests.
+/// The rate limit that protects client requests from background work (hint delivery, anti-entropy, handoff and reaping).
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct BackgroundReport {
     /// Records per second that background work may process.
     pub rate: u32,
     /// The 99th percentile of the time that client requests waited for a replica, or 0 if there were no requests.
     pub foreground_p99_us: u64,
-    /// The number of accesses from which the percentile was computed.
+    /// The number of samples behind the percentile.
     pub accesses: u64,
 }
 
@@ -133,12 +130,12 @@ impl BackgroundReport {
 pub struct NodeInfo {
     pub cluster: String,
     pub node: String,
-    /// The id is in hexadecimal. It determines the node's position on the ring.
+    /// The node's ID in hexadecimal, which determines its position on the ring.
     pub node_id: String,
     pub store: String,
-    /// The number of times that the store was opened.
+    /// The number of times the store has been opened.
     pub boot: u64,
-    /// The first boot of the current series of boots that each ended with a clean stop.
+    /// The boot count at the start of the current unbroken series of clean shutdowns.
     pub continuous_since: u64,
 }
 
@@ -154,15 +151,13 @@ pub struct HintReport {
 pub struct PeerReport {
     pub name: String,
     pub queued: usize,
-    /// Messages that were dropped, because the queue was full, the peer could not be reached, or a message was too
-    /// large.
+    /// The number of messages dropped because the queue was full, the peer was unreachable, or the message was too large.
     pub dropped: u64,
-    /// The kinds are `replica`, `forward`, `liveness`, `swim`, `handoff`, `anti_entropy`, `gossip`, `reap` and
-    /// `coverage`. A full queue drops messages of background work first.
+    /// Drops by message kind: `replica`, `forward`, `liveness`, `swim`, `handoff`, `anti_entropy`, `gossip`, `reap` or `coverage`. A full queue drops background messages first.
     #[serde(default)]
     pub dropped_by_kind: BTreeMap<String, u64>,
     pub connects: u64,
-    /// `None`: the peer is not connected, or has not told its time.
+    /// `None` if the peer is not connected or has not reported its time.
     #[serde(default)]
     pub clock: Option<ClockReport>,
 }
@@ -189,7 +184,7 @@ pub struct BackupRequest {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupReport {
-    /// The path is on the node's machine.
+    /// The backup's path on the node's machine.
     pub path: String,
     pub records: u64,
     pub bytes: u64,
@@ -205,8 +200,7 @@ pub struct PartitionReport {
     pub owed: u64,
     /// The size of all values.
     pub bytes: u64,
-    /// The root of the partition's hash tree, in hexadecimal. It is equal on nodes that store the same versions of the
-    /// same keys. It is `None` while the tree is being built.
+    /// The root of the partition's Merkle tree in hexadecimal, or `None` while the tree is being built. Nodes that store the same versions of the same keys have the same root.
     pub root: Option<String>,
 }
 

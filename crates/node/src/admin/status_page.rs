@@ -1,4 +1,4 @@
-//! Serves the status page (`GET /status`), and what it shows (`GET /status.json`). The page is one file, and only reads.
+//! The status page (`GET /status`) and its data (`GET /status.json`). The page is a single, read-only file.
 
 use std::sync::LazyLock;
 
@@ -14,7 +14,7 @@ use crate::peers::inquiry::Question;
 use crate::server::NodeRequest;
 
 const STYLE: &str = include_str!("status_page/style.css");
-/// Each module comes after those that it imports. The page has them as one, so their names must differ.
+/// In dependency order. The modules are concatenated into one script, so their top-level names must not collide.
 const MODULES: [&str; 7] = [
     include_str!("status_page/data.js"),
     include_str!("status_page/dom.js"),
@@ -27,17 +27,17 @@ const MODULES: [&str; 7] = [
 
 pub(crate) struct StatusPage {
     pub html: String,
-    /// The content security policy lets the browser run only the page's own script, and talk only to this node.
+    /// A content security policy that allows only the page's own script, and connections only to this node.
     pub policy: HeaderValue,
 }
 
 pub(crate) static PAGE: LazyLock<StatusPage> = LazyLock::new(|| {
-    // Each import must have a line of its own.
+    // Each import must be on its own line.
     let lines = MODULES.iter().flat_map(|module| module.lines()).filter(|line| !line.starts_with("import "));
     let script: String =
         lines.flat_map(|line| [line.strip_prefix("export ").unwrap_or(line), "\n"]).collect();
     let [script_hash, style_hash] =
-        [&script, STYLE].map(|it| STANDARD.encode(digest(&SHA256, it.as_bytes())));
+        [&script, STYLE].map(|source| STANDARD.encode(digest(&SHA256, source.as_bytes())));
     let policy = format!(
         "default-src 'none'; script-src 'sha256-{script_hash}'; style-src 'sha256-{style_hash}'; \
          connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
@@ -57,12 +57,12 @@ impl ClientApi {
         Ok(json!({ "status": status, "latencies": self.metrics.latencies() }))
     }
 
-    /// The summaries of other members are passed on as they are, because these may run another release.
+    /// Collects every member's summary. Summaries are passed through unchanged, because members may run different releases.
     pub async fn status_of_all(&self) -> Result<Value, AdminError> {
         let directory = self.send_request(NodeRequest::Directory).await?;
         let entry = |(node, content): (_, Result<bytes::Bytes, String>)| {
             let summary =
-                content.and_then(|it| serde_json::from_slice(&it).map_err(|error| error.to_string()));
+                content.and_then(|json| serde_json::from_slice(&json).map_err(|error| error.to_string()));
             (directory.name(node), summary.unwrap_or_else(|error| json!({ "error": error })))
         };
         let nodes = self.survey(&directory, Question::summary()).await.into_iter().map(entry);

@@ -1,4 +1,4 @@
-//! Defines the bucket types in the admin API: requests of operators, and reports for them.
+//! The admin API's requests and reports for bucket types.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -15,7 +15,7 @@ pub struct TypeReport {
 #[serde(deny_unknown_fields)]
 pub struct TypeRequest {
     pub name: String,
-    /// Properties that are missing here keep their values.
+    /// The properties to set. Omitted properties keep their values.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub props: Map<String, Value>,
 }

@@ -1,5 +1,4 @@
-//! Implements the common part of the servers for HTTP (`http`) and protocol buffers (`pb`): the limits for requests,
-//! the requests to the server task, and the log of refusals.
+//! State shared by the HTTP (`http`) and protocol buffers (`pb`) servers: request limits, calls to the server task, and logging of rejections.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -30,22 +29,21 @@ use crate::security::{Gate, Origin};
 use crate::server::{ClientCall, NodeRequest, OperatorOp};
 use crate::tls::Certificates;
 
-/// The maximum time for a response of the server task. A commit waits for the disk. If the disk takes longer, the
-/// operator gets the error `timeout`, and the commit may still succeed.
+/// How long to wait for the server task. A commit waits for the disk, so on a slow disk the operator can get a `timeout` error for a commit that later succeeds.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) struct ClientApi {
     pub client_calls: mpsc::Sender<ClientCall>,
     pub node_requests: mpsc::Sender<NodeRequest>,
     pub inspector: Inspector,
-    /// Only one task at a time may read through the whole store.
+    /// Allows only one full scan of the store at a time.
     pub inspecting: Arc<Semaphore>,
     pub defaults: crate::clients::current_defaults::CurrentDefaults,
     pub node: String,
     pub bodies: BodyLimits,
     pub metrics: Metrics,
     pub health: Health,
-    /// This limits the requests for which the node asks all members.
+    /// Limits concurrent requests that fan out to all members.
     pub surveys: Semaphore,
     pub backups: PathBuf,
     pub damaged_files: Arc<AtomicU64>,
@@ -55,12 +53,11 @@ pub(crate) struct ClientApi {
     pub rejections: Arc<Rejections>,
     pub certificates: Certificates,
     pub header_bytes_max: usize,
-    /// The maximum time for receiving the head of a request, and for a connection to stay idle between two requests.
+    /// The timeout for receiving a request head, and for an idle connection between requests.
     pub header_timeout: Duration,
 }
 
-/// Limits the bodies of HTTP requests and the messages of protocol buffers: the size and the time of each, and the
-/// memory of all together.
+/// Limits on HTTP request bodies and protocol buffers messages: the size and time of each, and their total memory.
 #[derive(Debug)]
 pub(crate) struct BodyLimits {
     pub body_bytes_max: usize,
@@ -74,7 +71,7 @@ impl BodyLimits {
         Self { body_bytes_max, timeout, memory: Arc::new(Semaphore::new(total_bytes_max)), total_bytes_max }
     }
 
-    /// Reserves `bytes` more for a request that holds `held_bytes` already.
+    /// Reserves `bytes` more for a request that already holds `held_bytes`.
     pub fn reserve(&self, bytes: usize, held_bytes: usize) -> Result<OwnedSemaphorePermit, NoMemory> {
         let limit = self.total_bytes_max;
         if held_bytes.saturating_add(bytes) > limit {
@@ -85,31 +82,31 @@ impl BodyLimits {
     }
 }
 
-/// Why a request gets no memory. `limit` is the memory for all requests together.
+/// Why memory could not be reserved for a request. `limit` is the total for all requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NoMemory {
-    /// Other requests use it, so a retry can succeed.
+    /// Other requests are using the memory, so a retry can succeed.
     Now { limit: usize },
     /// The request alone needs more than the limit.
     Ever { limit: usize },
 }
 
 impl ClientApi {
-    /// Counts a rejected client, and logs the reason, unless too many lines were logged already.
+    /// Counts a rejected client and logs the reason, subject to a rate limit.
     pub fn log_rejection(&self, from: SocketAddr, reason: &str) {
         if let Some(unsaid) = self.rejections.clients.count() {
             tracing::warn!(%from, reason, unsaid, "client turned away");
         }
     }
 
-    /// Counts a refused request, and logs the reason, unless too many lines were logged already.
+    /// Counts a rejected request and logs the reason, subject to a rate limit.
     pub fn log_refusal(&self, origin: &Origin, reason: &str) {
         if let Some(unsaid) = self.rejections.clients.count() {
             tracing::warn!(from = %origin.address, reason, unsaid, "request refused");
         }
     }
 
-    /// Sends a request that is neither a get nor a put to the server task, and waits for the response.
+    /// Sends the server task a request other than a get or put, and waits for the response.
     pub async fn send_request<T>(
         &self,
         request: impl FnOnce(oneshot::Sender<T>) -> NodeRequest,
@@ -118,13 +115,13 @@ impl ClientApi {
         let stopping = || AdminError::new("stopping", "the node is stopping");
         self.node_requests.send(request(answer)).await.map_err(|_| stopping())?;
         let Ok(response) = timeout(RESPONSE_TIMEOUT, response).await else {
-            let message = format!("no answer within {} s; look at the status", RESPONSE_TIMEOUT.as_secs());
+            let message = format!("no answer within {} s; check the status", RESPONSE_TIMEOUT.as_secs());
             return Err(AdminError::new("timeout", message));
         };
         response.map_err(|_| stopping())
     }
 
-    /// Returns the server task's report, with the parts that this task does not know or must not wait for.
+    /// Returns the server task's report, plus the parts that the server task does not have or must not block on.
     pub async fn full_report(&self) -> Result<Report, AdminError> {
         let report = self.send_request(NodeRequest::Status).await?;
         let certificates = self.certificates.report();
@@ -135,7 +132,7 @@ impl ClientApi {
         Ok(Report { health, disk, memory, certificates, strangers, ..report })
     }
 
-    /// Runs an operator's change. It returns when the change is on this node's disk.
+    /// Applies an operator's change, and returns once it is on this node's disk.
     pub async fn change(&self, op: impl Into<OperatorOp>) -> Result<AdminAnswer, AdminError> {
         let op = op.into();
         let warning =
@@ -170,7 +167,7 @@ impl serve::Node for ClientConnection {
         new_request_id()
     }
 
-    /// This fails at once if too many requests are waiting.
+    /// Fails immediately if too many requests are queued.
     async fn execute(&self, step: Step) -> Result<Reply, ClientError> {
         let request = step.request;
         let operation = Operation::of(&step.op);
@@ -179,7 +176,7 @@ impl serve::Node for ClientConnection {
             ClientOp::Update { op, .. } => usize::try_from(op.value_bytes()).ok(),
             _ => None,
         };
-        // If the client disconnects, the HTTP server drops this function while it waits.
+        // If the client disconnects, the HTTP server drops this future.
         let running = self.api.metrics.begin_request(operation, value_bytes);
         let (answer, response) = oneshot::channel();
         let call = ClientCall { step, socket: self.socket.clone(), answer, received_at: running.began };
@@ -204,7 +201,7 @@ impl serve::Node for ClientConnection {
     }
 }
 
-/// Creates an id for a request without one. Riak's own clients never send an id.
+/// Generates an ID for a request that has none. Riak's own clients never send one.
 pub(crate) fn new_request_id() -> RequestId {
     RequestId(runtime::unique())
 }
@@ -219,7 +216,7 @@ mod tests {
     use crate::connection_limiter::ConnectionLimiter;
     use crate::security::in_process::{Node, connection};
 
-    /// Returns the result of `future`, or `None` if it has to wait.
+    /// Returns the result of `future`, or `None` if it is pending.
     async fn poll_once<T>(future: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;

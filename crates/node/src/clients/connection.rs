@@ -1,4 +1,4 @@
-//! Implements the common part of client connections over HTTP and protocol buffers.
+//! Connection handling shared by HTTP and protocol buffers clients.
 
 use std::io;
 use std::net::SocketAddr;
@@ -25,10 +25,9 @@ pub(crate) struct ClientConnection {
 
 #[derive(Debug)]
 pub(crate) enum ConnectionEnd {
-    /// One of the two sides closed the connection between two requests.
+    /// Either side closed the connection between requests.
     Closed,
-    /// The node closed the connection, for example because the client is unknown or reads nothing, or because another
-    /// client needed the connection. It is counted as rejected.
+    /// The node dropped the client, for example because it is unauthenticated or not reading, or to make room for another client. Counted as a rejection.
     Rejected(String),
     Broken(String),
 }
@@ -43,7 +42,7 @@ impl From<io::Error> for ConnectionEnd {
 }
 
 impl ClientConnection {
-    /// Without configured TLS, there is no handshake.
+    /// Performs the TLS handshake, if TLS is configured.
     pub async fn start_tls(
         &mut self,
         tls: &Transport,
@@ -60,7 +59,7 @@ impl ClientConnection {
                 Ok(stream)
             }
             Ok(Err(why)) => Err(ConnectionEnd::Rejected(format!("TLS: {why}"))),
-            Err(_) => Err(ConnectionEnd::Rejected("no TLS handshake in time".to_owned())),
+            Err(_) => Err(ConnectionEnd::Rejected("TLS handshake timed out".to_owned())),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Tells the tasks of clients the cluster's present N, against which they check requests, and its format of contexts.
+//! The cluster's current N and context format, shared with client tasks, which validate requests against them.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use cartwheel_core::membership::ClusterDigest;
 use cartwheel_riak::http::Defaults;
 use cartwheel_wire::ContextFormat;
 
-/// [`ALL`] has each N with plain contexts, and from this place on with packed ones.
+/// [`ALL`] has an entry for each N with plain contexts, followed from this index by one for each N with packed contexts.
 const PACKED: usize = 256;
 
 static ALL: [Defaults; 2 * PACKED] = {
@@ -23,26 +23,26 @@ static ALL: [Defaults; 2 * PACKED] = {
     all
 };
 
-/// All clones share the defaults.
+/// A handle to the defaults, shared by all its clones.
 #[derive(Clone, Debug)]
 pub(crate) struct CurrentDefaults {
-    place: Arc<AtomicUsize>,
+    index: Arc<AtomicUsize>,
     followed: Option<ClusterDigest>,
 }
 
 impl CurrentDefaults {
     pub fn new(n: u8) -> Self {
-        Self { place: Arc::new(usize::from(n).into()), followed: None }
+        Self { index: Arc::new(usize::from(n).into()), followed: None }
     }
 
-    /// This costs nothing while the cluster's state stays the same.
+    /// Updates the defaults from the cluster state. Cheap if that state has not changed.
     pub fn follow(&mut self, status: Status<'_>) {
         if self.followed.replace(status.cluster_digest()) != Some(status.cluster_digest()) {
             let first = match ContextFormat::of(status.cluster()) {
                 ContextFormat::Plain => 0,
                 ContextFormat::Packed => PACKED,
             };
-            self.place.store(first + usize::from(status.cluster().homes_per_key()), Ordering::Relaxed);
+            self.index.store(first + usize::from(status.cluster().homes_per_key()), Ordering::Relaxed);
         }
     }
 }
@@ -51,6 +51,6 @@ impl Deref for CurrentDefaults {
     type Target = Defaults;
 
     fn deref(&self) -> &Defaults {
-        &ALL[self.place.load(Ordering::Relaxed)]
+        &ALL[self.index.load(Ordering::Relaxed)]
     }
 }

@@ -1,4 +1,4 @@
-//! Logs properties that have no effect. Riak accepts any name, so the response cannot tell a client of its typing error.
+//! Warnings about properties that have no effect. Riak accepts any property name, so a typo cannot be reported in the response.
 
 use cartwheel_core::AdminOp;
 
@@ -20,7 +20,7 @@ const EFFECTIVE: [&str; 15] = [
     "w",
     "write_once",
 ];
-/// Every bucket shows these, so clients that send back what they have read set them without meaning to.
+/// Properties that every bucket reports. Clients that write back what they read set them unintentionally.
 const SHOWN: [&str; 8] = [
     "big_vclock",
     "dvv_enabled",
@@ -32,7 +32,7 @@ const SHOWN: [&str; 8] = [
     "young_vclock",
 ];
 
-/// Returns a line for the log if `op` sets a property without effect.
+/// Returns a log message if `op` sets a property that has no effect.
 pub(crate) fn warning(op: &AdminOp) -> Option<String> {
     let (owner, props) = match op {
         AdminOp::SetProps { bucket, props } => (format!("bucket {bucket}"), props),
@@ -48,7 +48,7 @@ pub(crate) fn warning(op: &AdminOp) -> Option<String> {
     };
     let names: Vec<String> =
         names.filter(|name| !SHOWN.contains(&&**name)).map(|name| describe(&name)).collect();
-    (!names.is_empty()).then(|| format!("{owner}: stored, but without effect: {}", names.join(", ")))
+    (!names.is_empty()).then(|| format!("{owner}: stored, but ignored: {}", names.join(", ")))
 }
 
 fn nearest(name: &str) -> Option<&'static str> {

@@ -1,7 +1,6 @@
-//! Closes a connection in such a way that its client gets the last response.
+//! Lingering close, which ensures that the client receives the last response.
 //!
-//! The node refuses some requests before it has read them, for example if their body is too large. If it then closed the
-//! connection with unread bytes, the operating system would reset the connection, and the client could lose the response.
+//! The node rejects some requests without reading them, for example if the body is too large. Closing a socket with unread bytes makes the operating system reset the connection, and the client could lose the response.
 
 use std::time::Duration;
 
@@ -17,11 +16,9 @@ const SILENCE_MAX: Duration = Duration::from_secs(1);
 const DISCARD_BYTES_MAX: usize = 256 << 20;
 const CHUNK_BYTES: usize = 16 << 10;
 
-/// Reads and discards what the client still sends, at the [`Pace`] of `time_max`. It returns when the client closes
-/// the connection or becomes silent, when the node needs the connection for another client, or when it stops.
+/// Discards the client's remaining input, subject to a [`Pace`] of `time_max`. Returns when the client closes the connection or goes silent, when the connection is evicted, or when the node stops.
 ///
-/// The caller must have closed the sending side of the connection, so that the client knows that the response is
-/// complete.
+/// The caller must already have shut down the write side, so that the client knows the response is complete.
 pub(crate) async fn discard_input(
     stream: &mut (impl AsyncRead + Unpin),
     permit: &ConnectionPermit,
@@ -35,8 +32,7 @@ pub(crate) async fn discard_input(
     }
 }
 
-/// Reads and discards what the client still sends, until it closes the connection or becomes silent. The [`Pace`] of
-/// `time_max` and [`DISCARD_BYTES_MAX`] limit this.
+/// Discards the client's remaining input until it closes the connection or goes silent, subject to a [`Pace`] of `time_max` and to [`DISCARD_BYTES_MAX`].
 pub(crate) async fn discard(stream: &mut (impl AsyncRead + Unpin), time_max: Duration) {
     let mut chunk = vec![0; CHUNK_BYTES];
     let mut discarded = 0;
@@ -60,7 +56,7 @@ mod tests {
     const TIME_MAX: Duration = Duration::from_secs(30);
 
     #[tokio::test(start_paused = true)]
-    async fn a_client_that_is_silent_or_never_ends_is_left() {
+    async fn a_silent_or_endlessly_sending_client_is_dropped() {
         let permit = ConnectionLimiter::new(1, 1).acquire().await;
         let (_stop, mut stop) = StopSignal::channel();
         for (pause, expected) in [(SILENCE_MAX / 2, TIME_MAX), (TIME_MAX, SILENCE_MAX)] {

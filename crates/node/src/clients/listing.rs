@@ -1,5 +1,4 @@
-//! Defines the parts of a listing, for the code that renders them. Each part is requested only when it is needed.
-//! Dropping the value cancels the listing.
+//! A listing as a stream of parts, which are fetched on demand. Dropping the stream cancels the listing.
 
 use cartwheel_core::id::CallId;
 use cartwheel_core::listing::{Entry, Listing, ListingError, Part};
@@ -11,11 +10,11 @@ use crate::metrics::ListingMetrics;
 use crate::security::{Denial, Reauthorization};
 use crate::server::{ListingCall, NodeRequest};
 
-/// The maximum size of a response that is sent as a whole.
-pub(crate) const WHOLE_BYTES_MAX: usize = 64 << 20;
+/// The maximum size of a response that is not streamed.
+pub(crate) const UNSTREAMED_BYTES_MAX: usize = 64 << 20;
 
 pub(crate) struct ListingParts {
-    /// The listing ends when its user loses the permission.
+    /// Aborts the listing if its user loses the permission.
     pub reauthorization: Reauthorization,
     node_requests: mpsc::Sender<NodeRequest>,
     part_receiver: mpsc::Receiver<Result<Part, ListingError>>,
@@ -23,14 +22,13 @@ pub(crate) struct ListingParts {
     metrics: ListingMetrics,
     filter: Option<TermFilter>,
     entries_left: usize,
-    /// The caller has taken a part, and the next one has not been requested yet.
+    /// Whether the caller has consumed a part and the next one has not been requested yet.
     is_taken: bool,
     has_ended: bool,
 }
 
 impl ListingParts {
-    /// Starts `listing`. It only returns entries that `filter` admits. The limit of the listing counts only these entries.
-    /// The function fails with `NotAMember` if the node is stopping.
+    /// Starts `listing`. Only entries that match `filter` are returned and count towards its limit. Fails with `NotAMember` if the node is stopping.
     pub async fn begin(
         api: &ClientApi,
         reauthorization: Reauthorization,
@@ -64,15 +62,14 @@ impl ListingParts {
         })
     }
 
-    /// Returns the next part, which may be empty, or `None` after the last part or an error. It fails if the user no
-    /// longer has the permission.
+    /// Returns the next part, which may be empty, or `None` after the last part or an error. Fails if the user has lost the permission.
     pub async fn next(&mut self) -> Result<Option<Result<Vec<Entry>, ListingError>>, Denial> {
         if self.has_ended || self.entries_left == 0 {
             return Ok(None);
         }
         if std::mem::take(&mut self.is_taken) {
             let next = NodeRequest::List(ListingCall::Next(self.call));
-            // If this fails, the node is stopping, and the channel of the parts is closed.
+            // If this fails, the node is stopping, and `part_receiver` is closed.
             _ = self.node_requests.send(next).await;
         }
         let part = self.part_receiver.recv().await.unwrap_or(Err(ListingError::NotAMember));
@@ -98,7 +95,7 @@ impl ListingParts {
         entries
     }
 
-    /// Returns all entries, for a response that is sent as a whole. `failed` and `too_long` create the errors.
+    /// Collects all entries for a response that is not streamed. `failed` and `too_long` construct the errors.
     pub async fn collect<E: From<Denial>>(
         &mut self,
         failed: impl Fn(ListingError) -> E,
@@ -109,7 +106,7 @@ impl ListingParts {
         while let Some(part) = self.next().await? {
             let entries = part.map_err(&failed)?;
             bytes += entries.iter().map(Entry::bytes).sum::<usize>();
-            if bytes > WHOLE_BYTES_MAX {
+            if bytes > UNSTREAMED_BYTES_MAX {
                 return Err(too_long());
             }
             all.extend(entries);
@@ -121,7 +118,7 @@ impl ListingParts {
 impl Drop for ListingParts {
     fn drop(&mut self) {
         if !self.has_ended {
-            // If the channel is full, the core ends the listing after its timeout.
+            // If the channel is full, the listing times out in the core instead.
             _ = self.node_requests.try_send(NodeRequest::List(ListingCall::Cancel(self.call)));
         }
     }

@@ -1,15 +1,14 @@
-//! Limits how slowly a client may send. A slow link gets as long as it needs, but a client cannot keep its connection and the
-//! memory of its request with a byte now and then.
+//! A minimum sending rate for clients. A slow link gets as long as it needs, but a client cannot hold on to a connection and its request's memory by trickling bytes.
 
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
 
-/// The node restarts the timeout each time a client has sent this many bytes.
+/// The timeout restarts each time the client has sent this many bytes.
 pub(crate) const STEP_BYTES: usize = 64 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("neither its end nor {STEP_BYTES} more bytes came within {} ms (body_timeout_ms)", .0.as_millis())]
+#[error("neither its end nor {STEP_BYTES} more bytes arrived within {} ms (body_timeout_ms)", .0.as_millis())]
 pub(crate) struct TooSlow(pub Duration);
 
 pub(crate) struct Pace {

@@ -15,7 +15,7 @@ use crate::{http, pb, runtime};
 #[derive(Clone, Copy)]
 pub(crate) enum Protocol {
     Http,
-    /// Clients start TLS with a message.
+    /// Clients request TLS with a message.
     ProtocolBuffers,
 }
 
@@ -23,18 +23,17 @@ pub(crate) struct ClientPort {
     pub protocol: Protocol,
     pub listener: TcpListener,
     pub tls: Transport,
-    /// All ports for clients share this limit.
+    /// Shared by all client ports.
     pub limiter: Arc<ConnectionLimiter>,
 }
 
-/// The maximum number of connections of one port that wait because the limit is reached. Later ones wait in the operating
-/// system, where the node does not see what they ask for.
+/// The maximum number of accepted connections per port that wait for a permit. Further ones stay in the kernel's backlog, where the node cannot inspect their requests.
 const WAITING_MAX: usize = 500;
-/// The maximum number of connections beyond the limit whose first request is for a health check.
+/// The maximum number of connections admitted beyond the limit because their first request is a health check.
 const PROBES_MAX: u32 = 8;
 
 impl ClientPort {
-    /// Serves connections until the stop signal, and then waits until the busy connections have sent their responses.
+    /// Serves connections until the stop signal, then waits for busy connections to send their responses.
     pub async fn serve(self, api: Arc<ClientApi>, mut stop: StopSignal) {
         let waiting = Arc::new(Semaphore::new(WAITING_MAX));
         let queue = Arc::new(Queue {
@@ -45,11 +44,11 @@ impl ClientPort {
         });
         loop {
             let accepted = async {
-                let place = Arc::clone(&waiting).acquire_owned().await;
-                (accept(&self.listener).await, place)
+                let slot = Arc::clone(&waiting).acquire_owned().await;
+                (accept(&self.listener).await, slot)
             };
             tokio::select! {
-                ((mut stream, from), place) = accepted => {
+                ((mut stream, from), slot) = accepted => {
                     let accepted_at = tokio::time::Instant::now();
                     let mut permit = self.limiter.try_acquire();
                     let (api, stop, queue) = (Arc::clone(&api), stop.clone(), Arc::clone(&queue));
@@ -59,7 +58,7 @@ impl ClientPort {
                             permit = queue.wait(&mut stream, stop.clone()).await;
                         }
                         let Some(permit) = permit else { return };
-                        drop(place);
+                        drop(slot);
                         let origin = Origin { address: from.ip(), proof: Proof::NoTls };
                         let stream = ClientSocket::new(stream, accepted_at);
                         let (socket, permit) = (stream.view(), Arc::new(permit));
@@ -78,16 +77,14 @@ impl ClientPort {
     }
 }
 
-/// The connections of a port that wait because the limit is reached.
+/// A port's connections that are waiting for a permit.
 struct Queue {
     limiter: Arc<ConnectionLimiter>,
-    /// Only one connection at a time makes the limiter close another one. Otherwise, many new connections could close all
-    /// idle ones at once.
+    /// Lets only one connection at a time trigger an eviction. Otherwise, a burst of new connections could evict all idle ones.
     turn: Mutex<()>,
-    /// This is true if the node can read the first request of a waiting connection. TLS would hide it.
+    /// Whether the node can peek at the first request of a waiting connection, which TLS prevents.
     has_probes: bool,
-    /// The limit for the additional connections that only ask for a health check. Without them, an overloaded
-    /// node would seem to be dead, and its supervisor would kill it.
+    /// Limits the extra connections for health checks. Without them, an overloaded node would appear dead, and its supervisor would kill it.
     probes: Arc<ConnectionLimiter>,
 }
 
@@ -107,7 +104,7 @@ impl Queue {
     }
 }
 
-/// Returns when the client has asked for a health check. If its first request is another one, this never returns.
+/// Completes if the client's first request is a health check, and otherwise stays pending forever.
 async fn asks_for_probe(stream: &mut TcpStream) {
     const PROBES: [&[u8]; 6] = [
         b"GET /health ",

@@ -1,4 +1,4 @@
-//! Lets the server task look at the socket of a client, below TLS and the buffers of the APIs.
+//! A client socket that the server task can inspect, below TLS and the protocol buffering.
 
 use std::io;
 use std::pin::Pin;
@@ -14,13 +14,13 @@ use crate::sync::lock;
 
 pub(crate) struct ClientSocket(Arc<Mutex<State>>);
 
-/// A view does not keep its socket open. The default is the view of a closed socket.
+/// A weak handle to a socket. The default value behaves like a closed socket.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SocketView(Weak<Mutex<State>>);
 
 struct State {
     stream: TcpStream,
-    /// The node last got bytes for which it had waited at this time. Those that it has read since then were there already.
+    /// When the node last received bytes after waiting for them. Anything it has read since had already arrived by then.
     input_at: Instant,
     is_waiting: bool,
 }
@@ -37,7 +37,7 @@ impl ClientSocket {
 }
 
 impl SocketView {
-    /// Returns whether the client has hung up, and its last request came before `time`. In doubt, it has hung up.
+    /// Returns whether the client has hung up and its last request arrived before `time`. If the socket's state is unknown, assumes that it has hung up.
     pub fn is_abandoned_with_input_before(&self, time: Instant) -> bool {
         self.0.upgrade().is_none_or(|state| {
             let state = lock(&state);

@@ -1,8 +1,6 @@
-//! Closes the connection of a client that does not read its response.
+//! A write timeout for clients that do not read their responses.
 //!
-//! hyper limits the time for the head of a request, but not for the response. Without this module, a client that does
-//! not read could keep its connection, and the memory for its response, for ever. The timeout applies to each write, as
-//! on the protocol buffers port: a slow client may take as long as it needs, as long as it reads something.
+//! hyper has a timeout for the request head, but not for the response, so such a client could hold its connection and the response's memory forever. As on the protocol buffers port, the timeout applies to each write: a slow client may take as long as it needs, provided that it keeps reading.
 
 use std::io;
 use std::pin::Pin;
@@ -28,7 +26,7 @@ impl WriteTimeout {
 pub(crate) struct WriteTimeoutStream {
     stream: Stream,
     write_timeout: Duration,
-    /// The time at which the current write fails. Most writes finish at once, and need no deadline.
+    /// The deadline of the pending write. Most writes complete immediately and need none.
     deadline: Option<Pin<Box<Sleep>>>,
 }
 

@@ -8,7 +8,7 @@ use crate::config::web_origin::WebOrigin;
 
 use super::{ConfigFile, Member, QuorumSetting};
 
-/// The maximum for times in milliseconds. A longer time than an hour was probably meant in another unit.
+/// The upper limit for durations in milliseconds. Anything over an hour was probably meant in another unit.
 const TIME_LIMIT_MS: u64 = 3_600_000;
 const RETENTION_LIMIT_MS: u64 = 3_650 * 86_400_000;
 const REAP_LIMIT_MS: u64 = 31 * 24 * 3_600_000;
@@ -31,7 +31,7 @@ impl ConfigFile {
         check_name("node", &self.node)?;
         if self.members.is_empty() {
             return Err(
-                "member: none is listed; list the founders or, for a new node, a running member".into()
+                "member: none is listed; list the founding members or, for a joining node, a running member".into()
             );
         }
         let mut names: Vec<&str> = self.members.iter().map(|member| member.name.as_str()).collect();
@@ -77,7 +77,7 @@ impl ConfigFile {
         }
     }
 
-    /// Finds two common mistakes: a copied file in which only the name was changed, and a misspelled name.
+    /// Catches two common errors: a copied file in which only the name was changed, and a misspelled name.
     fn check_new_node(&self) -> Result<(), String> {
         let own = self.advertise.clone().unwrap_or_else(|| self.peer.into());
         let Some(member) = self.members.iter().find(|member| member.peer == own) else { return Ok(()) };
@@ -98,7 +98,7 @@ impl ConfigFile {
             {
                 let n = self.n;
                 return Err(format!(
-                    "{key}: {count} is not allowed; allowed are 1..={n} (n), one, quorum, all"
+                    "{key}: {count} is not allowed; expected 1..={n} (n), one, quorum, all"
                 ));
             }
         }
@@ -106,14 +106,14 @@ impl ConfigFile {
     }
 
     fn check_limits(&self) -> Result<(), String> {
-        // A peer message with a value and all its siblings must fit into one frame. The store refuses larger records.
+        // A peer message carrying a value and all its siblings must fit into one frame, and the store rejects larger records.
         const BODY_BYTES_LIMIT: u64 = 32 << 20;
-        // This limit is far below those of records and contexts.
+        // Far below what records and contexts can hold.
         const PAST_ENTRIES_LIMIT: u64 = 1_000;
-        // A record has room for eight times as much, which coordinators may accept without knowing of each other.
+        // A record can hold eight times this much, because coordinators that are unaware of each other may each accept the limit.
         const KEY_BYTES_LIMIT: u64 = 63 << 20;
         const RATE_LIMIT: u64 = 1_000_000_000;
-        // The HTTP library does not accept a smaller buffer for the head.
+        // The smallest head buffer that hyper accepts.
         const HEADER_BYTES_MIN: u64 = 8_192;
         const TIME_MS: RangeInclusive<u64> = 1..=TIME_LIMIT_MS;
         let count = |value: Option<u32>| value.map(u64::from);
@@ -157,14 +157,14 @@ impl ConfigFile {
         ] {
             if let Some(value) = value.filter(|value| !allowed.contains(value)) {
                 let (min, max) = allowed.into_inner();
-                return Err(format!("{key}: {value} is not allowed; allowed are {min}..={max}"));
+                return Err(format!("{key}: {value} is not allowed; expected {min}..={max}"));
             }
         }
         if self.bodies_bytes_max < self.body_bytes_max {
             let all = self.bodies_bytes_max;
             let each = self.body_bytes_max;
             return Err(format!(
-                "bodies_bytes_max: {all} is not allowed; allowed are {each} (body_bytes_max)..=2147483648"
+                "bodies_bytes_max: {all} is not allowed; expected {each} (body_bytes_max)..=2147483648"
             ));
         }
         Ok(())
@@ -174,7 +174,7 @@ impl ConfigFile {
         const ALLOWED: RangeInclusive<u64> = 1 << 20..=u64::MAX >> 1;
         match self.flight_bytes_max {
             Some(max) if max != 0 && !ALLOWED.contains(&max) => Err(format!(
-                "flight_bytes_max: {max} is not allowed; allowed are 0 (no flight recorder) and {}..={}",
+                "flight_bytes_max: {max} is not allowed; expected 0 (no flight recorder) and {}..={}",
                 ALLOWED.start(),
                 ALLOWED.end()
             )),
@@ -183,12 +183,11 @@ impl ConfigFile {
     }
 
     fn check_reaping(&self) -> Result<(), String> {
-        // All running requests must end before a tombstone is deleted, so this time is at least the maximum time of a
-        // request.
+        // All in-flight requests must finish before a tombstone is reaped, so the delay must be at least the request timeout.
         let longest = self.request_timeout_ms.unwrap_or(5_000);
         match self.reap_after_ms {
             Some(after) if after != 0 && !(longest..=REAP_LIMIT_MS).contains(&after) => Err(format!(
-                "reap_after_ms: {after} is not allowed; allowed are 0 (never) and {longest} \
+                "reap_after_ms: {after} is not allowed; expected 0 (never) and {longest} \
                  (request_timeout_ms)..={REAP_LIMIT_MS}"
             )),
             _ => Ok(()),
@@ -200,7 +199,7 @@ impl Member {
     fn check(&self) -> Result<(), String> {
         check_name("member.name", &self.name)?;
         if self.weight == Some(0) {
-            return Err("member.weight: 0 is not allowed; allowed are 1..=65535".into());
+            return Err("member.weight: 0 is not allowed; expected 1..=65535".into());
         }
         self.zone.iter().try_for_each(|zone| check_name("member.zone", zone))
     }
@@ -210,7 +209,7 @@ fn check_name(key: &str, name: &str) -> Result<(), String> {
     match name {
         "" => Err(format!("{key}: must not be empty")),
         _ if name.len() > NAME_BYTES_MAX => {
-            Err(format!("{key}: {} bytes are too many; the limit is {NAME_BYTES_MAX}", name.len()))
+            Err(format!("{key}: {} bytes is too long; the limit is {NAME_BYTES_MAX}", name.len()))
         }
         _ => Ok(()),
     }

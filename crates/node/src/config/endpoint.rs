@@ -1,4 +1,4 @@
-//! Defines the network address of a node: an IP address, or a name that is resolved for each connection.
+//! A node's network address: an IP address, or a host name that is resolved on every connection.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -6,8 +6,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// A host and a port, such as `10.0.0.1:8099`, `[::1]:8099` or `n1.example.org:8099`. Names are for machines whose
-/// addresses change, such as containers.
+/// A host and a port, such as `10.0.0.1:8099`, `[::1]:8099` or `n1.example.org:8099`. Host names suit machines whose addresses change, such as containers.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Endpoint {
@@ -40,7 +39,7 @@ impl Endpoint {
         Self { host: self.host.clone(), port }
     }
 
-    /// The host may be a name that has to be resolved.
+    /// Returns the host, which may be a name that needs resolving, and the port.
     pub fn host_and_port(&self) -> (String, u16) {
         let host = match &self.host {
             Host::Address(ip) => ip.to_string(),
@@ -72,7 +71,7 @@ impl FromStr for Endpoint {
             let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
             !label.is_empty() && label.len() < 64 && label.bytes().all(is_plain) && !label.starts_with('-')
         };
-        // Digits and dots alone are a mistyped IP address, not a name.
+        // A host made only of digits and dots is a mistyped IP address.
         let is_address = name.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
         let is_name =
             name.len() <= NAME_BYTES_MAX && name.strip_suffix('.').unwrap_or(name).split('.').all(is_label);
@@ -116,7 +115,7 @@ mod tests {
         for text in
             ["10.0.0.1:8099", "[::1]:8099", "n1:8099", "cartwheel-0.cartwheel-peers:1", "a.b.c.:65535"]
         {
-            assert_eq!(text.parse::<Endpoint>().map(|it| it.to_string()), Ok(text.to_owned()));
+            assert_eq!(text.parse::<Endpoint>().map(|endpoint| endpoint.to_string()), Ok(text.to_owned()));
         }
         for text in [
             "",

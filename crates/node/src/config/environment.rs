@@ -1,7 +1,6 @@
-//! Reads settings from the environment. For example, `CARTWHEEL_SET_HTTP=0.0.0.0:8098` overrides `http` in the file.
+//! Settings from environment variables. For example, `CARTWHEEL_SET_HTTP=0.0.0.0:8098` overrides `http` in the file.
 //!
-//! Two underscores stand for a setting in a table: `CARTWHEEL_SET_TLS__CA`. If a value is valid TOML, such as a number,
-//! `true`, or an inline table or array, it is used as such. Otherwise it is text.
+//! A double underscore selects a setting in a table: `CARTWHEEL_SET_TLS__CA`. A value that is valid TOML, such as a number, `true`, or an inline table or array, is parsed as TOML. Anything else is a string.
 
 use cartwheel_toml::Mistake;
 use toml::{Table, Value};
@@ -10,8 +9,7 @@ use super::{ConfigFile, parse, with_key};
 
 pub(super) const PREFIX: &str = "CARTWHEEL_SET_";
 
-/// Parses the file `text`, and overrides its settings with those in `environment`. An error says whether the problem
-/// is in the file or in a variable.
+/// Parses the file `text`, and applies the overrides in `environment`. Errors state whether the problem is in the file or in a variable.
 pub(super) fn parse_with(
     text: &str,
     environment: impl IntoIterator<Item = (String, String)>,
@@ -21,11 +19,11 @@ pub(super) fn parse_with(
         .filter_map(|(name, value)| Some((name.strip_prefix(PREFIX)?.to_owned(), value)))
         .collect();
     variables.sort();
-    // The errors of `parse` can name the line.
+    // Prefer `parse`, whose errors include a line number.
     let Some(table) = toml::from_str::<Table>(text).ok().filter(|_| !variables.is_empty()) else {
         return parse(text);
     };
-    // The variables are applied together, because one alone may not make a valid table.
+    // Apply all variables together, because a single one may leave a table incomplete.
     merge(&table, &variables).map_err(|why| {
         let has_same_error = |count: &usize| merge(&table, &variables[..*count]).as_ref() == Err(&why);
         match (0..variables.len()).find(has_same_error).unwrap_or(variables.len()).checked_sub(1) {
@@ -38,10 +36,10 @@ pub(super) fn parse_with(
     })
 }
 
-/// The part of the name after the prefix, and the value.
+/// A variable's name, without the prefix, and its value.
 type Variable = (String, String);
 
-/// Overrides settings in the table of the file.
+/// Applies `variables` to the file's table.
 fn merge(file: &Table, variables: &[Variable]) -> Result<ConfigFile, String> {
     let text = |value: &String| Value::String(value.clone());
     let mut values: Vec<Value> =
@@ -58,13 +56,13 @@ fn merge(file: &Table, variables: &[Variable]) -> Result<ConfigFile, String> {
             Err(Mistake::Syntax { message, .. }) => (String::new(), message),
         };
         let why = with_key(&path, &message);
-        // A value such as `7` may have been meant as text.
+        // A value such as `7` may have been meant as a string.
         match variables.iter().rposition(|(name, _)| is_within(&path, name)) {
-            Some(at) if errors[at].is_none() && !values[at].is_str() => {
-                values[at] = text(&variables[at].1);
-                errors[at] = Some(why);
+            Some(index) if errors[index].is_none() && !values[index].is_str() => {
+                values[index] = text(&variables[index].1);
+                errors[index] = Some(why);
             }
-            Some(at) => return Err(errors[at].take().unwrap_or(why)),
+            Some(index) => return Err(errors[index].take().unwrap_or(why)),
             None => return Err(why),
         }
     }
@@ -75,13 +73,13 @@ fn parse_value(text: &str) -> Option<Value> {
     Some(table).filter(|table| table.len() == 1)?.remove("v")
 }
 
-/// Checks whether `path`, such as `member[0].name`, leads to the setting of the variable `name` or into it.
+/// Returns whether `path`, such as `member[0].name`, is the setting that the variable `name` overrides, or lies within it.
 fn is_within(path: &str, name: &str) -> bool {
     let setting = name.to_ascii_lowercase().replace("__", ".");
     path.strip_prefix(&setting).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
 }
 
-/// `name` is the part of the variable's name after the prefix.
+/// `name` is the variable's name without the prefix.
 fn override_setting(table: &mut Table, name: &str, value: Value) -> Result<(), String> {
     let name = name.to_ascii_lowercase();
     let mut tables: Vec<&str> = name.split("__").collect();

@@ -1,4 +1,4 @@
-//! Creates the ring with which the founders of a cluster begin.
+//! The initial ring with which the founding members bootstrap a cluster.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ impl ConfigFile {
     pub(super) fn first_ring(&self) -> Result<Ring, String> {
         let members: Vec<NodeId> = self.members.iter().map(Member::id).collect();
         Ring::new(&members, self.partitions, self.n).map_err(|error| format!("partitions: {error}"))?;
-        // A new node learns the ring from the members, of which it may list only some.
+        // A joining node may list only some of the members, and learns the ring from them.
         if !self.first_homes.is_empty() && self.is_founder() {
             return self.listed_ring().map_err(|why| format!("first_homes: {why}"));
         }
@@ -29,14 +29,14 @@ impl ConfigFile {
             list.len() == length && founders.iter().filter(|name| list.contains(name)).count() == length
         };
         if let Some(list) = lists.iter().find(|list| !is_valid(list)) {
-            return Err(format!("{list:?} is not allowed; allowed are {length} different members"));
+            return Err(format!("{list:?} is not allowed; expected {length} different members"));
         }
         if lists.len() > partitions {
-            return Err(format!("{} lists are too many; allowed are {partitions} (partitions)", lists.len()));
+            return Err(format!("{} lists are too many; the limit is {partitions} (partitions)", lists.len()));
         }
         let length_max = PREFERENCE_LIST_MAX.min(HOMES_MAX / partitions);
         if length > length_max {
-            return Err(format!("{length} names in a list are too many; allowed are {length_max}"));
+            return Err(format!("{length} names in a list are too many; the limit is {length_max}"));
         }
         let homes = lists.iter().cycle().take(partitions).flatten().map(|name| NodeId::from_name(name));
         Ring::from_homes(RingEpoch::FIRST, self.partitions, homes.collect(), None)

@@ -4,7 +4,7 @@ use cartwheel_core::Quorum;
 use serde::de::{Error, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// The value in the file is a number, or `one`, `quorum`, `all`.
+/// A quorum as written in the file: a number, `one`, `quorum` or `all`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QuorumSetting(pub Quorum);
 

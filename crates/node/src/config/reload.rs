@@ -1,8 +1,6 @@
-//! Reloads files that may change while the node runs: certificates, and users with their grants.
+//! Hot reloading of files that may change while the node runs: certificates, and users with their grants.
 //!
-//! If the new content is valid, it replaces the old one. If not, the node logs the error once, and keeps the old
-//! content. An operator may replace several files one after the other, so invalid content is logged only if it is still
-//! there at the next check.
+//! Valid new content replaces the old. If it is invalid, the node keeps the old content and logs the error once. An operator may replace several files one by one, so invalid content is only logged if it is unchanged at the next check.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
@@ -31,7 +29,7 @@ impl FileContent {
 type Parser<T> = Box<dyn Fn(&[FileContent], Option<&T>) -> Result<T, String> + Send + Sync>;
 
 pub(crate) struct ReloadedFiles<T> {
-    /// The name of the content for the log, such as `certificates`.
+    /// What the files contain, for the log, such as `certificates`.
     subject: &'static str,
     paths: Vec<PathBuf>,
     parse: Parser<T>,
@@ -47,7 +45,7 @@ struct ContentHashes {
 
 impl<T> std::fmt::Debug for ReloadedFiles<T> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        // Do not print the content: it may contain private keys, or hashes of passwords.
+        // Omit the content, which may include private keys or password hashes.
         f.debug_struct("ReloadedFiles")
             .field("what", &self.subject)
             .field("paths", &self.paths)
@@ -56,8 +54,7 @@ impl<T> std::fmt::Debug for ReloadedFiles<T> {
 }
 
 impl<T: Send + Sync + 'static> ReloadedFiles<T> {
-    /// Reads the files for the first time. `parse` gets their contents in the order of `paths`, and the present value
-    /// if there is one, which the result would replace. An error names the file and the problem.
+    /// Loads the files for the first time. `parse` receives their contents in the order of `paths` and, on a reload, the value being replaced. Errors give the file and the problem.
     pub fn open(
         subject: &'static str,
         paths: Vec<PathBuf>,
@@ -73,11 +70,11 @@ impl<T: Send + Sync + 'static> ReloadedFiles<T> {
         Arc::clone(&self.present.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Uses the content of the files only if it has changed and is valid. This blocks the thread.
+    /// Re-reads the files, and adopts their content if it has changed and is valid. Blocks the thread.
     pub fn reload(&self) {
         let mut hashes = lock(&self.hashes);
         let files = read(&self.paths);
-        // Treat the error of an unreadable file like any other invalid content.
+        // Treat a read error like any other invalid content.
         let hash = files.as_ref().map_or_else(|why| xxh3_64(why.as_bytes()), |files| fingerprint(files));
         if hash == hashes.valid {
             hashes.invalid = None;
@@ -156,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_at_the_first_read_names_the_file() {
+    fn an_error_on_the_first_read_includes_the_path() {
         let why =
             ReloadedFiles::open("number", vec!["/nowhere/number".into()], number).expect_err("no such file");
         assert!(why.starts_with("/nowhere/number: cannot be read: "), "{why}");

@@ -5,41 +5,40 @@ use serde::{Deserialize, Serialize};
 
 use super::ConfigFile;
 
-/// The certificates for connections between peers, in PEM format. Their paths are relative to the configuration file.
+/// The PEM files for peer connections. Paths are relative to the configuration file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PeerTls {
-    /// The authority that signs the certificates of all nodes.
+    /// The certificate authority that signs all node certificates.
     pub ca: PathBuf,
-    /// The DNS names in the certificate must contain the name of the node.
+    /// The node's certificate, whose DNS names must include the node's name.
     pub certificate: PathBuf,
     pub key: PathBuf,
 }
 
-/// The certificates for connections of clients, in PEM format. Their paths are relative to the configuration file.
+/// The PEM files for client connections. Paths are relative to the configuration file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClientTls {
     pub certificate: PathBuf,
     pub key: PathBuf,
-    /// The authority that signs the certificates of clients. Without it, the node does not ask clients for
-    /// certificates.
+    /// The certificate authority that signs client certificates. If unset, the node does not request client certificates.
     pub client_ca: Option<PathBuf>,
 }
 
-/// Checks whether a certificate can be issued for the node `name`.
+/// Returns whether a certificate can be issued for the node `name`.
 pub fn is_provable(name: &str) -> bool {
     DnsName::try_from(name).is_ok()
 }
 
 impl ConfigFile {
-    /// `dir` is the directory of the configuration file.
+    /// Resolves all paths against `dir`, the directory of the configuration file.
     pub(super) fn resolve(mut self, dir: &Path) -> Self {
         self.paths().for_each(|path| *path = dir.join(&*path));
         self
     }
 
-    /// Makes all paths relative to `dir` again, and so undoes `resolve`.
+    /// Makes all paths relative to `dir`, undoing `resolve`.
     #[must_use]
     pub fn relative_to(mut self, dir: &Path) -> Self {
         for path in self.paths() {
@@ -59,8 +58,7 @@ impl ConfigFile {
         [&mut self.data, &mut self.backups].into_iter().chain(peers).chain(clients).chain(&mut self.security)
     }
 
-    /// Checks that `https` and `client_tls` fit together. With TLS between peers, each node also needs a name that a
-    /// certificate can contain.
+    /// Checks that `https` and `client_tls` are consistent and, with peer TLS, that every node name can appear in a certificate.
     pub(super) fn check_tls(&self) -> Result<(), String> {
         match (&self.https, &self.client_tls) {
             (Some(_), None) => {

@@ -1,4 +1,4 @@
-//! Defines the origin of a web page: its scheme, host and port.
+//! The origin of a web page: its scheme, host and port.
 
 use std::net::IpAddr;
 use std::str::FromStr;
@@ -15,7 +15,7 @@ pub(crate) struct WebOrigin {
 impl FromStr for WebOrigin {
     type Err = String;
 
-    /// Parses an origin such as `https://shop.example` or `http://10.0.0.1:8098`, or the address of a page.
+    /// Parses an origin such as `https://shop.example` or `http://10.0.0.1:8098`, or a page's URL.
     fn from_str(text: &str) -> Result<Self, String> {
         let invalid = || format!("{text:?} is not an origin, such as \"https://shop.example:8443\"");
         let uri: Uri = text.parse().map_err(|_| invalid())?;
@@ -31,10 +31,9 @@ impl FromStr for WebOrigin {
 }
 
 impl WebOrigin {
-    /// Checks whether only this node can serve pages from this origin.
+    /// Returns whether only this node can serve pages from this origin.
     ///
-    /// The owner of a domain can point it to this node (DNS rebinding). With TLS the node's certificate prevents that.
-    /// Without TLS only an IP address or `localhost` is safe.
+    /// The owner of any domain can point it at this node (DNS rebinding). With TLS, the node's certificate prevents that. Without TLS, only an IP address or `localhost` is safe.
     pub fn is_trustworthy(&self) -> bool {
         let address = self.host.trim_start_matches('[').trim_end_matches(']');
         self.is_tls || self.host == "localhost" || address.parse::<IpAddr>().is_ok()

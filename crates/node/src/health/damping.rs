@@ -1,4 +1,4 @@
-//! Keeps a check from flapping.
+//! Hysteresis that keeps a check from flapping.
 
 use std::time::Duration;
 
@@ -7,16 +7,16 @@ use tokio::time::Instant;
 use super::Check;
 use super::verdict::Outcome;
 
-/// How long a problem must last before it is shown. A process that was paused also needs this time to catch up.
+/// How long a problem must persist before it is reported. Also gives a paused process time to catch up.
 const FAILURE_DELAY: Duration = Duration::from_secs(2);
-/// How long a problem must be gone before it is no longer shown.
+/// How long a problem must be absent before it is cleared.
 const RECOVERY_DELAY: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 pub(super) struct DampedOutcome {
     pub check: Check,
     pub shown: Outcome,
-    /// The time since which all outcomes contradict the shown one.
+    /// When the outcomes started to consistently contradict `shown`.
     contradicted_since: Option<Instant>,
 }
 
@@ -25,7 +25,7 @@ impl DampedOutcome {
         Self { check, shown: Outcome::Unknown("the node has just started"), contradicted_since: None }
     }
 
-    /// Takes the latest outcome. Returns `true` if the check thereby begins or ceases to fail.
+    /// Records the latest outcome. Returns `true` if the check starts or stops failing as a result.
     pub fn update(&mut self, outcome: Outcome, now: Instant) -> bool {
         let is_change = outcome.is_failed() != self.shown.is_failed();
         if is_change && now - *self.contradicted_since.get_or_insert(now) < self.delay() {
@@ -52,7 +52,7 @@ impl DampedOutcome {
 mod tests {
     use super::*;
 
-    /// Each letter of `outcomes` is one second, in which the check fails (`x`) or passes (`.`).
+    /// Each character of `outcomes` is one second in which the check fails (`x`) or passes (`.`).
     fn shown(check: Check, outcomes: &str) -> String {
         let start = Instant::now();
         let mut damped = DampedOutcome::new(check);
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn whether_the_node_serves_is_shown_at_once() {
+    fn whether_the_node_serves_is_shown_immediately() {
         assert_eq!(shown(Check::NotServing, "x..x."), "x..x.");
     }
 }

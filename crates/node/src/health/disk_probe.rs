@@ -1,4 +1,4 @@
-//! Writes to the disk regularly, so that a node without clients also notices when its disk hangs or fails.
+//! Periodic test writes, so that even an idle node notices when its disk hangs or fails.
 
 use std::fs::{self, File};
 use std::io;
@@ -41,7 +41,7 @@ impl DiskProbe {
         DiskFacts { probe_wait, write: state.write.clone(), space: state.space }
     }
 
-    /// Runs one probe after another, so a disk that hangs occupies only one thread. Returns when the process stops.
+    /// Runs probes sequentially, so a hung disk ties up only one thread. Returns when the process shuts down.
     pub async fn run(&self) {
         let mut file = None;
         loop {
@@ -66,7 +66,7 @@ fn write(file: Option<File>, path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// The file keeps no name, so that it is no part of the data directory.
+/// Unlinks the file immediately, so that it does not appear in the data directory.
 fn create_unlinked(path: &Path) -> io::Result<File> {
     let file = File::create(path)?;
     fs::remove_file(path)?;
@@ -82,7 +82,7 @@ fn classify(error: &io::Error) -> WriteError {
 
 fn measure_space(inspector: &Inspector) -> Option<Space> {
     let (usage, _) = inspector.health()?;
-    // The store reports this size if the operating system reports none.
+    // The store reports `u64::MAX` if the operating system does not report a size.
     (usage.disk_bytes != u64::MAX).then_some(Space {
         disk_bytes: usage.disk_bytes,
         free_bytes: usage.free_bytes,

@@ -1,4 +1,4 @@
-//! Keeps the health up to date, whether or not anybody asks for it.
+//! The background task that keeps the health up to date, whether or not anyone queries it.
 
 use std::convert::Infallible;
 use std::path::PathBuf;
@@ -14,12 +14,12 @@ use crate::clients::api::ClientApi;
 use crate::server::NodeRequest;
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// The interval while the node takes no requests. It is short, so that the health follows `/ready` closely after a start.
+/// The interval while the node is not serving. Short, so that the health closely tracks `/ready` after startup.
 const INTERVAL_UNTIL_SERVING: Duration = Duration::from_millis(50);
-/// A server task that takes longer counts as one that does not answer.
+/// How long the server task may take before it is considered unresponsive.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Watches a running node with the data directory `data`, until its server task ends.
+/// Monitors a running node, whose data directory is `data`, until its server task exits.
 pub(crate) async fn watch_node(api: Arc<ClientApi>, data: PathBuf) {
     let probe = DiskProbe::new(&data, api.inspector.clone());
     tokio::select! {
@@ -38,7 +38,7 @@ async fn update_regularly(api: &ClientApi, probe: &DiskProbe) {
     }
 }
 
-/// Watches a node without an open store, whose `facts` do not change.
+/// Monitors a node that has no open store, and whose `facts` therefore do not change.
 pub(crate) async fn watch_without_store(health: &Health, facts: &Facts) -> Infallible {
     loop {
         health.update(facts);

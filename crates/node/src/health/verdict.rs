@@ -1,22 +1,22 @@
-//! Turns facts into the outcomes of checks. This module has all thresholds, and no side effects.
+//! The logic and thresholds of all health checks. This module has no side effects.
 
 use std::time::Duration;
 
 use super::Check;
 use crate::peers::clocks::ClockReport;
 
-/// A disk hangs if it has not completed a write for this long.
+/// A disk is considered hung if it has not completed a write for this long.
 const DISK_WAIT_MAX: Duration = Duration::from_secs(3);
-/// A disk is nearly full if less than its size divided by this is left for writes.
+/// A disk is nearly full if the space left for writes is less than its size divided by this.
 const NEARLY_FULL_DIVISOR: u64 = 10;
-/// Clocks agree if they differ by at most this much, which is the unit of a time to live.
+/// The maximum offset at which clocks still agree. One second is the resolution of a time to live.
 const OFFSET_US_MAX: u64 = 1_000_000;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Passed,
     Failed(String),
-    /// The check could not be made, for this reason.
+    /// The check could not run, for the given reason.
     Unknown(&'static str),
 }
 
@@ -28,29 +28,29 @@ impl Outcome {
 
 #[derive(Clone, Debug)]
 pub(crate) enum Facts {
-    /// The node opens its store.
+    /// The node is opening its store.
     Opening,
-    /// The store has failed or cannot be opened, for this reason.
+    /// The store has failed or cannot be opened, for the given reason.
     Degraded(String),
-    /// `node` is `None` if the server task does not answer.
+    /// `node` is `None` if the server task is unresponsive.
     Running { node: Option<NodeFacts>, disk: DiskFacts },
 }
 
-/// What the server task knows.
+/// The facts that come from the server task.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NodeFacts {
-    /// Why the node takes no client requests.
+    /// Why the node is not serving client requests.
     pub not_serving: Option<String>,
-    /// The number of nodes that a get or a put with the default quorums needs.
+    /// The number of nodes that a get or put needs with the default quorums.
     pub quorum: usize,
     /// The other active members.
     pub peers: Vec<PeerFacts>,
-    /// How long updates have waited without the store applying or syncing any.
+    /// How long updates have been pending without the store applying or syncing any.
     pub store_wait: Duration,
-    /// The updates that the store has refused or failed since the previous facts.
+    /// The number of updates that the store has rejected or failed since the previous sample.
     pub store_failures: u64,
     pub partitions_recovering: usize,
-    /// The comparisons with other homes that the node needs to get its missing data.
+    /// The number of exchanges still needed to fetch the node's missing data.
     pub fetches: usize,
 }
 
@@ -61,12 +61,12 @@ pub(crate) struct PeerFacts {
     pub clock: Option<ClockReport>,
 }
 
-/// What the probe of the disk has found.
+/// The results of the disk probe.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DiskFacts {
     /// How long the running probe has taken so far.
     pub probe_wait: Duration,
-    /// The result of the last probe that has ended.
+    /// The result of the last completed probe.
     pub write: Option<Result<(), WriteError>>,
     pub space: Option<Space>,
 }
@@ -81,7 +81,7 @@ pub(crate) enum WriteError {
 pub(crate) struct Space {
     pub disk_bytes: u64,
     pub free_bytes: u64,
-    /// The store refuses writes with less free space.
+    /// The free space below which the store rejects writes.
     pub needed_bytes: u64,
 }
 
@@ -98,7 +98,7 @@ impl Space {
 pub(super) fn verdict(check: Check, facts: &Facts) -> Outcome {
     let (node, disk) = match (facts, check) {
         (Facts::Running { node, disk }, _) => (node.as_ref(), disk),
-        (Facts::Opening, Check::NotServing) => return Outcome::Failed("it opens its store".to_owned()),
+        (Facts::Opening, Check::NotServing) => return Outcome::Failed("it is opening its store".to_owned()),
         (Facts::Degraded(why), Check::NotServing | Check::DiskFailing) => {
             return Outcome::Failed(format!("degraded: {why}"));
         }
@@ -119,12 +119,12 @@ pub(super) fn verdict(check: Check, facts: &Facts) -> Outcome {
     }
 }
 
-const NO_ANSWER: &str = "the node's main task does not answer";
-const NOT_PROBED: Outcome = Outcome::Unknown("no probe of the disk has ended yet");
+const NO_ANSWER: &str = "the node's main task is not responding";
+const NOT_PROBED: Outcome = Outcome::Unknown("no disk probe has finished yet");
 const NO_SIZE: Outcome = Outcome::Unknown("the free space is not known");
 
 fn disk_hung(disk: &DiskFacts, node: Option<&NodeFacts>) -> Outcome {
-    // A store that refuses updates applies none, but does not hang.
+    // A store that rejects updates applies none, but is not hung.
     let store_wait = node.filter(|node| node.store_failures == 0).map(|node| node.store_wait);
     let wait = disk.probe_wait.max(store_wait.unwrap_or_default());
     if wait >= DISK_WAIT_MAX {
@@ -140,7 +140,7 @@ fn disk_failing(disk: &DiskFacts, store_failures: u64) -> Outcome {
     match &disk.write {
         Some(Err(WriteError::Other(error))) => Outcome::Failed(format!("a write has failed: {error}")),
         _ if store_failures > 0 && !disk_full(disk, store_failures).is_failed() => {
-            Outcome::Failed("the store fails writes, although the disk has free space".to_owned())
+            Outcome::Failed("writes to the store are failing, although the disk has free space".to_owned())
         }
         Some(_) => Outcome::Passed,
         None => NOT_PROBED,
@@ -157,7 +157,7 @@ fn disk_full(disk: &DiskFacts, store_failures: u64) -> Outcome {
         let needed = mebibytes(space.needed_bytes);
         Outcome::Failed(format!("the disk is full, so writes are refused: {free} are free, {needed} needed"))
     } else if store_failures > 0 && space.is_nearly_full() {
-        // At the limit, merges free some space for a moment many times a second, so one measurement can miss the shortage.
+        // Near the limit, merges briefly free some space many times a second, so a single measurement can miss the shortage.
         Outcome::Failed(format!("the disk is full, so writes are refused: only {free} are free"))
     } else {
         Outcome::Passed
@@ -181,7 +181,7 @@ fn mebibytes(bytes: u64) -> String {
 /// Any member counts, because fallbacks stand in for homes.
 fn no_quorum(node: &NodeFacts) -> Outcome {
     if node.not_serving.is_some() {
-        return Outcome::Unknown("the node takes no requests");
+        return Outcome::Unknown("the node is not serving requests");
     }
     let unreachable = node.peers.iter().filter(|peer| !peer.is_reachable);
     let unreachable: Vec<&str> = unreachable.map(|peer| peer.name.as_str()).collect();
@@ -190,18 +190,17 @@ fn no_quorum(node: &NodeFacts) -> Outcome {
         return Outcome::Passed;
     }
     Outcome::Failed(format!(
-        "requests need {} nodes, and it reaches {reachable}, including itself; no answer from {}",
+        "requests need {} nodes, but it can only reach {reachable}, including itself; no answer from {}",
         node.quorum,
         unreachable.join(", ")
     ))
 }
 
-/// A clock is right if it agrees with more than half of the known clocks, including itself. So one wrong clock among three
-/// fails only its own node, and two clocks that disagree fail both.
+/// A clock is correct if it agrees with more than half of the known clocks, including itself. One wrong clock out of three thus fails only its own node, while two clocks that disagree fail both.
 fn clock_off(peers: &[PeerFacts]) -> Outcome {
     let clocks: Vec<_> = peers.iter().filter_map(|peer| Some((&peer.name, peer.clock?))).collect();
     if clocks.is_empty() {
-        return Outcome::Unknown("no other member has told its time");
+        return Outcome::Unknown("no other member has reported its time");
     }
     let differing = clocks.iter().filter(|(_, clock)| differs(*clock));
     let differences: Vec<String> = differing.map(|(name, clock)| difference(name, *clock)).collect();
@@ -211,7 +210,7 @@ fn clock_off(peers: &[PeerFacts]) -> Outcome {
     Outcome::Failed(format!("its clock is {}; check NTP", differences.join(", ")))
 }
 
-/// A slow reply alone never makes this true.
+/// Returns whether the offset is too large even allowing for the measurement error, so a slow reply alone never counts.
 fn differs(clock: ClockReport) -> bool {
     clock.offset_us.unsigned_abs().saturating_sub(clock.error_us) > OFFSET_US_MAX
 }
@@ -225,11 +224,11 @@ fn difference(peer: &str, clock: ClockReport) -> String {
 fn catching_up(node: &NodeFacts) -> Outcome {
     if node.partitions_recovering > 0 {
         Outcome::Failed(format!(
-            "it lacks data that it should have; partitions to recover: {}",
+            "it is missing data; partitions to recover: {}",
             node.partitions_recovering
         ))
     } else if node.fetches > 0 {
-        Outcome::Failed(format!("it fetches data from other homes; comparisons left: {}", node.fetches))
+        Outcome::Failed(format!("it is fetching data from other homes; exchanges left: {}", node.fetches))
     } else {
         Outcome::Passed
     }

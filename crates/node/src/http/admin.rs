@@ -1,4 +1,4 @@
-//! Implements the API for operators. All paths start with `/cartwheel/`. All requests and responses are in JSON.
+//! The admin API. All paths start with `/cartwheel/`, and all requests and responses are JSON.
 //!
 //! | request | response |
 //! |---|---|
@@ -9,9 +9,9 @@
 //! | `POST cluster/stage` | stages a change ([`ChangeReport`](crate::ChangeReport)): [`AdminAnswer`](crate::AdminAnswer) |
 //! | `POST cluster/clear` | discards the staged changes |
 //! | `POST cluster/commit` | commits the staged changes ([`CommitRequest`](crate::CommitRequest)), and responds when the commit is on disk: [`AdminAnswer`](crate::AdminAnswer) |
-//! | `POST cluster/raise-n`, `POST cluster/cancel` | stages a higher N ([`RaiseRequest`]), or takes the current change back ([`CancelRequest`](crate::CancelRequest)) |
-//! | `POST backup` | copies this node's data to its directory `backups` ([`BackupRequest`]): [`BackupReport`] |
-//! | `POST scrub`, `POST compact` | begins to check all files of this node, or to free the space of deleted values: [`RoundReport`] |
+//! | `POST cluster/raise-n`, `POST cluster/cancel` | stages a higher N ([`RaiseRequest`]), or cancels the current change ([`CancelRequest`](crate::CancelRequest)) |
+//! | `POST backup` | copies this node's data to its `backups` directory ([`BackupRequest`]): [`BackupReport`] |
+//! | `POST scrub`, `POST compact` | starts verifying all of this node's files, or reclaiming the space of deleted values: [`RoundReport`] |
 //! | `GET types` | the bucket types: a list of [`TypeReport`](crate::TypeReport) |
 //! | `POST types/create`, `types/activate`, `types/update` | changes a bucket type ([`TypeRequest`](crate::TypeRequest)) |
 //! | `GET props` | the properties that were set for bucket types and buckets: a list of [`PropsLine`](crate::admin::data::PropsLine) |
@@ -19,7 +19,7 @@
 //! | `POST security` | changes them ([`SecurityRequest`](crate::SecurityRequest)) |
 //! | `GET partitions` | the stored records of each partition: [`PartitionReport`] |
 //!
-//! If a request fails, the response is an [`AdminError`]. The type of a request's body must be `application/json`.
+//! A failed request returns an [`AdminError`]. Request bodies must have the content type `application/json`.
 
 use std::sync::Arc;
 
@@ -79,7 +79,7 @@ impl ClientApi {
         body: &mut RequestBody,
     ) -> Response {
         let allowed: Vec<&str> =
-            ROUTES.iter().filter(|(_, at)| *at == path).map(|(method, _)| *method).collect();
+            ROUTES.iter().filter(|(_, route)| *route == path).map(|(method, _)| *method).collect();
         if !allowed.is_empty() && !allowed.contains(&head.method.as_str()) {
             return not_allowed(&allowed.join(", "));
         }
@@ -112,8 +112,8 @@ impl ClientApi {
                 json(&self.change(OperatorOp::Cancel(parse(bodies, head, body).await?)).await?)
             }
             ("POST", "backup") => self.back_up(parse(bodies, head, body).await?, head.uri.query()).await,
-            ("POST", "scrub") => begun(self.inspector.scrub()),
-            ("POST", "compact") => begun(self.inspector.compact()),
+            ("POST", "scrub") => started(self.inspector.scrub()),
+            ("POST", "compact") => started(self.inspector.compact()),
             ("GET", "types") => json(&self.send_request(NodeRequest::Types).await?),
             ("POST", "types/create") => self.create_type(parse(bodies, head, body).await?).await,
             ("POST", "types/activate") => self.activate_type(parse(bodies, head, body).await?).await,
@@ -132,19 +132,18 @@ impl ClientApi {
         }
     }
 
-    /// Reserves the right to read through the whole store. The thread that reads must hold the permit, because it goes on
-    /// when the client has disconnected.
+    /// Acquires the permit for a full scan of the store. The scanning thread must hold it, because the scan continues even if the client disconnects.
     fn inspect(&self) -> Result<OwnedSemaphorePermit, AdminError> {
-        let busy = "the store is being looked through already; try again later";
+        let busy = "the store is already being scanned; try again later";
         Arc::clone(&self.inspecting).try_acquire_owned().map_err(|_| AdminError::new("overloaded", busy))
     }
 
-    /// A backup of a node that still fetches its data would look complete.
+    /// Fails if the node is still fetching its data, because the backup would wrongly appear complete.
     async fn check_has_its_data(&self) -> Result<(), AdminError> {
         let Some(why) = self.send_request(NodeRequest::LackOfData).await? else { return Ok(()) };
         Err(AdminError::new(
             "incomplete",
-            format!("no backup now: {why}; `cartwheel cluster transfers --watch` waits for it"),
+            format!("cannot back up yet: {why}; wait with `cartwheel cluster transfers --watch`"),
         ))
     }
 
@@ -156,7 +155,7 @@ impl ClientApi {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
         if name.is_empty() || name.len() > 128 || name.starts_with('.') || !name.bytes().all(is_plain) {
             let message = format!(
-                "name {name:?}; allowed are 1 to 128 letters, digits, -, _ and ., the first one no ."
+                "name {name:?}; expected 1 to 128 letters, digits, -, _ and ., not starting with ."
             );
             return Err(AdminError::new("invalid", message));
         }
@@ -165,14 +164,14 @@ impl ClientApi {
         let inspector = self.inspector.clone();
         let to = self.backups.join(name);
         let path = to.display().to_string();
-        tracing::info!(path, "a backup begins");
+        tracing::info!(path, "backup started");
         let back_up = move || {
             let _permit = permit;
             inspector.back_up(&to)
         };
         match runtime::blocking(back_up).await {
             Ok(Ok(Backup { records, bytes })) => {
-                tracing::info!(path, records, bytes, "a backup is complete");
+                tracing::info!(path, records, bytes, "backup complete");
                 json(&BackupReport { path, records, bytes })
             }
             Ok(Err(error @ BackupError::Name { .. })) => Err(AdminError::new("invalid", error.to_string())),
@@ -180,7 +179,7 @@ impl ClientApi {
             Ok(Err(error @ BackupError::Exists { .. })) => Err(AdminError::new("exists", error.to_string())),
             Ok(Err(error)) => {
                 let hint = if is_refused(&error) {
-                    "; name a directory that the node can write, with `backups` in its configuration"
+                    "; set `backups` in the node's configuration to a directory that it can write to"
                 } else {
                     ""
                 };
@@ -208,7 +207,7 @@ pub(super) fn no_such_page(path: &str) -> AdminError {
     AdminError::new("not_found", format!("/cartwheel/{path}: there is no such page"))
 }
 
-fn begun(number: Option<u64>) -> Result<Response, AdminError> {
+fn started(number: Option<u64>) -> Result<Response, AdminError> {
     json(&RoundReport { number: number.ok_or_else(|| AdminError::new("stopping", "the node is stopping"))? })
 }
 
@@ -225,7 +224,7 @@ async fn parse<T: DeserializeOwned>(
     Ok(parse_up_to(bodies, head, body, BODY_BYTES_MAX).await?.0)
 }
 
-/// This also returns the body, which reserves memory until it is dropped.
+/// Also returns the body, which holds its memory reservation until dropped.
 pub(super) async fn parse_up_to<T: DeserializeOwned>(
     bodies: &BodyLimits,
     head: &request::Parts,
@@ -236,17 +235,17 @@ pub(super) async fn parse_up_to<T: DeserializeOwned>(
     if !is_json(&head.headers) {
         let content_type =
             head.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        return Err(invalid(format!("content-type {content_type:?}; allowed is application/json")));
+        return Err(invalid(format!("content-type {content_type:?}; expected application/json")));
     }
     let body = bodies.read_up_to(body, bytes_max).await;
     let body = body.map_err(|refusal| match refusal {
-        // The setting that this refusal names is only for the requests of clients.
-        Refusal::BodyTooLarge { limit } => invalid(format!("body too large: allowed are {limit} bytes")),
+        // The standard message mentions a setting that only applies to client requests.
+        Refusal::BodyTooLarge { limit } => invalid(format!("body too large: the limit is {limit} bytes")),
         Refusal::BodiesTooLarge { .. } => AdminError::new("overloaded", refusal.to_string().trim_end()),
         refusal => invalid(refusal.to_string().trim_end().to_owned()),
     })?;
     let parsed = serde_json::from_slice(&body.bytes);
-    Ok((parsed.map_err(|error| invalid(format!("the body is not what it should be: {error}")))?, body))
+    Ok((parsed.map_err(|error| invalid(format!("invalid request body: {error}")))?, body))
 }
 
 pub(super) fn status_of(refused: &AdminError) -> StatusCode {
@@ -280,16 +279,16 @@ pub(super) fn json(value: &impl Serialize) -> Result<Response, AdminError> {
 }
 
 pub(super) fn render(status: StatusCode, value: &impl Serialize) -> Response {
-    // Serialization could only fail for maps whose keys are not text, and there are none.
+    // Serialization only fails for maps with non-string keys, and there are none.
     let mut body = serde_json::to_vec_pretty(value).unwrap_or_default();
     body.push(b'\n');
     pages::render(status, pages::JSON, body)
 }
 
 pub(super) fn not_allowed(allow: &str) -> Response {
-    let refused = AdminError::new("method_not_allowed", format!("method not allowed; allowed is {allow}"));
+    let refused = AdminError::new("method_not_allowed", format!("method not allowed; use {allow}"));
     let mut response = render(StatusCode::METHOD_NOT_ALLOWED, &refused);
-    // The name of a method is always a valid header value.
+    // A method name is always a valid header value.
     response.headers_mut().extend(HeaderValue::from_str(allow).ok().map(|allow| (ALLOW, allow)));
     response
 }

@@ -1,5 +1,4 @@
-//! Reads the bodies of requests. The size of each body and its pace are limited, and so is the memory of all bodies
-//! together.
+//! Reading of request bodies, with limits on the size and pace of each and on their total memory.
 
 use std::time::Duration;
 
@@ -15,14 +14,14 @@ use tokio::time::timeout;
 use crate::clients::api::{BodyLimits, NoMemory};
 use crate::clients::pace::{Pace, TooSlow};
 
-/// The maximum size of a body that is read although nothing needs it, and the maximum time for reading it.
+/// The maximum size of an unwanted body that is still drained. `DISCARD_TIMEOUT` limits the time.
 const DISCARD_BYTES_MAX: usize = 64 * 1024;
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The body of a request, as far as it was not read yet.
+/// The unread part of a request body.
 pub(super) struct RequestBody {
     incoming: Incoming,
-    /// This is true if the client only sends the body when the node begins to read it (`Expect: 100-continue`).
+    /// Whether the client withholds the body until the node starts reading it (`Expect: 100-continue`).
     awaits_reader: bool,
 }
 
@@ -32,7 +31,7 @@ impl RequestBody {
     }
 }
 
-/// The body is complete, and reserves its memory until it is dropped.
+/// A complete body, which holds its memory reservation until dropped.
 pub(super) struct BufferedBody {
     pub bytes: Bytes,
     reserved: OwnedSemaphorePermit,
@@ -49,8 +48,7 @@ impl BodyLimits {
         self.read_up_to(body, self.body_bytes_max).await
     }
 
-    /// Reads the body of a client's request if it contains JSON. This also reserves the memory for the parsed values,
-    /// before they are parsed: a value can need far more memory than its text.
+    /// Reads a client's JSON body, and also reserves memory for the parsed values up front, because they can be far larger than their text.
     pub(super) async fn read_json(&self, body: &mut RequestBody) -> Result<BufferedBody, Refusal> {
         let mut body = self.read(body).await?;
         body.reserved.merge(self.reserve_body(json_memory(&body.bytes), body.bytes.len())?);
@@ -69,8 +67,7 @@ impl BodyLimits {
         self.collect(body, limit).await
     }
 
-    /// Reads and discards the rest of a body if it is short. The function returns whether the body is at its end. If
-    /// not, the connection has to close after the response.
+    /// Drains the rest of a body if it is short. Returns `true` if the end was reached. Otherwise, the connection must be closed after the response.
     pub(super) async fn discard(&self, body: &mut RequestBody) -> bool {
         if body.incoming.is_end_stream() {
             return true;
@@ -89,9 +86,7 @@ impl BodyLimits {
         matches!(timeout(DISCARD_TIMEOUT.min(self.timeout), read).await, Ok(Some(())))
     }
 
-    /// Reads a body, and reserves its memory as the bytes arrive. A client that announces a large body and sends
-    /// nothing therefore reserves no memory. A body that finds too little memory fails at once, so two bodies never
-    /// wait for each other.
+    /// Reads a body, reserving memory as bytes arrive, so a client that announces a large body but sends nothing holds none. Fails immediately if memory runs out, so two bodies never wait for each other.
     async fn collect(&self, body: &mut RequestBody, limit: usize) -> Result<BufferedBody, Refusal> {
         let mut bytes = BytesMut::new();
         let mut reserved = self.reserve_body(0, 0)?;
@@ -118,11 +113,10 @@ impl BodyLimits {
     }
 }
 
-/// The maximum memory for one JSON value with its name.
+/// The maximum memory for one JSON value, including its key.
 const JSON_VALUE_BYTES: usize = 128;
 
-/// Estimates the memory for the values in a JSON text. The result can be too high, because commas and brackets in
-/// strings count too.
+/// Estimates the memory needed to parse a JSON text. May overestimate, because commas and brackets inside strings count too.
 fn json_memory(text: &[u8]) -> usize {
     text.iter().filter(|byte| matches!(byte, b',' | b'[' | b'{')).count() * JSON_VALUE_BYTES
 }

@@ -1,5 +1,4 @@
-//! Implements the requests under `/cartwheel/data/`, which work through a bucket page by page. The node keeps nothing between
-//! two pages, so a caller can repeat each one, and at any node.
+//! The requests under `/cartwheel/data/`, which process a bucket page by page. The node keeps no state between pages, so a caller can retry any page on any node.
 
 mod import;
 
@@ -29,11 +28,11 @@ use crate::clients::listing::ListingParts;
 use crate::security::{Access, Action, Principal, Reauthorization};
 use crate::server::ClientCall;
 
-/// The longest names fit, even if JSON escapes each of their bytes.
+/// Large enough for the longest names, even if JSON escapes every byte.
 const PAGE_REQUEST_BYTES_MAX: usize = 512 << 10;
-/// A page takes no further keys once their values have this size.
+/// A page is full once its values reach this size.
 const PAGE_BYTES_MAX: u64 = 4 << 20;
-/// The maximum number of gets or puts that one request runs at a time.
+/// The maximum number of concurrent gets or puts per request.
 const CALLS_MAX: usize = 64;
 
 impl ClientConnection {
@@ -57,7 +56,7 @@ impl ClientConnection {
             return Ok(not_allowed("POST"));
         }
         if path == "import" {
-            // An import writes versions under the dots of others.
+            // An import writes versions under other actors' dots.
             principal.authorize(&Access::to(Action::Administer))?;
             let (request, _memory): (ImportRequest, _) =
                 parse_up_to(&self.api.bodies, head, body, LINE_BYTES_MAX).await?;
@@ -67,8 +66,8 @@ impl ClientConnection {
             }
             let mut outcomes = self.import(request).await?;
             if head.uri.query() != Some("expired=true") {
-                let expired = outcomes.iter_mut().filter(|it| **it == ImportOutcome::Expired);
-                expired.for_each(|it| *it = ImportOutcome::Deleted);
+                let expired = outcomes.iter_mut().filter(|outcome| **outcome == ImportOutcome::Expired);
+                expired.for_each(|outcome| *outcome = ImportOutcome::Deleted);
             }
             return Ok(json(&outcomes)?);
         }
@@ -79,7 +78,7 @@ impl ClientConnection {
             (Some(bucket), _) if action != Action::ListBuckets => Access::to_bucket(action, bucket),
             _ => {
                 return Err(
-                    AdminError::new("invalid", "each request but `buckets` must name a bucket").into()
+                    AdminError::new("invalid", "every request except `buckets` needs a bucket").into()
                 );
             }
         };
@@ -144,7 +143,7 @@ impl ClientConnection {
         Ok(Page { found, next })
     }
 
-    /// Reads the listed keys until the page is full. Keys that were deleted meanwhile are left out.
+    /// Reads the listed keys until the page is full, skipping keys that have since been deleted.
     async fn read_page(
         &self,
         bucket: &Bucket,
@@ -159,12 +158,12 @@ impl ClientConnection {
             if bytes >= PAGE_BYTES_MAX {
                 return Ok(Page { found, next: Some(keys[done - 1].key().into()) });
             }
-            // The size of a value is unknown before it is read. So a page begins with few gets at a time.
+            // Value sizes are unknown until they are read, so start with small batches and ramp up.
             let room = ((PAGE_BYTES_MAX - bytes) * done as u64 / bytes.max(1)) as usize;
-            let some = &keys[done..keys.len().min(done + room.min(3 * done).clamp(1, CALLS_MAX))];
-            for (key, mut answer) in some.iter().zip(self.read_all(some).await?) {
+            let batch = &keys[done..keys.len().min(done + room.min(3 * done).clamp(1, CALLS_MAX))];
+            for (key, mut answer) in batch.iter().zip(self.read_all(batch).await?) {
                 if answer.siblings.is_empty() {
-                    // The home that has listed the key may be the only one that has it so far.
+                    // The home that listed the key may be the only one that has it so far.
                     let any_copy = ReadOptions {
                         r: Quorum::One,
                         notfound_ok: Some(false),
@@ -176,7 +175,7 @@ impl ClientConnection {
                 bytes += answer.siblings.value_bytes();
                 found.extend(answer.siblings.is_found().then(|| (key.clone(), answer)));
             }
-            done += some.len();
+            done += batch.len();
         }
         Ok(Page { found, next: names.next })
     }
@@ -188,27 +187,27 @@ impl ClientConnection {
         .await
     }
 
-    /// Each delete has the context of its read, so a write that came later survives.
+    /// Deletes each key with the context of its read, so later writes survive.
     async fn delete_all(&self, found: &[(Key, Answer)]) -> Result<(), AdminError> {
         let delete = |(key, answer): &(Key, Answer)| {
             let context = answer.context();
             let options = WriteOptions::default();
             (key.clone(), ClientOp::Put { context, value: Value::Tombstone, options })
         };
-        for some in found.chunks(CALLS_MAX) {
-            self.run_all(some.iter().map(delete).collect()).await?;
+        for batch in found.chunks(CALLS_MAX) {
+            self.run_all(batch.iter().map(delete).collect()).await?;
         }
         Ok(())
     }
 
-    /// Runs the operations at the same time. The answers have the versions as the core returns them, without merged data types.
+    /// Runs the operations concurrently. The answers contain the versions as the core returns them, with data types unmerged.
     async fn run_all(&self, ops: Vec<(Key, ClientOp)>) -> Result<Vec<Answer>, AdminError> {
         let stopping = || AdminError::new("stopping", "the node is stopping");
         let mut responses = Vec::new();
         for (key, op) in ops {
             let (answer, response) = oneshot::channel();
             let call = ClientCall {
-                // A filled get could miss a key, which would then be neither exported nor deleted.
+                // A sloppy read could miss a key, which would then be neither exported nor deleted.
                 step: Step::new(new_request_id(), &key, op, None).unfilled(),
                 socket: self.socket.clone(),
                 answer,
@@ -247,7 +246,7 @@ fn size_of_key(answer: Answer) -> BucketSize {
     BucketSize { keys: 1, keys_with_siblings: (shown.versions().len() > 1).into(), bytes: bytes.sum() }
 }
 
-/// Returns the kind of the [`AdminError`]. Callers repeat a request after `unavailable`, so that must be able to help.
+/// Returns the [`AdminError`] kind. Callers retry on `unavailable`, so use it only where a retry can succeed.
 fn kind_of(error: &ClientError) -> &'static str {
     match error {
         ClientError::Overloaded { .. }

@@ -1,8 +1,6 @@
-//! Answers HTTP clients that close their sending side behind a request.
+//! Support for HTTP clients that half-close the connection after sending a request.
 //!
-//! A client that has gone also closes its sending side, and hyper ends the request as soon as it sees that. It does not read
-//! during a request if it is told to allow half-closed connections, so it would not notice clients that have gone. This module
-//! therefore hides the end of the input for a moment, so that the node can respond first.
+//! To hyper, this looks like a client that has disconnected, and it aborts the request immediately. If told to allow half-closed connections, hyper stops reading during a request, and so would miss real disconnects. This module instead delays the end of input briefly, so that the node can respond first.
 
 use std::io;
 use std::pin::Pin;
@@ -15,14 +13,14 @@ use tokio::time::Sleep;
 use crate::clients::write_timeout::WriteTimeoutStream;
 use crate::connection_limiter::{ConnectionPermit, ConnectionState};
 
-/// The time for the response to a client that has closed its sending side. After that, the client counts as gone.
+/// How long the node has to respond to a half-closed client before treating it as disconnected.
 pub(crate) const RESPONSE_TIME_MAX: Duration = Duration::from_secs(1);
 
 pub(crate) struct HalfClosedStream<'a> {
     stream: &'a mut WriteTimeoutStream,
     permit: &'a ConnectionPermit,
     has_received: bool,
-    /// The time at which the reader learns of the end of the input.
+    /// When to report the end of input to the reader.
     deadline: Option<Pin<Box<Sleep>>>,
 }
 

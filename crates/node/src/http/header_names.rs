@@ -1,7 +1,6 @@
-//! Sends the names of response headers in the case that Riak uses ([`spell_header_name`]).
+//! Riak's capitalization of response header names ([`spell_header_name`]).
 //!
-//! hyper sends all names in lower case, unless the response has an extension with the spellings of a request that hyper has
-//! parsed. Only hyper can create this extension. Therefore, this module lets it parse a request with the wanted names.
+//! hyper sends all names in lower case, unless the response carries the extension in which hyper records a parsed request's original spellings. Only hyper can create that extension, so this module has it parse a synthetic request with the desired names.
 
 use std::convert::Infallible;
 use std::future::{Future, ready};
@@ -22,7 +21,7 @@ use hyper_util::rt::TokioIo;
 use super::HEADERS_MAX;
 use crate::sync::lock;
 
-/// All names except for those of index entries, which are in lower case, and of metadata fields.
+/// All header names, except those of index entries (which are lower case) and metadata fields.
 const NAMES: [&str; 18] = [
     // hyper itself can add these four to a response.
     "connection",
@@ -45,8 +44,7 @@ const NAMES: [&str; 18] = [
     "x-riak-deleted",
 ];
 
-/// The spellings of the first five names, of the first eleven, and of all. Each response takes a copy of the shortest list that
-/// suffices.
+/// The spellings of the first five names, the first eleven, and all of them. Each response clones the shortest list that suffices.
 static SPELLINGS: LazyLock<[(usize, Extensions); 3]> = LazyLock::new(|| {
     [5, 11, NAMES.len()].map(|count| (count, parse(NAMES.into_iter().take(count)).unwrap_or_default()))
 });
@@ -62,8 +60,7 @@ pub(super) fn spell<B>(mut response: Response<B>) -> Response<B> {
     response
 }
 
-/// Lets hyper parse a request with these names, and returns its extensions. It returns `None` if hyper does not accept
-/// so many names.
+/// Has hyper parse a request with these names, and returns its extensions, or `None` if there are too many names.
 fn parse<'a>(names: impl Iterator<Item = &'a str>) -> Option<Extensions> {
     let mut head = "GET / HTTP/1.1\r\n".to_owned();
     for name in names {

@@ -1,4 +1,4 @@
-//! Shows the node's health over HTTP, with and without an open store.
+//! The HTTP health endpoints, which work with or without an open store.
 
 use http::StatusCode;
 
@@ -6,8 +6,7 @@ use super::pages::{TEXT, render};
 use super::{Response, admin};
 use crate::health::HealthReport;
 
-/// Returns the response to `GET /health`. Its status is always 200, because supervisors restart a process that answers
-/// otherwise, and a restart cures none of the problems.
+/// Returns the response to `GET /health`. The status is always 200, because supervisors restart a process that returns anything else, and a restart fixes none of these problems.
 pub(crate) fn liveness(health: &HealthReport) -> Response {
     let mut text = String::new();
     for check in health.failed() {
@@ -16,7 +15,7 @@ pub(crate) fn liveness(health: &HealthReport) -> Response {
     render(StatusCode::OK, TEXT, if text.is_empty() { "ok\n".to_owned() } else { text })
 }
 
-/// Returns the response to `GET /health/checks`, whose status is for load balancers.
+/// Returns the response to `GET /health/checks`, whose status code is meant for load balancers.
 pub(crate) fn checks(health: &HealthReport) -> Response {
     let status = if health.takes_traffic() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     admin::render(status, health)

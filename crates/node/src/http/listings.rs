@@ -1,5 +1,4 @@
-//! Implements listings and index queries over HTTP. The response is sent either as a whole, or in chunks while the
-//! nodes are still searching.
+//! Listings and index queries over HTTP. The response is either sent in one piece, or streamed while the nodes are still searching.
 
 use cartwheel_core::listing::{Entry, ListingError};
 use cartwheel_riak::http::{Index, ListRequest, Refusal, ResponseForm};
@@ -8,7 +7,7 @@ use cartwheel_riak::props::OwnerProps;
 use super::RequestFailure;
 use super::stream::{ApiResponse, ChunkSender, chunk_channel};
 use crate::clients::api::ClientApi;
-use crate::clients::listing::{ListingParts, WHOLE_BYTES_MAX};
+use crate::clients::listing::{ListingParts, UNSTREAMED_BYTES_MAX};
 use crate::runtime;
 use crate::security::{Denial, Reauthorization};
 
@@ -37,8 +36,7 @@ impl ClientApi {
             let all = parts.collect(failed, too_long).await?;
             return Ok(list.whole(list.all(props.as_ref(), all.iter())).into());
         }
-        // Wait for the first part before responding: once the head of the response is sent, its status cannot change
-        // any more.
+        // Wait for the first part before responding, because the status cannot change once the response head is sent.
         let first = parts.next().await?;
         if let Some(Err(error)) = &first
             && let Some(refused) = list.refusal(error)
@@ -78,7 +76,7 @@ impl ClientApi {
 }
 
 fn too_long() -> RequestFailure {
-    Refusal::ListTooLong { limit: WHOLE_BYTES_MAX }.into()
+    Refusal::ListTooLong { limit: UNSTREAMED_BYTES_MAX }.into()
 }
 
 async fn send_list(
@@ -136,7 +134,7 @@ async fn send_index(
     Ok(())
 }
 
-/// Returns a boundary that cannot occur in the data, because nobody can guess it.
+/// Returns a random boundary, which nobody can guess and so will not occur in the data.
 fn boundary() -> String {
     format!("{:032x}", u128::from_le_bytes(runtime::random()))
 }

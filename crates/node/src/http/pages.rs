@@ -1,4 +1,4 @@
-//! Serves the pages for monitoring a node.
+//! The monitoring endpoints.
 //!
 //! | request | response |
 //! |---|---|
@@ -7,10 +7,10 @@
 //! | `GET /ready` | 200 if the node accepts client requests, otherwise 503 with the reason |
 //! | `GET /metrics` | metrics for Prometheus |
 //! | `GET /stats` | statistics in JSON, under Riak's names |
-//! | `GET /status`, `GET /status.json` | the status page, and what it shows |
+//! | `GET /status`, `GET /status.json` | the status page, and its data |
 //! | `GET /replicas?bucket=B&key=K` | a key on its replicas: [`ObjectReport`](crate::ObjectReport) |
 //!
-//! The three probes never need credentials. The other pages do if security is on.
+//! The three probes never require credentials. The other endpoints do if security is enabled.
 
 use bytes::Bytes;
 use cartwheel_core::bucket::Bucket;
@@ -33,7 +33,7 @@ pub(super) const TEXT: HeaderValue = HeaderValue::from_static("text/plain; chars
 const HTML: HeaderValue = HeaderValue::from_static("text/html; charset=utf-8");
 pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
-/// Riak shows `/stats` to every client that may connect, and its clients read the version there.
+/// Returns the action that a request for one of these endpoints performs. As in Riak, any admitted client may read `/stats`, because Riak's clients get the version from it.
 pub(super) fn action(head: &Parts) -> Option<Action> {
     match head.uri.path() {
         "/health" | "/health/checks" | "/ready" if is_read(head) => Some(Action::Probe),
@@ -44,7 +44,7 @@ pub(super) fn action(head: &Parts) -> Option<Action> {
     }
 }
 
-/// Returns the access that a request for a page needs. `action` is the result of [`action`].
+/// Returns the access that the request requires. `action` is the result of [`action`].
 pub(super) fn access(head: &Parts, action: Action) -> Access {
     match key_in(head.uri.query()) {
         Ok(key) if action == Action::ReadObject => Access { action, scope: Scope::Bucket(Bucket::of(&key)) },
@@ -62,7 +62,7 @@ impl ClientApi {
             return ErrorCode::Invalid.add_to(render(
                 StatusCode::METHOD_NOT_ALLOWED,
                 TEXT,
-                "allowed is GET\n",
+                "only GET is allowed\n",
             ));
         }
         let page = match head.uri.path() {
@@ -109,7 +109,7 @@ fn status_page() -> Response {
     response
 }
 
-/// The browser must not keep the response, because it has keys and values of users.
+/// Renders JSON that the browser must not cache, because it contains users' keys and values.
 fn live_json(result: Result<impl serde::Serialize, AdminError>) -> Response {
     let mut response = match result {
         Ok(value) => admin::render(StatusCode::OK, &value),

@@ -1,5 +1,4 @@
-//! Handles requests for the properties of buckets and bucket types in Riak's API. The cluster's state, which gossip
-//! spreads, contains the properties.
+//! Bucket and bucket type properties in Riak's HTTP API. Properties are part of the gossiped cluster state.
 
 use cartwheel_core::AdminOp;
 use cartwheel_core::membership::PlanError;

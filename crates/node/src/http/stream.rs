@@ -1,8 +1,6 @@
-//! Implements response bodies, either complete or sent in chunks as they become available.
+//! Response bodies, either complete or streamed in chunks.
 //!
-//! A streamed body is a short channel. The task that fills it waits while the client does not read, so a slow client
-//! only delays its own response. If a client reads nothing for too long, its connection closes (`write_timeout`), and the
-//! response is abandoned. The connection counts as busy until the last byte is sent, or the client has disconnected.
+//! A streamed body is a small bounded channel. Its producer waits while the client is not reading, so a slow client only delays its own response. If the client reads nothing for too long, the connection is closed (`write_timeout`) and the response abandoned. The connection counts as busy until the last byte is sent or the client disconnects.
 
 use std::io;
 use std::pin::Pin;
@@ -29,7 +27,7 @@ pub(super) enum ApiResponse {
 
 pub(super) type ResponseBody = Either<Full<Bytes>, StreamedBody>;
 
-/// The chunks of a streamed body, and `None` at its end.
+/// The chunks of a streamed body, terminated by `None`.
 pub(super) struct ChunkReceiver(mpsc::Receiver<Option<Bytes>>);
 
 #[derive(Clone)]
@@ -41,14 +39,12 @@ pub(super) fn chunk_channel() -> (ChunkSender, ChunkReceiver) {
 }
 
 impl ChunkSender {
-    /// Waits while the channel is full. It ignores the chunk if the client has disconnected.
+    /// Sends a chunk, waiting while the channel is full. Drops the chunk if the client has disconnected.
     pub async fn send(&self, chunk: Bytes) {
         _ = self.0.send(Some(chunk)).await;
     }
 
-    /// Runs `work`, which sends the chunks, in a task of its own until the client disconnects. It completes the
-    /// response if all chunks were sent. Otherwise the response is cut off, so that the client notices that it is not
-    /// complete.
+    /// Spawns `work`, which sends the chunks, and cancels it if the client disconnects. Completes the response if `work` succeeds. Otherwise the response is cut off, so that the client can tell it is incomplete.
     pub fn finish_after(self, work: impl Future<Output = Result<(), Denial>> + Send + 'static) {
         tokio::spawn(async move {
             let result = tokio::select! {
@@ -80,8 +76,7 @@ impl ApiResponse {
         headers.insert(CONNECTION, HeaderValue::from_static("close"));
     }
 
-    /// Converts the response for hyper, and changes the connection to `state`: at once if the response is complete, or
-    /// when a streamed body has ended.
+    /// Converts the response for hyper, and moves the connection to `state`: immediately for a complete response, or when a streamed body ends.
     pub fn into_http(
         self,
         permit: &Arc<ConnectionPermit>,
@@ -165,7 +160,7 @@ mod tests {
             chunks.send(" two".into()).await;
             Ok(())
         });
-        assert_eq!(body.collect().await.expect("whole").to_bytes(), "one two");
+        assert_eq!(body.collect().await.expect("a complete body").to_bytes(), "one two");
         assert_eq!(permit.state(), ConnectionState::Idle, "busy until the last byte");
 
         let (sender, body) = streamed_body().await;
@@ -174,7 +169,7 @@ mod tests {
             chunks.send("one".into()).await;
             Err(Denial { refusal: Refusal::Unauthenticated, reason: String::new() })
         });
-        assert!(body.collect().await.is_err(), "a client must not take half a list for the whole");
+        assert!(body.collect().await.is_err(), "a client must not mistake a partial list for a complete one");
     }
 
     #[tokio::test]

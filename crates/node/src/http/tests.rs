@@ -1,4 +1,4 @@
-//! Tests how connections end.
+//! Tests of how connections end.
 
 use std::fs;
 use std::process::Command;
@@ -30,7 +30,7 @@ async fn a_client_gets_the_response_even_if_it_first_sends_all_of_a_refused_body
 
 #[tokio::test(start_paused = true)]
 async fn a_body_may_take_long_but_not_trickle() {
-    // The node refuses the first body only when it has read all of it, because it is no JSON.
+    // The first body is only rejected once it has been read in full, for not being JSON.
     for (bytes, status) in [(STEP_BYTES / 4, 400), (STEP_BYTES, 413), (1, 408)] {
         let node = Node::new();
         let (_stop, client) = connection(&node.api, ConnectionLimiter::new(1, 1).acquire().await);
@@ -49,7 +49,7 @@ async fn a_body_may_take_long_but_not_trickle() {
     }
 }
 
-/// A client may reuse its connection after a refused request, unless the response says that the connection closes.
+/// A client may reuse its connection after a rejected request, unless the response has `Connection: close`.
 #[tokio::test]
 async fn the_next_request_succeeds_after_a_refused_one_with_a_body() {
     let node = Node::new();
@@ -60,7 +60,7 @@ async fn the_next_request_succeeds_after_a_refused_one_with_a_body() {
         let head =
             format!("POST /cartwheel/cluster/stage HTTP/1.1\r\nhost: n1\r\ncontent-length: {bytes}\r\n\r\n");
         stream.write_all(head.as_bytes()).await.expect("the write succeeds");
-        // The node refuses the content type before it has the body.
+        // The node rejects the content type before the body arrives.
         tokio::time::sleep(Duration::from_millis(20)).await;
         stream.write_all(&vec![b'x'; bytes]).await.expect("the write succeeds");
         stream
@@ -113,9 +113,9 @@ async fn a_client_that_reads_slowly_does_not_keep_an_evicted_connection() {
     reader.abort();
 }
 
-/// Riak's clients for PHP and Erlang do not find a name in another case.
+/// Riak's PHP and Erlang clients match header names case-sensitively.
 #[tokio::test]
-async fn names_of_headers_are_spelled_like_riaks() {
+async fn header_names_are_capitalized_as_in_riak() {
     let mut node = Node::new();
     let (_stop, client) = connection(&node.api, ConnectionLimiter::new(1, 1).acquire().await);
     let (mut stream, node_stream) = tokio::io::duplex(1 << 20);
@@ -164,14 +164,14 @@ async fn names_of_headers_are_spelled_like_riaks() {
     );
 }
 
-/// `body_bytes_max` has no effect on the requests of operators.
+/// `body_bytes_max` does not apply to admin requests.
 #[tokio::test]
-async fn a_too_large_request_of_an_operator_names_no_setting() {
+async fn the_error_for_an_oversized_admin_request_mentions_no_setting() {
     let response = Node::new().http_with("POST /cartwheel/types/create HTTP/1.1", &" ".repeat(100_000)).await;
-    assert!(response.contains("\"body too large: allowed are 65536 bytes\""), "{response}");
+    assert!(response.contains("\"body too large: the limit is 65536 bytes\""), "{response}");
 }
 
-/// In an outage, clients often give up before the node does.
+/// In an outage, clients often time out before the node does.
 #[tokio::test]
 async fn a_request_whose_client_disconnects_is_counted_as_failed() {
     let mut node = Node::new();
@@ -188,7 +188,7 @@ async fn a_request_whose_client_disconnects_is_counted_as_failed() {
     assert_eq!(node.api.metrics.requests_with(Operation::Get, "client_gone"), 1);
 }
 
-/// If it did not, a second backup of the same name would delete the incomplete copy of the first one.
+/// Otherwise, a second backup with the same name would delete the first one's partial copy.
 #[tokio::test]
 async fn a_backup_whose_client_has_disconnected_still_prevents_others() {
     let mut node = Node::new();
@@ -198,23 +198,23 @@ async fn a_backup_whose_client_has_disconnected_still_prevents_others() {
             drop(answer.send(None));
         }
     });
-    // The backup cannot open this pipe until another program writes to it.
+    // Opening this pipe blocks the backup until something writes to it.
     let pipe = node.api.backups.with_file_name("data").join("cluster");
     assert!(Command::new("mkfifo").arg(&pipe).status().expect("a program").success());
     let back_up = || node.http_with("POST /cartwheel/backup HTTP/1.1", r#"{"name": "monday"}"#);
-    let has_begun = async {
+    let has_started = async {
         while !node.api.backups.join("monday.partial").exists() {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     };
     tokio::select! {
         response = back_up() => panic!("{response}"),
-        () = has_begun => {}
+        () = has_started => {}
     }
-    // In this time, the node notices that the client has disconnected.
+    // Give the node time to notice that the client has disconnected.
     tokio::time::sleep(RESPONSE_TIME_MAX + Duration::from_millis(100)).await;
     let second = timeout(Duration::from_secs(1), back_up()).await;
     fs::write(&pipe, "").expect("the backup reads it");
-    let response = second.expect("refused at once");
+    let response = second.expect("rejected immediately");
     assert!(response.contains("overloaded"), "{response}");
 }

@@ -1,4 +1,4 @@
-//! Shows and changes bucket types, for operators.
+//! Bucket type management in the admin API.
 
 use cartwheel_core::AdminOp;
 use cartwheel_core::bucket::{Props, TypeError};
@@ -29,14 +29,14 @@ impl ClientApi {
 
     pub(super) async fn activate_type(&self, request: TypeRequest) -> Result<Response, AdminError> {
         if !request.props.is_empty() {
-            return Err(AdminError::new("invalid", "props: a type is given them when it is created"));
+            return Err(AdminError::new("invalid", "props: must be set when the type is created"));
         }
         self.change_type(AdminOp::ActivateType { name: request.name.into_bytes() }).await
     }
 
     fn read_props(&self, request: &TypeRequest) -> Result<Props, AdminError> {
         props::read(&request.props, self.defaults.n)
-            .map_err(|trouble| AdminError::new("invalid_props", trouble.to_string()))
+            .map_err(|error| AdminError::new("invalid_props", error.to_string()))
     }
 
     async fn change_type(&self, op: AdminOp) -> Result<Response, AdminError> {
@@ -45,8 +45,7 @@ impl ClientApi {
     }
 }
 
-/// Adds Riak's name of the error to the message. Riak's console prints errors as Erlang terms, and scripts look for
-/// these names.
+/// Prefixes the message with Riak's name for the error. Riak's console prints errors as Erlang terms, and scripts search for these names.
 fn with_riak_error_name(refused: AdminError) -> AdminError {
     let Some(PlanError::Type(error)) = refused.why.as_deref() else { return refused };
     let (kind, message) = match error {
@@ -56,7 +55,7 @@ fn with_riak_error_name(refused: AdminError) -> AdminError {
         TypeError::NotActive => ("not_active", None),
         TypeError::Name { .. } | TypeError::TooMany { .. } => ("invalid", None),
         TypeError::Props(error) => {
-            ("invalid_props", props::PropertyError::of(error).map(|trouble| trouble.to_string()))
+            ("invalid_props", props::PropertyError::of(error).map(|error| error.to_string()))
         }
     };
     let message = message.unwrap_or_else(|| error.to_string());

@@ -1,10 +1,8 @@
-//! Prevents web pages of other origins from changing data on this node.
+//! Protection against cross-site request forgery: web pages from other origins cannot change data on this node.
 //!
-//! A browser sends the requests of a page to any address, with the credentials that it remembers. It names the page in
-//! the header `Origin` or `Referer`. Clients that are not browsers send neither header, and are not affected.
+//! A browser sends a page's requests to any address, along with any saved credentials, and identifies the page in the `Origin` or `Referer` header. Other clients send neither header, and are unaffected.
 //!
-//! Riak has the same protection (`secure_referer_check`), but also for reads. Here reads are allowed, because a browser
-//! does not show their responses to a page of another origin.
+//! Riak has the same protection (`secure_referer_check`), but applies it to reads too. Reads are allowed here, because browsers do not reveal their responses to pages from other origins.
 
 use cartwheel_riak::http::Refusal;
 use http::Method;
@@ -15,8 +13,7 @@ use crate::config::web_origin::WebOrigin;
 use crate::security::Denial;
 use crate::tls::Proof;
 
-/// Checks that a request changes nothing, that no web page has sent it, or that the page is of this node or of an
-/// allowed origin.
+/// Accepts a request if it is read-only, does not come from a web page, or comes from a page of this node or an allowed origin.
 pub(super) fn check(head: &Parts, proof: &Proof, allowed_origins: &[WebOrigin]) -> Result<(), Denial> {
     if [Method::GET, Method::HEAD, Method::OPTIONS].contains(&head.method) {
         return Ok(());
@@ -27,8 +24,8 @@ pub(super) fn check(head: &Parts, proof: &Proof, allowed_origins: &[WebOrigin]) 
         let is_allowed =
             |origin: WebOrigin| own_origin.as_ref() == Some(&origin) || allowed_origins.contains(&origin);
         if !page.parse().is_ok_and(is_allowed) {
-            let text = "A web page from elsewhere may change nothing here: web_origins in the node's configuration names \
-                        those that may.\n";
+            let text = "Web pages from other origins may not change data, unless they are listed in web_origins in \
+                        the node's configuration.\n";
             let reason = format!("the request's origin is not in web_origins: {page:?}");
             return Err(Denial { refusal: Refusal::Forbidden(text.to_owned()), reason });
         }
@@ -36,7 +33,7 @@ pub(super) fn check(head: &Parts, proof: &Proof, allowed_origins: &[WebOrigin]) 
     Ok(())
 }
 
-/// Returns the origin of this node as the client sees it, if it can be trusted.
+/// Returns this node's origin as the client sees it, if it can be trusted.
 fn own_origin(head: &Parts, proof: &Proof) -> Option<WebOrigin> {
     let scheme = if *proof == Proof::NoTls { "http" } else { "https" };
     let host = head.headers.get(HOST)?.to_str().ok()?;
@@ -76,7 +73,7 @@ mod tests {
             (&plain, "127.0.0.1:8098", "http://elsewhere.example", refused),
             (&plain, "127.0.0.1:8098", "null", refused),
             (&plain, "127.0.0.1:8098", "", refused),
-            // The owner of the domain may have pointed it to this node.
+            // The domain's owner may have pointed it at this node.
             (&plain, "elsewhere.example:8098", "http://elsewhere.example:8098", refused),
             (&private, "n1.shop.example:8443", "https://n1.shop.example:8443", Ok(())),
             (&private, "n1.shop.example:8443", "http://n1.shop.example:8443", refused),

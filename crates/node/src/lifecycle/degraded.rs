@@ -1,10 +1,6 @@
-//! Answers clients while the node has no open store: it has failed, its disk is full, or it takes long to open. The node
-//! takes no part in the cluster, tells clients the reason, and tries to start again.
+//! Degraded mode, for when the node has no open store because the store has failed, the disk is full, or opening is slow. The node stays out of the cluster, tells clients why, and keeps trying to start.
 //!
-//! Everything that the node has acknowledged is on its disk, and fallbacks replace it in the meantime. If the process
-//! ended instead, another program would have to restart it, and clients would not learn the reason. A restart can
-//! succeed later, for example when a full disk has free space again. For the same reason, `/health` has status 200: a
-//! supervisor that kills the process would only make the node start from the beginning.
+//! Everything that the node has acknowledged is on its disk, and fallbacks cover for it in the meantime. If the process exited instead, something else would have to restart it, and clients would not learn the reason. A later attempt can succeed, for example once disk space has been freed. For the same reason, `/health` returns 200: a supervisor that killed the process would only make the node start over.
 
 use std::convert::Infallible;
 use std::pin::{Pin, pin};
@@ -32,26 +28,25 @@ use crate::health::verdict::Facts;
 use crate::metrics::{self, OPEN_METRICS};
 use crate::runtime::{self, JoinSet};
 
-/// The pause before the first restart. It doubles with each failure, up to `RETRY_MAX`.
+/// The backoff before the first restart. It doubles with each failure, up to `RETRY_MAX`.
 const RETRY_MIN: Duration = Duration::from_millis(500);
 const RETRY_MAX: Duration = Duration::from_secs(15);
-/// A failure that comes later than this after the last pause starts again with `RETRY_MIN`.
+/// How long the node must run after a backoff for the next one to be reset to `RETRY_MIN`.
 const RECOVERED_AFTER: Duration = Duration::from_mins(1);
 const CONNECTIONS_MAX: usize = 64;
-/// The maximum time for a client to send its request, so that silent clients do not keep others away.
+/// How long a client has to send its request, so that silent clients cannot lock others out.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// Clients of a starting node wait for this time before the node refuses their requests.
+/// How long clients of a starting node are kept waiting before their requests are rejected.
 const OPENING_PATIENCE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub struct Retries {
-    /// The length and the end of the last pause.
+    /// The length and end time of the last backoff.
     last: Option<(Duration, Instant)>,
 }
 
 impl Retries {
-    /// Returns the pause after a failure at `now`. Each pause is longer than the last one, unless the node has worked
-    /// for a while in between.
+    /// Returns the backoff after a failure at `now`. It grows with each failure, unless the node has run for a while in between.
     pub fn pause(&mut self, now: Instant) -> Duration {
         let recent = self.last.filter(|(_, end)| now - *end <= RECOVERED_AFTER);
         let pause = recent.map_or(RETRY_MIN, |(length, _)| (length * 2).min(RETRY_MAX));
@@ -75,9 +70,7 @@ impl Pages {
     }
 }
 
-/// Answers clients at the node's address `http` until `work` completes, and returns its result. Every request gets status
-/// 503 and the reason `why`, except for the health and the metrics. If the node cannot listen on the address, this function
-/// only waits.
+/// Answers clients on the node's `http` address until `work` completes, and returns its result. Everything except the health and metrics endpoints returns 503 with the reason `why`. If the address cannot be bound, this just waits for `work`.
 pub async fn serve_unavailable<T>(settings: &Settings, why: &str, work: impl Future<Output = T>) -> T {
     let pages =
         Pages::new(ErrorCode::StorageFailed, format!("degraded: {why}; ask another node\n"), settings);
@@ -90,8 +83,7 @@ pub async fn serve_unavailable<T>(settings: &Settings, why: &str, work: impl Fut
     with_health(settings, Facts::Degraded(why.to_owned()), serve).await
 }
 
-/// Waits until `opening` has opened the store. If that takes long, the function answers the clients that connect to
-/// `listener`.
+/// Waits for `opening` to open the store, answering clients on `listener` if that takes long.
 pub(crate) async fn serve_while_opening<T>(
     listener: &TcpListener,
     settings: &Settings,
@@ -106,7 +98,7 @@ pub(crate) async fn serve_while_opening<T>(
     with_health(settings, Facts::Opening, serve).await
 }
 
-/// Lets the node's health follow `facts` until `work` completes.
+/// Derives the node's health from `facts` until `work` completes.
 async fn with_health<T>(settings: &Settings, facts: Facts, work: impl Future<Output = T>) -> T {
     tokio::select! {
         // The health must be up to date before the first client is answered.
@@ -131,7 +123,7 @@ async fn answer_until<T>(listener: &TcpListener, pages: Pages, work: impl Future
     }
 }
 
-/// Answers one client. The future is boxed, so that callers of [`serve_unavailable`] do not compile an HTTP server.
+/// Answers one client. The future is boxed so that callers of [`serve_unavailable`] do not each compile an HTTP server.
 fn answer(stream: TcpStream, pages: Pages) -> Pin<Box<dyn Future<Output = ()> + Send>> {
     Box::pin(answer_once(stream, pages))
 }
@@ -162,7 +154,7 @@ fn respond(path: &str, pages: &Pages) -> Response<Full<Bytes>> {
             let mut response = ok(pages.why.clone());
             *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
             let error = HeaderValue::try_from(ClientError::StorageFailed.to_string());
-            response.headers_mut().extend(error.map(|it| (HeaderName::from_static("x-cartwheel-error"), it)));
+            response.headers_mut().extend(error.map(|value| (HeaderName::from_static("x-cartwheel-error"), value)));
             pages.code.add_to(response)
         }
     }

@@ -1,4 +1,4 @@
-//! Brings back data while a node is stopped: from a backup, or from a directory that the node has put aside.
+//! Restoring data to a stopped node, from a backup or a quarantined data directory.
 
 use std::path::Path;
 
@@ -19,8 +19,7 @@ pub enum RestoreTarget<'a> {
     Another(&'a str),
 }
 
-/// Copies a backup to the data directory of the node with these `settings`. The node must be stopped and have no data.
-/// After an error, nothing was changed.
+/// Copies a backup into the node's data directory. The node must be stopped and have no data. On error, nothing is changed.
 pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Result<(), String> {
     let path = backup.display();
     if !backup.exists() {
@@ -43,7 +42,7 @@ pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Res
         let mut cluster = before.restored(own);
         match target {
             RestoreTarget::Another(name) => cluster.rename(name),
-            // Forget the addresses in the backup. They may be out of date, but the configuration is not.
+            // The addresses in the backup may be stale, so rely on the configuration instead.
             RestoreTarget::Itself => {
                 configured.iter().filter(|node| **node != own).for_each(|node| cluster.forget_address(*node));
             }
@@ -54,13 +53,12 @@ pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Res
     Store::restore(backup, &file.data, &identity, change).map_err(|error| error.to_string())
 }
 
-/// Reads all of `backup`. `progress` gets the number of records so far. An error says what is missing or damaged.
+/// Verifies `backup` by reading all of it, calling `progress` with the number of records read so far. The error describes what is missing or damaged.
 pub fn verify_backup(backup: &Path, progress: impl Fn(u64)) -> Result<VerifiedBackup, String> {
     Store::verify(backup, progress).map_err(|error| error.to_string())
 }
 
-/// Merges the records of the directory `old` that `takes` accepts into the data of the node, which must be stopped. It returns
-/// the number of places that could not be read.
+/// Merges those records from the directory `old` that `takes` accepts into the node's data. The node must be stopped. Returns the number of unreadable regions.
 pub fn read_back(
     settings: &Settings,
     old: &Path,
@@ -71,7 +69,7 @@ pub fn read_back(
     store.read_back(old, policy, takes).map_err(|error| error.to_string())
 }
 
-/// Reports what [`read_back`] would find, and changes no file.
+/// Reports what [`read_back`] would find, without changing any files.
 pub fn preview_read_back(
     settings: &Settings,
     old: &Path,
@@ -81,11 +79,11 @@ pub fn preview_read_back(
     Store::compare((&settings.file.data, &owner), old, policy, report).map_err(|error| error.to_string())
 }
 
-/// Returns the owner of the node's data, and the policy of each key.
+/// Returns the owner of the node's data, and a function that gives each key's policy.
 fn stopped_node(settings: &Settings) -> Result<(Identity, impl Fn(&Key) -> Policy), String> {
     let data = &settings.file.data;
     let unstarted = || {
-        format!("{} has no data of a cluster; let the node run for some seconds, and stop it", data.display())
+        format!("{} has no cluster state; run the node for a few seconds, then stop it", data.display())
     };
     let owner = Store::owner(data).map_err(|error| error.to_string())?.ok_or_else(unstarted)?;
     let cluster = Store::saved_cluster(data).map_err(|error| match error {

@@ -42,15 +42,14 @@ use crate::runtime::{self, JoinSet};
 use crate::security::{Gate, SharedPolicy};
 use crate::server::events::EventLog;
 use crate::server::flight::Flight;
-use crate::server::{ClientCall, Inputs, MESSAGES_MAX, Server, Standstills};
+use crate::server::{ClientCall, Inputs, MESSAGES_MAX, Server, PauseDetector};
 use crate::tls::{Certificates, Transport};
 
 const NODE_REQUESTS_MAX: usize = 16;
-/// The maximum time that a stopping node waits for its clients: for running requests to finish, and for connections to
-/// close.
+/// How long a stopping node waits for in-flight requests to finish and client connections to close.
 const CLIENTS_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// The node's data was not changed, unless the error of the store says otherwise.
+/// Why a node could not start. Its data is unchanged, unless the store's error says otherwise.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     #[error("{key} = \"{address}\": cannot listen: {source}")]
@@ -61,7 +60,7 @@ pub enum StartError {
     #[error("data: blocks of the engine fail their checksums")]
     Damaged,
     #[error(
-        "{key} = {asked}: this node's cluster was founded with {key} = {kept}, which cannot change{}",
+        "{key} = {asked}: this node's cluster was bootstrapped with {key} = {kept}, which cannot change{}",
         raise_advice(key)
     )]
     Shape { key: &'static str, asked: u32, kept: u32 },
@@ -80,31 +79,28 @@ fn raise_advice(key: &str) -> &'static str {
 }
 
 impl StartError {
-    /// If the disk is full or fails, the node can start as soon as the disk works again.
+    /// Returns whether the disk is full or failing, in which case the node can start once the disk recovers.
     pub fn is_disk_problem(&self) -> bool {
         matches!(self, Self::Store(error) if error.is_disk_problem())
     }
 }
 
-/// The reason why a running node stopped without a request to stop.
+/// Why a running node stopped on its own.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
-    /// Everything that was acknowledged is durable. The store refuses every operation until a restart
-    /// opens it again, so a node that went on would answer every request at once with an error.
+    /// Everything that was acknowledged is durable. The store rejects every operation until it is reopened, so a node that kept running would fail every request immediately.
     #[error("the store failed")]
     StoreFailed,
-    /// The data directory is an old copy: peers have seen a later boot of this store. The copy may contain data that
-    /// has been deleted since.
+    /// The data directory is a stale copy: peers have seen a later boot of this store. It may contain data that has since been deleted.
     #[error(
-        "its data lacks writes that it had at start {seen}: it is an old copy, or its disk has lost data; this was start {number}"
+        "its data lacks writes that it had at start {seen}: it is a stale copy, or its disk has lost data; this was start {number}"
     )]
     Outdated { seen: u64, number: u64 },
-    /// The node has no data, and its name has left the cluster. It can join again under the name of this generation.
+    /// The node has no data, and its name has left the cluster. It can rejoin as `name`, the next generation of that name.
     #[error("its name has left the cluster; it can join again as {name}")]
     Gone { name: String, members: Vec<Member> },
-    /// The node has a bug, or a contract was broken. If the node had continued, it could have acknowledged writes that
-    /// are not durable.
-    #[error("the node broke down: {0}")]
+    /// The node hit a bug or a contract violation. Had it continued, it might have acknowledged writes that are not durable.
+    #[error("the node crashed: {0}")]
     Broken(String),
     /// No acknowledged write is lost.
     #[error("the store was not closed cleanly: {0}")]
@@ -120,17 +116,15 @@ pub struct RunningNode {
     server_stop: watch::Sender<bool>,
     server: JoinHandle<Result<StoreHandle, RunError>>,
     clients: JoinHandle<()>,
-    /// The task that accepts connections from peers. The tasks that send messages to peers belong to the server task.
+    /// The task that accepts peer connections. The tasks that send to peers are owned by the server task.
     listener: JoinHandle<()>,
-    /// The tasks that reload changed files and watch the health. They end when this value is dropped.
+    /// The tasks that reload changed files and monitor health. They are aborted when this is dropped.
     _watchers: JoinSet<()>,
 }
 
-/// Binds all addresses first, and only then opens the store. If the same node is started twice, the second start
-/// therefore fails before it touches any data.
+/// Starts a node. All addresses are bound before the store is opened, so a second instance of the same node fails before it touches any data.
 ///
-/// The future is boxed, so that the whole node is compiled with this crate. The caller's crate would otherwise compile
-/// its code again, and run it with the caller's optimization.
+/// The future is boxed so that the node is compiled as part of this crate. Otherwise, the caller's crate would compile it again, at the caller's optimization level.
 pub fn start(settings: Settings) -> Pin<Box<dyn Future<Output = Result<RunningNode, StartError>> + Send>> {
     Box::pin(bind_and_open(settings.of_data()))
 }
@@ -140,7 +134,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     let peer = listen("peer", settings.file.peer).await?;
     let https = listen_if_set("https", settings.file.https).await?;
     let pb = listen_if_set("pb", settings.file.pb).await?;
-    let standstills = Standstills::new(settings.core.request_timeout);
+    let pauses = PauseDetector::new(settings.core.request_timeout);
     let (tls, gate) = open_security(&settings)?;
     let mut watchers = watch(&tls, &gate);
     let (completion_sender, completions) = mpsc::unbounded_channel();
@@ -156,7 +150,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     let (server_stop, server_signal) = StopSignal::channel();
     let file = &settings.file;
     let body_timeout = Duration::from_millis(file.body_timeout_ms);
-    let defaults = CurrentDefaults::new(boot.cluster.as_ref().map_or(file.n, |it| it.homes_per_key()));
+    let defaults = CurrentDefaults::new(boot.cluster.as_ref().map_or(file.n, |cluster| cluster.homes_per_key()));
     let api = Arc::new(ClientApi {
         client_calls,
         node_requests,
@@ -182,8 +176,8 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     let weak_api = Arc::downgrade(&api);
     let inbox = Inbox { credentials, roster, rejections, peer_inputs, api: weak_api };
     let inputs = Inputs { client_calls: calls, peer: messages, completions, requests, stop: server_signal };
-    let server = server(&settings, boot, store, peers, api.gate.shared.clone(), defaults, standstills);
-    let address_of = |listener: &Option<TcpListener>| listener.as_ref().and_then(|it| it.local_addr().ok());
+    let server = server(&settings, boot, store, peers, api.gate.shared.clone(), defaults, pauses);
+    let address_of = |listener: &Option<TcpListener>| listener.as_ref().and_then(|bound| bound.local_addr().ok());
     let https_address = address_of(&https);
     let pb_address = address_of(&pb);
     let http_address = http.local_addr().unwrap_or(file.http);
@@ -202,7 +196,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     })
 }
 
-/// The ports share one limit for their connections.
+/// Creates the client ports, which share one connection limit.
 fn client_ports(
     http: TcpListener,
     https: Option<TcpListener>,
@@ -245,8 +239,7 @@ async fn serve(ports: [Option<ClientPort>; 3], api: Arc<ClientApi>, stop: StopSi
     tokio::join!(http, https, pb);
 }
 
-/// Checks the files that the configuration names, such as certificates and users, as a start of the node would. Unlike
-/// a start, it also fails if a certificate would be refused, for example by peers.
+/// Checks the files that the configuration refers to, such as certificates and users, as startup would. Unlike startup, this also fails if a certificate would be rejected, for example by peers.
 pub fn check_files(settings: &Settings) -> Result<(), StartError> {
     let (Certificates { peers, clients }, _) = open_security(settings)?;
     peers.problem().map_or(Ok(()), |why| Err(StartError::Tls(why)))?;
@@ -261,8 +254,7 @@ fn open_security(settings: &Settings) -> Result<(Certificates, Gate), StartError
     Ok((Certificates { peers, clients }, gate))
 }
 
-/// Moves the data of a stopped node aside, so that its next start begins on an empty disk. It returns the new path of
-/// the data. After an error, the data is where it was.
+/// Quarantines a stopped node's data, so that it next starts with an empty disk, and returns the data's new path. On error, the data stays where it was.
 pub fn set_aside(settings: &Settings) -> io::Result<PathBuf> {
     Store::set_aside(&settings.file.data)
 }
@@ -280,7 +272,7 @@ fn credentials(settings: &Settings, boot: &Boot, tls: Transport) -> Credentials 
     }
 }
 
-/// Checks that the configuration does not change a setting that was fixed when the cluster was founded.
+/// Checks that the configuration does not change a setting that was fixed when the cluster was bootstrapped.
 fn check_shape(settings: &Settings, cluster: &Cluster) -> Result<(), StartError> {
     let file = &settings.file;
     let kept = cluster.ring.partitions();
@@ -305,9 +297,7 @@ async fn listen_if_set(
     listen(key, address).await.map(Some)
 }
 
-/// Recovers the readable part of a stopped node's damaged data. After its next start, the node is treated as one that
-/// has lost data, and fetches what it is missing. The function returns a summary for people. After an error, the data
-/// is unchanged.
+/// Salvages the readable part of a stopped node's damaged data, and returns a human-readable summary. On its next start, the node is treated as having lost data, and fetches what it is missing. On error, the data is unchanged.
 pub fn rebuild(settings: &Settings) -> Result<String, StartError> {
     let settings = &settings.clone().of_data();
     let identity = Identity { cluster: settings.file.cluster.clone(), node: settings.file.node.clone() };
@@ -325,7 +315,7 @@ impl From<OpenError> for StartError {
     }
 }
 
-/// Opens the store on a thread of its own, because a large or damaged store takes minutes.
+/// Opens the store on a blocking thread, because that can take minutes for a large or damaged store.
 async fn open_in_background(
     settings: Settings,
     completion_sender: mpsc::UnboundedSender<Vec<StorageCompletion>>,
@@ -352,7 +342,7 @@ fn open(
     completion_sender: mpsc::UnboundedSender<Vec<StorageCompletion>>,
 ) -> Result<(Boot, StoreHandle), StartError> {
     let mut opened = open_store(settings)?;
-    let interval = Some(Duration::from_millis(settings.file.scrub_interval_ms)).filter(|it| !it.is_zero());
+    let interval = Some(Duration::from_millis(settings.file.scrub_interval_ms)).filter(|period| !period.is_zero());
     opened
         .scrub_regularly(ScrubSettings { interval, bytes_per_second: settings.file.scrub_bytes_per_second });
     opened.count_damage_in(Arc::clone(&settings.damaged_files));
@@ -381,11 +371,11 @@ fn server(
     peers: Peers,
     security: SharedPolicy,
     current_defaults: CurrentDefaults,
-    standstills: Standstills,
+    pauses: PauseDetector,
 ) -> Server {
     if boot.cluster.is_none() && !settings.file.is_founder() {
         let node = &settings.file.node;
-        tracing::info!(node, "not a member yet: the node contacts the members, and waits to join");
+        tracing::info!(node, "not a member yet: contacting the members and waiting to join");
     }
     if settings.file.riak_defaults {
         tracing::warn!(
@@ -410,7 +400,7 @@ fn server(
     let saved_status = boot.cluster.as_ref().map(|cluster| cluster.status(settings.core.node));
     if saved_status == Some(Some(MemberStatus::Removed)) {
         tracing::warn!(
-            "this node was removed, so it refuses clients; stop it, and empty its data directory if it is to join again"
+            "this node was removed, so it refuses clients; stop it, and empty its data directory before it rejoins"
         );
     }
     let may_rejoin = matches!(saved_status, None | Some(Some(MemberStatus::Left)));
@@ -433,7 +423,7 @@ fn server(
         admin_calls: BTreeMap::new(),
         listings: BTreeMap::new(),
         calls: BTreeMap::new(),
-        standstills,
+        pauses,
         next_call: 0,
         storage_requests: Vec::new(),
         cached_reads: VecDeque::new(),
@@ -447,14 +437,12 @@ fn server(
 }
 
 impl RunningNode {
-    /// Runs until `stop` completes, and then stops the node in order: it accepts no new requests, lets running
-    /// requests finish, disconnects from peers, and closes the store. It fails if the node had stopped by itself
-    /// before, or if the store could not be closed cleanly.
+    /// Runs until `stop` completes, then shuts down gracefully: stops accepting requests, lets in-flight ones finish, disconnects from peers, and closes the store. Fails if the node stops on its own first, or if the store cannot be closed cleanly.
     pub async fn run_until(mut self, stop: impl Future<Output = ()>) -> Result<(), RunError> {
         tokio::select! {
             result = &mut self.server => {
                 let error = run_error(result);
-                // Close the node's addresses, so that the node can be started again.
+                // Release the node's addresses, so that it can be restarted.
                 for task in [self.clients, self.listener] {
                     task.abort();
                     _ = task.await;

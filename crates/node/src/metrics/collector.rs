@@ -27,7 +27,7 @@ impl Collector for ReportCollector {
     }
 }
 
-/// Exports what is known without an open store, so that the alerts for a failing disk work.
+/// Exports what is available without an open store, so that disk failure alerts still work.
 #[derive(Debug)]
 pub struct DegradedCollector {
     pub storage_failures: u64,
@@ -43,15 +43,15 @@ impl Collector for DegradedCollector {
     }
 }
 
-const SERVES_HELP: &str = "Whether it takes requests of clients";
+const SERVES_HELP: &str = "Whether the node is serving client requests";
 
 fn counter_help(name: &str) -> String {
-    format!("{} since the start", name.replace('_', " "))
+    format!("{} since startup", name.replace('_', " "))
 }
 
 impl ReportCollector {
     fn status(&self, out: &mut MetricEncoder<'_>) -> fmt::Result {
-        let Self(it, commit) = self;
+        let Self(report, commit) = self;
         let flag = |holds: bool| u64::from(holds) as f64;
         let commit = commit.unwrap_or("unknown").to_owned();
         let build = vec![("version", env!("CARGO_PKG_VERSION").to_owned()), ("commit", commit)];
@@ -63,24 +63,24 @@ impl ReportCollector {
         out.family(
             "member_info",
             "Always 1; the labels give this node's member status and the state of its ring",
-            [(vec![("status", it.member.clone()), ("ring", it.ring.clone())], ConstGauge::new(1.0))],
+            [(vec![("status", report.member.clone()), ("ring", report.ring.clone())], ConstGauge::new(1.0))],
         )?;
         for (name, help, value) in [
-            ("serves", SERVES_HELP, flag(it.serves)),
-            ("membership_idle", "Whether members and ring have no pending changes", flag(it.membership_idle)),
-            ("boot", "How often its data directory was opened", it.about.boot as f64),
-            ("requests_running", "Requests being coordinated or forwarded", it.requests_running as f64),
-            ("storage_operations_running", "Storage operations in flight", it.storage_in_flight as f64),
-            ("peers_suspected", "Peers that are suspected to be down", it.suspected.len() as f64),
-            ("peers_down", "Members that the cluster considers dead", it.down.len() as f64),
+            ("serves", SERVES_HELP, flag(report.serves)),
+            ("membership_idle", "Whether no membership or ring change is pending", flag(report.membership_idle)),
+            ("boot", "Times the data directory has been opened", report.about.boot as f64),
+            ("requests_running", "Requests being coordinated or forwarded", report.requests_running as f64),
+            ("storage_operations_running", "Storage operations in flight", report.storage_in_flight as f64),
+            ("peers_suspected", "Peers that are suspected to be down", report.suspected.len() as f64),
+            ("peers_down", "Members that the cluster considers dead", report.down.len() as f64),
         ] {
             out.gauge(name, help, value)?;
         }
-        out.counter("slow_requests", "Requests that took at least slow_request_ms", it.slow_requests.total)?;
-        if let Some(background) = &it.background {
+        out.counter("slow_requests", "Requests that took at least slow_request_ms", report.slow_requests.total)?;
+        if let Some(background) = &report.background {
             out.gauge(
                 "background_rate_records_per_second",
-                "Background work that is allowed",
+                "Current rate limit for background work",
                 f64::from(background.rate),
             )?;
             out.gauge(
@@ -93,32 +93,32 @@ impl ReportCollector {
     }
 
     fn hints_and_transfers(&self, out: &mut MetricEncoder<'_>) -> fmt::Result {
-        let it = &self.0;
+        let report = &self.0;
         let home = |home: &str| vec![("home", home.to_owned())];
-        let keys = it.hints.iter().map(|hint| (home(&hint.home), ConstGauge::new(hint.keys as f64)));
-        out.family("hints", "Keys kept for another node", keys)?;
-        let bytes = it.hints.iter().map(|hint| (home(&hint.home), ConstGauge::new(hint.bytes as f64)));
-        out.family("hints_bytes", "Bytes of the values kept for another node", bytes)?;
+        let keys = report.hints.iter().map(|hint| (home(&hint.home), ConstGauge::new(hint.keys as f64)));
+        out.family("hints", "Keys with hints for another node", keys)?;
+        let bytes = report.hints.iter().map(|hint| (home(&hint.home), ConstGauge::new(hint.bytes as f64)));
+        out.family("hints_bytes", "Size of the values with hints for another node", bytes)?;
         for (name, help, value) in [
-            ("handoff_partitions_open", "Partitions that may hold what belongs elsewhere", it.handoff_open),
+            ("handoff_partitions_open", "Partitions that may hold records for other nodes", report.handoff_open),
             (
                 "partitions_recovering",
-                "Partitions still to be fetched after the disk was lost",
-                it.recovering,
+                "Partitions still to be fetched after a disk loss",
+                report.recovering,
             ),
             (
                 "hash_trees_missing",
-                "Partitions whose hash trees are still to be built since the start",
-                it.trees_missing,
+                "Partitions whose Merkle trees are still being built after startup",
+                report.trees_missing,
             ),
-            ("fetches_open", "Comparisons still needed to fetch missing data", it.fetches),
+            ("fetches_open", "Exchanges still needed to fetch missing data", report.fetches),
         ] {
             out.gauge(name, help, value as f64)?;
         }
         for (name, help, value) in [
-            ("keys_repaired", "Keys that comparisons led by this node found to differ", it.keys_repaired),
-            ("records_given", "Records given to their homes and dropped here", it.records_given),
-            ("tombstones_reaped_here", "Tombstones that this node had reaped everywhere", it.reaped),
+            ("keys_repaired", "Differing keys found in exchanges led by this node", report.keys_repaired),
+            ("records_given", "Records handed off to their homes and deleted here", report.records_given),
+            ("tombstones_reaped_here", "Tombstones that this node has reaped as a home", report.reaped),
         ] {
             out.counter(name, help, value)?;
         }
@@ -128,42 +128,42 @@ impl ReportCollector {
     fn peers(&self, out: &mut MetricEncoder<'_>) -> fmt::Result {
         let peer = |name: &str| vec![("peer", name.to_owned())];
         let peers = || self.0.peers.iter();
-        let queued = peers().map(|it| (peer(&it.name), ConstGauge::new(it.queued as f64)));
-        out.family("peer_queue_messages", "Messages that wait for a peer", queued)?;
-        let dropped = peers().map(|it| (peer(&it.name), ConstCounter::new(it.dropped)));
-        let help = "Messages dropped: too many waited, or the peer could not be reached";
+        let queued = peers().map(|report| (peer(&report.name), ConstGauge::new(report.queued as f64)));
+        out.family("peer_queue_messages", "Messages queued for a peer", queued)?;
+        let dropped = peers().map(|report| (peer(&report.name), ConstCounter::new(report.dropped)));
+        let help = "Messages dropped because the queue was full or the peer was unreachable";
         out.family("peer_dropped_messages", help, dropped)?;
-        let connects = peers().map(|it| (peer(&it.name), ConstCounter::new(it.connects)));
+        let connects = peers().map(|report| (peer(&report.name), ConstCounter::new(report.connects)));
         out.family("peer_connects", "Connections made to a peer", connects)
     }
 
     fn machine(&self, out: &mut MetricEncoder<'_>) -> fmt::Result {
-        let it = &self.0;
-        if let Some(memory) = it.memory {
+        let report = &self.0;
+        if let Some(memory) = report.memory {
             out.gauge("memory_bytes", "Resident memory of the process", memory.bytes as f64)?;
-            let help = "Memory of the machine, or the lower limit of the process's control group";
+            let help = "Memory of the machine, or the process's cgroup limit if that is lower";
             out.gauge("memory_limit_bytes", help, memory.limit_bytes as f64)?;
         }
         let clocks = |us: fn(ClockReport) -> f64| {
-            it.peers.iter().filter_map(move |peer| {
+            report.peers.iter().filter_map(move |peer| {
                 Some((vec![("peer", peer.name.clone())], ConstGauge::new(us(peer.clock?) / 1e6)))
             })
         };
-        let help = "How far the clock of a peer is ahead of this node's";
+        let help = "How far a peer's clock is ahead of this node's";
         out.family("clock_offset_seconds", help, clocks(|clock| clock.offset_us as f64))?;
-        let help = "Largest possible error of that offset";
+        let help = "Maximum error of the clock offset";
         out.family("clock_offset_error_seconds", help, clocks(|clock| clock.error_us as f64))?;
-        let certificates = it.certificates.iter().map(|it| {
+        let certificates = report.certificates.iter().map(|certificate| {
             let labels = vec![
-                ("file", it.file.clone()),
-                ("position", it.position.to_string()),
-                ("role", it.role.clone()),
-                ("shown_to", it.shown_to.clone()),
-                ("subject", it.subject.clone()),
+                ("file", certificate.file.clone()),
+                ("position", certificate.position.to_string()),
+                ("role", certificate.role.clone()),
+                ("shown_to", certificate.shown_to.clone()),
+                ("subject", certificate.subject.clone()),
             ];
-            (labels, ConstGauge::new(it.expires))
+            (labels, ConstGauge::new(certificate.expires))
         });
-        let help = "When a certificate of the node, an intermediate one or a trusted authority expires";
+        let help = "Expiry time of a node, intermediate or CA certificate";
         out.family("certificate_expiry_timestamp_seconds", help, certificates)
     }
 
@@ -179,46 +179,46 @@ impl ReportCollector {
 }
 
 fn health(report: &HealthReport, out: &mut MetricEncoder<'_>) -> fmt::Result {
-    let made = report.checks.iter().filter(|check| check.state != CheckState::Unknown);
-    let series = made.map(|check| {
+    let known = report.checks.iter().filter(|check| check.state != CheckState::Unknown);
+    let series = known.map(|check| {
         (vec![("check", check.name.clone())], ConstGauge::new(i64::from(check.state == CheckState::Failed)))
     });
-    out.family("health_check_failed", "Whether a health check fails; absent if it cannot be made", series)
+    out.family("health_check_failed", "Whether a health check is failing; absent if it cannot run", series)
 }
 
-fn disk(it: &DiskReport, out: &mut MetricEncoder<'_>) -> fmt::Result {
+fn disk(report: &DiskReport, out: &mut MetricEncoder<'_>) -> fmt::Result {
     for (name, help, value) in [
-        ("disk_bytes", "Size of the disk with the data directory", it.disk_bytes),
-        ("disk_free_bytes", "Free space on that disk", it.free_bytes),
-        ("disk_needed_bytes", "Free space below which the node refuses writes", it.needed_bytes),
-        ("store_bytes", "Size of the tables and the journal", it.store_bytes),
-        ("store_deleted_bytes", "Size of the values deleted since the last compaction", it.deleted_bytes),
+        ("disk_bytes", "Size of the disk with the data directory", report.disk_bytes),
+        ("disk_free_bytes", "Free space on the data disk", report.free_bytes),
+        ("disk_needed_bytes", "Free space below which the node refuses writes", report.needed_bytes),
+        ("store_bytes", "Size of the tables and the journal", report.store_bytes),
+        ("store_deleted_bytes", "Size of the values deleted since the last compaction", report.deleted_bytes),
         (
             "store_unmerged_flushes",
-            "Flushes whose tables wait for a merge; writes slow down above 10",
-            it.unmerged_flushes,
+            "Flushes whose tables are awaiting a merge; writes slow down above 10",
+            report.unmerged_flushes,
         ),
-        ("scrub_bytes", "Bytes that the running or last scrub has to read", it.scrub_bytes),
-        ("scrub_read_bytes", "Bytes that the running or last scrub has read", it.scrub_bytes_read),
+        ("scrub_bytes", "Bytes that the running or last scrub has to read", report.scrub_bytes),
+        ("scrub_read_bytes", "Bytes that the running or last scrub has read", report.scrub_bytes_read),
         (
             "scrub_end_timestamp_seconds",
-            "End of the last scrub; 0 if none has ended since the start",
-            it.scrubbed_at.unwrap_or(0),
+            "When the last scrub finished; 0 if none has since startup",
+            report.scrubbed_at.unwrap_or(0),
         ),
     ] {
         out.gauge(name, help, value as f64)?;
     }
-    if let Some((keys, tombstones)) = it.keys.zip(it.tombstones) {
+    if let Some((keys, tombstones)) = report.keys.zip(report.tombstones) {
         out.gauge("keys", "Keys with a value in this node's store", keys as f64)?;
-        out.gauge("tombstones", "Deleted keys that are not reaped yet", tombstones as f64)?;
+        out.gauge("tombstones", "Deleted keys that have not been reaped yet", tombstones as f64)?;
     }
-    out.counter("files_damaged", "Damaged files found since the process started", it.damaged_files)?;
-    out.counter("store_merges", "Merges of tables since the store was opened", it.merges)?;
-    out.counter("store_compactions", "Compactions since the store was opened", it.compactions.ended)?;
+    out.counter("files_damaged", "Damaged files found since the process started", report.damaged_files)?;
+    out.counter("store_merges", "Table merges since the store was opened", report.merges)?;
+    out.counter("store_compactions", "Compactions since the store was opened", report.compactions.ended)?;
     out.counter(
         "scrubs",
-        "Number of the last scrub that has ended since the store was opened",
-        it.scrubs.ended,
+        "Sequence number of the last scrub to finish since the store was opened",
+        report.scrubs.ended,
     )
 }
 

@@ -13,59 +13,56 @@ pub struct Counters {
     /// Puts that met their quorum with the help of a fallback.
     pub sloppy_writes: u64,
     pub hints_stored: u64,
-    /// Hints that were not stored, because the total for their home had reached its limit. Anti-entropy has to repair
-    /// these keys.
+    /// Hints that were not stored because their home's limit was reached. Anti-entropy has to repair these keys.
     pub hints_refused: u64,
     pub hints_delivered: u64,
     /// Reads that found concurrent versions.
     pub sibling_reads: u64,
-    /// Each repaired replica counts once.
+    /// Replicas updated by read repair.
     pub read_repairs: u64,
     /// Keys for which anti-entropy found different states on two homes.
     pub anti_entropy_repairs: u64,
     /// Puts forwarded to a coordinator.
     pub forwards: u64,
-    /// Requests answered with the remembered result of an earlier request with the same id.
+    /// Retries answered with the cached result of an earlier request with the same ID.
     pub requests_repeated: u64,
     pub suspicions: u64,
-    /// Times that a suspected peer answered again.
+    /// Times a suspected peer responded again.
     pub revivals: u64,
     pub storage_failures: u64,
     pub hints_redirected: u64,
     pub member_changes: u64,
     /// Ring changes that this node has adopted.
     pub ring_changes: u64,
-    /// Ring changes that this node had adopted and then replaced, because another operator had committed a different
-    /// one at the same time.
+    /// Ring changes that this node adopted and then abandoned for one that another operator committed concurrently.
     pub rings_superseded: u64,
     /// Partitions that this node has fetched as a new home.
     pub partitions_received: u64,
-    /// Partitions that this node has recovered after it lost its disk.
+    /// Partitions that this node has recovered after a disk loss.
     pub partitions_recovered: u64,
     /// Records that this node handed off to their homes and then deleted.
     pub records_handed_over: u64,
     pub foreign_states: u64,
-    /// Tombstones deleted because every home had them.
+    /// Tombstones reaped because every home had them.
     pub tombstones_reaped: u64,
     pub records_damaged: u64,
-    /// Damaged records that were rebuilt from the states of the other homes.
+    /// Damaged records that were rebuilt from the other homes.
     pub records_mended: u64,
-    /// Times that background work was throttled because foreground requests became slow.
+    /// Times background work was throttled because client requests became slow.
     pub background_throttles: u64,
     pub background_recoveries: u64,
-    /// Times that this node learned that a bucket uses `last_write_wins`, which loses acknowledged writes.
+    /// Times this node learned that a bucket uses `last_write_wins`, which loses acknowledged writes.
     pub last_write_wins_buckets: u64,
-    /// Writes rejected because they would have added a sibling to a key that already has too many, or whose siblings
-    /// already take `siblings_bytes_max`.
+    /// Writes rejected because they would have added a sibling to a key that already has too many, or whose siblings have reached `siblings_bytes_max`.
     #[serde(default)]
     pub siblings_refused: u64,
     /// Keys read from the store, for clients, other nodes and background work.
     #[serde(default)]
     pub store_reads: u64,
-    /// Writes to the store: those of clients, and states from other nodes.
+    /// Writes to the store, both from clients and from other nodes.
     #[serde(default)]
     pub store_writes: u64,
-    /// Puts that this node took back from its own store, because that made no progress.
+    /// Puts that this node withdrew from its own store because the store had stalled.
     #[serde(default)]
     pub store_stalls: u64,
 }
@@ -110,16 +107,15 @@ impl Counters {
     }
 }
 
-/// Counts events and requests to the store, and knows the counters of a minute ago.
+/// Counters of events and storage requests, with enough history to report their values a minute ago.
 #[derive(Debug, Default)]
 pub(crate) struct CounterHistory {
     pub total: Counters,
     /// A copy of `total.storage_failures` that outlives this value, because a node stops when its store fails.
     storage_failures: Arc<AtomicU64>,
-    /// The storage failures since the last call of [`Self::take_new_storage_failures`].
+    /// The storage failures since the last call to [`Self::take_new_storage_failures`].
     new_storage_failures: u64,
-    /// The beginning of each step of the last minute, and the counters at that time, oldest first. A step begins when
-    /// something is counted.
+    /// The start time of each step in the last minute and the counters at that time, oldest first. A step only starts when something is counted.
     steps: VecDeque<(Instant, Counters)>,
 }
 
@@ -127,7 +123,7 @@ impl CounterHistory {
     const STEP: Duration = Duration::from_secs(10);
     const MINUTE: Duration = Duration::from_mins(1);
 
-    /// Continues the count of storage failures, and begins all others at zero.
+    /// Carries over the count of storage failures, and starts all others at zero.
     pub fn new(storage_failures: Arc<AtomicU64>) -> Self {
         let total =
             Counters { storage_failures: storage_failures.load(Ordering::Relaxed), ..Counters::default() };

@@ -1,4 +1,4 @@
-//! Reads the memory and the load of the machine. Only Linux provides them as files; on other systems, the statistics lack them.
+//! The machine's memory and load, read from files that only Linux provides. On other systems, these statistics are omitted.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 pub struct MemoryReport {
     /// The resident memory of the process.
     pub bytes: u64,
-    /// The memory of the machine, or the limit of a container or service if that is lower.
+    /// The machine's memory, or the container's or service's limit if that is lower.
     pub limit_bytes: u64,
 }
 
@@ -19,14 +19,14 @@ impl MemoryReport {
         let read = |path: &Path| fs::read_to_string(path).ok();
         let total = bytes(&read(Path::new("/proc/meminfo"))?, "MemTotal")?;
         let groups = read(Path::new("/proc/self/cgroup")).unwrap_or_default();
-        // A group without a limit has the word `max` there.
+        // A cgroup without a limit reports `max`, which fails to parse and is skipped.
         let limits = limit_files(&groups).filter_map(|file| read(&file)?.trim().parse().ok());
         let bytes = bytes(&read(Path::new("/proc/self/status"))?, "VmRSS")?;
         Some(Self { bytes, limit_bytes: limits.fold(total, u64::min) })
     }
 }
 
-/// Returns the files with the limits of the process's control groups and of all groups above them, in versions 1 and 2.
+/// Returns the memory limit files of the process's cgroups and all their ancestors, for cgroup v1 and v2.
 fn limit_files(groups: &str) -> impl Iterator<Item = PathBuf> {
     let groups = groups.lines().filter_map(|line| match line.split_once(':')?.1.split_once(":/")? {
         ("", group) => Some(("/sys/fs/cgroup", group, "memory.max")),
@@ -51,7 +51,7 @@ pub(super) fn add_stats(stats: &mut Map<String, Value>) {
     add("memory_total", bytes(&read("self/status"), "VmRSS"));
     let load = read("loadavg");
     for (name, average) in ["cpu_avg1", "cpu_avg5", "cpu_avg15"].into_iter().zip(load.split(' ')) {
-        // Erlang returns 256 for a load of 1.
+        // Erlang reports a load of 1 as 256.
         add(name, average.parse().ok().map(|load: f64| (load * 256.0) as u64));
     }
 }

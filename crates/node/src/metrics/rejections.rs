@@ -1,5 +1,4 @@
-//! Counts the peers and clients that this node has rejected, and limits the log lines about them, so that a flood of
-//! unknown callers does not fill the log.
+//! Counts of rejected peers and clients, with rate-limited logging so that a flood of unauthenticated callers cannot fill the log.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,7 +13,7 @@ const LOG_BURST_MAX: u32 = 20;
 /// Each interval allows one more log line.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The counter also decides which rejections are logged.
+/// A counter that also decides which rejections are logged.
 #[derive(Debug, Default)]
 pub(crate) struct RejectionCounter {
     total: AtomicU64,
@@ -29,8 +28,7 @@ struct LogQuota {
 }
 
 impl RejectionCounter {
-    /// If the caller may log this rejection, the function returns the number of rejections since the last log line
-    /// that were not logged.
+    /// Counts a rejection. If it should be logged, returns the number of rejections suppressed since the last log line.
     pub fn count(&self) -> Option<u64> {
         self.total.fetch_add(1, Ordering::Relaxed);
         let mut log = lock(&self.log);
@@ -60,20 +58,17 @@ impl RejectionCounter {
 
 #[derive(Debug, Default)]
 pub(crate) struct Rejections {
-    /// Connections to the port for peers.
+    /// Connections to the peer port.
     pub peers: RejectionCounter,
-    /// Connections and requests of clients.
+    /// Client connections and requests.
     pub clients: RejectionCounter,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RejectionReport {
-    /// Rejected connections to the port for peers. The caller was of another cluster, had no valid certificate, did not
-    /// complete the handshake in time, or was evicted.
+    /// Rejected connections to the peer port: the caller belonged to another cluster, had no valid certificate, did not complete the handshake in time, or was evicted.
     pub peers_refused: u64,
-    /// Rejected connections and requests of clients. The possible reasons are: no TLS where it is required, no valid
-    /// HTTP, no valid credentials, a missing grant, no request in time, eviction, or a client that did not read its
-    /// response.
+    /// Rejected client connections and requests: required TLS was missing, the HTTP or the credentials were invalid, a grant was missing, no request arrived in time, the connection was evicted, or the client did not read its response.
     pub clients_refused: u64,
 }
 

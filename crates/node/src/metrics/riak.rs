@@ -1,5 +1,4 @@
-//! Serves the page `GET /stats`. It has the statistics that Riak's dashboards read, under Riak's names, as far as they
-//! exist here.
+//! `GET /stats`: the statistics that Riak's dashboards read, under Riak's names, where Cartwheel has an equivalent.
 
 use std::time::Duration;
 
@@ -11,11 +10,11 @@ use super::{Metrics, Operation, machine};
 use crate::admin::cluster::ClusterReport;
 use crate::admin::report::Report;
 
-/// Riak's statistics cover the last minute, except for the totals. Here the minute consists of several steps.
+/// Riak's statistics, except for totals, cover the last minute. Here, that minute is a sliding window of steps.
 const STEP: Duration = Duration::from_secs(10);
 const STEPS: usize = 6;
 
-/// The successful client requests of the last minute, and their total since the start.
+/// The successful client requests in the last minute, and their totals since startup.
 #[derive(Debug, Default)]
 pub struct Requests {
     gets: Window,
@@ -60,7 +59,7 @@ impl Requests {
 
 #[derive(Debug)]
 struct Window {
-    /// The histograms of the last steps, oldest first. New values go into the last one, which started at `began`.
+    /// One histogram per step, oldest first. New values go into the last, which started at `began`.
     steps: Vec<Histogram<u64>>,
     began: Instant,
     total: u64,
@@ -105,7 +104,7 @@ impl Window {
         self.steps.iter().map(Histogram::len).sum()
     }
 
-    /// Adds `NAME_mean` and Riak's percentiles to `stats`. It returns the number of values in the last minute.
+    /// Adds `NAME_mean` and Riak's percentiles to `stats`. Returns the number of values in the last minute.
     fn summarize(&mut self, now: Instant, name: &str, stats: &mut Map<String, Value>) -> u64 {
         self.advance(now);
         let mut minute = histogram();
@@ -168,7 +167,7 @@ pub(crate) fn stats(metrics: &Metrics, report: &Report, cluster: &ClusterReport)
         "pbc_connects_total": metrics.pb_connects.get(),
         "riak_core_handoffs_open": report.handoff_open,
         "hinted_handoff_keys": hints,
-        // Riak's Python client reads the digits of the version, and decides by them which requests the server supports.
+        // Riak's Python client parses the version to decide which requests the server supports.
         "riak_kv_version": RIAK_VERSION,
         "riak_api_version": RIAK_VERSION,
         "riak_core_version": RIAK_VERSION,
@@ -182,7 +181,7 @@ pub(crate) fn stats(metrics: &Metrics, report: &Report, cluster: &ClusterReport)
     Value::Object(stats)
 }
 
-/// The release of Riak with which this node is compatible.
+/// The Riak release that this node is compatible with.
 pub(crate) const RIAK_VERSION: &str = "3.2.3";
 
 #[cfg(test)]

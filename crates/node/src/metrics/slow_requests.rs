@@ -1,4 +1,4 @@
-//! Logs the client requests that take longer than `slow_request_ms`, and remembers the latest ones for the status page.
+//! The log of client requests that take longer than `slow_request_ms`. The most recent ones are kept for the status page.
 
 mod traces;
 
@@ -19,23 +19,23 @@ const LATEST_MAX: usize = 20;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlowReport {
-    /// The setting `slow_request_ms`.
+    /// The `slow_request_ms` setting.
     pub limit_ms: u64,
-    /// The number of slow requests since the start.
+    /// The number of slow requests since startup.
     pub total: u64,
-    /// The latest ones that were logged, newest first.
+    /// The most recently logged ones, newest first.
     pub latest: VecDeque<SlowRequest>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlowRequest {
-    /// The time is in milliseconds since 1970.
+    /// When the request finished, in milliseconds since the Unix epoch.
     pub ended_at_ms: u64,
     pub operation: String,
     pub key: String,
     pub outcome: String,
     pub took_ms: u64,
-    /// What the request waited for, in the order in which the waits began. They can overlap.
+    /// What the request waited for, ordered by start time. Waits can overlap.
     pub waits: Vec<WaitReport>,
 }
 
@@ -43,10 +43,10 @@ pub struct SlowRequest {
 pub struct WaitReport {
     /// For example `queue`, `write to own disk` or `write to n2`.
     pub what: String,
-    /// The wait began this long after the request.
+    /// When the wait started, relative to the start of the request.
     pub after_ms: u64,
     pub took_ms: u64,
-    /// This is false if the request ended first.
+    /// Whether the wait finished before the request did.
     pub is_answered: bool,
 }
 
@@ -59,7 +59,7 @@ pub(crate) struct SlowRequests {
 }
 
 impl SlowRequests {
-    /// With a limit of 0, no request is traced.
+    /// A limit of 0 disables tracing.
     pub fn new(limit_ms: u64) -> Self {
         let limit = Duration::from_millis(limit_ms);
         Self {
@@ -84,10 +84,10 @@ impl SlowRequests {
         let key = printable_key(&trace.key);
         let took_ms = millis(took);
         let waits = trace.waits(now.monotonic, name);
-        let words = |wait: &WaitReport| {
+        let describe = |wait: &WaitReport| {
             format!("{} {} ms{}", wait.what, wait.took_ms, if wait.is_answered { "" } else { " (no answer)" })
         };
-        let waited_for = waits.iter().map(words).collect::<Vec<_>>().join(", ");
+        let waited_for = waits.iter().map(describe).collect::<Vec<_>>().join(", ");
         tracing::warn!(operation, key, outcome, took_ms, waited_for, unsaid, "slow request");
         let operation = operation.to_owned();
         let outcome = outcome.to_owned();

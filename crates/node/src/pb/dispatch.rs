@@ -14,7 +14,7 @@ use crate::metrics::RIAK_VERSION;
 use crate::security::{Access, Principal, Reauthorization};
 use crate::server::NodeRequest;
 
-/// Checks first that `principal` may make this request.
+/// Runs a request, after checking that `principal` is authorized to make it.
 pub(super) async fn run(
     client: &ClientConnection,
     principal: &Principal,
@@ -75,7 +75,7 @@ pub(super) async fn run(
     Ok(())
 }
 
-/// Returns the homes of a key, with fallbacks instead of the suspected ones.
+/// Returns a key's preference list, with fallbacks in place of suspected homes.
 async fn preflist(
     api: &ClientApi,
     request: &RpbGetBucketKeyPreflistReq,

@@ -1,5 +1,4 @@
-//! Reads frames from a client. The size of each frame and its pace are limited. All frames share a memory limit with
-//! the bodies of HTTP requests.
+//! Reading of client frames, with limits on the size and pace of each. Frames share a memory limit with HTTP request bodies.
 
 use bytes::BytesMut;
 use cartwheel_riak::pb::frame::{self, Frame, LENGTH_BYTES};
@@ -11,18 +10,18 @@ use crate::clients::api::{BodyLimits, NoMemory};
 use crate::clients::pace::{Pace, TooSlow};
 use crate::tls::describe_io_error;
 
-/// The number of bytes for which the buffer reserves memory at first. It reserves more only as the bytes arrive.
+/// The buffer's initial capacity. It only grows as bytes arrive.
 const CHUNK_BYTES: usize = 16 << 10;
 
 pub(super) struct FrameReceiver<'a> {
     bodies: &'a BodyLimits,
     buffer: BytesMut,
     reserved: OwnedSemaphorePermit,
-    /// `None`: no frame has begun.
+    /// `None` between frames.
     pace: Option<Pace>,
 }
 
-/// Until the frame is dropped, it reserves memory for its bytes and for the lists in its decoded form.
+/// A frame that holds a memory reservation, for its bytes and its decoded lists, until dropped.
 pub(super) struct ReceivedFrame {
     pub frame: Frame,
     _reserved: OwnedSemaphorePermit,
@@ -53,7 +52,7 @@ impl<'a> FrameReceiver<'a> {
         self.buffer.is_empty()
     }
 
-    /// Fails if the frame has more than `max` bytes. This is cancel-safe: no bytes are lost.
+    /// Reads the next frame, failing if it exceeds `max` bytes. Cancel-safe: no bytes are lost.
     pub async fn next(
         &mut self,
         stream: &mut (impl AsyncRead + Unpin),
@@ -87,7 +86,7 @@ impl<'a> FrameReceiver<'a> {
             Some(size) => (LENGTH_BYTES + size).saturating_sub(self.buffer.len()),
         };
         let Some(frame) = frame::take(&mut self.buffer, max)? else {
-            // Reserve memory as the bytes arrive. A client that announces a large frame and sends nothing then uses no memory.
+            // Grow the buffer as bytes arrive, so that a client that announces a large frame but sends nothing uses no memory.
             self.buffer.reserve(missing.min(self.buffer.len().max(CHUNK_BYTES)));
             return Ok(None);
         };
@@ -127,7 +126,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn frames_sent_ahead_wait_and_an_incomplete_frame_times_out() {
+    async fn pipelined_frames_wait_and_an_incomplete_frame_times_out() {
         let bodies = BodyLimits::new(100, 1_000, TIMEOUT);
         let (mut client, mut node) = pair();
         let mut incoming = FrameReceiver::new(&bodies);

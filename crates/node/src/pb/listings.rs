@@ -1,5 +1,4 @@
-//! Implements listings and index queries over protocol buffers. The response is either a stream of messages, or a
-//! single one if the client wants that.
+//! Listings and index queries over protocol buffers. The response is a stream of messages or, if the client asks for it, a single one.
 
 use bytes::Bytes;
 use cartwheel_core::listing::{Entry, ListingError, Query};
@@ -14,7 +13,7 @@ use super::RequestFailure;
 use super::outgoing::ResponseWriter;
 use crate::clients::api::{ClientApi, new_request_id};
 use crate::clients::connection::ClientConnection;
-use crate::clients::listing::{ListingParts, WHOLE_BYTES_MAX};
+use crate::clients::listing::{ListingParts, UNSTREAMED_BYTES_MAX};
 use crate::security::Reauthorization;
 
 /// Sends the keys of a bucket as they are found.
@@ -48,7 +47,7 @@ pub(super) async fn buckets(
     Ok(out.send(&RpbListBucketsResp { buckets: names(all), done: None }).await?)
 }
 
-/// Sends keys or buckets as they are found. `message` creates a message from some names. The last one is marked.
+/// Sends keys or buckets as they are found, using `message` to build each batch. The last message is marked as done.
 async fn send_names<M: CodedMessage>(
     mut parts: ListingParts,
     query: &Query,
@@ -68,7 +67,7 @@ async fn send_names<M: CodedMessage>(
 async fn collect(parts: &mut ListingParts, query: &Query) -> Result<Vec<Entry>, RequestFailure> {
     let failed = |error: ListingError| listing_refusal(query, &error).into();
     let too_long = || {
-        let why = format!("the list is longer than {WHOLE_BYTES_MAX} bytes: ask for it as a stream");
+        let why = format!("the list is longer than {UNSTREAMED_BYTES_MAX} bytes: ask for it as a stream");
         Refusal::Invalid(why).into()
     };
     parts.collect(failed, too_long).await
@@ -113,8 +112,7 @@ pub(super) async fn index(
     Ok(out.send(&RpbIndexResp { continuation, done, ..index.found(&[]) }).await?)
 }
 
-/// Reads and sends the objects of these index entries. Objects that were deleted in the meantime are left out. A filled
-/// get would not prove that.
+/// Reads and sends the objects for these index entries, skipping those that have since been deleted. Sloppy reads are disabled, because they cannot prove a deletion.
 async fn send_bodies(
     client: &ClientConnection,
     parts: &mut ListingParts,
@@ -137,8 +135,7 @@ async fn send_bodies(
     Ok(())
 }
 
-/// Sends the finished messages. The function fails if the client has sent another request, because it must not do so
-/// during a streamed response.
+/// Flushes the buffered messages. Fails if the client has sent another request, which is not allowed during a streamed response.
 async fn flush_unless_interrupted(out: &mut ResponseWriter<'_>) -> Result<(), RequestFailure> {
     if out.has_new_request().await { Err(Refusal::Busy.into()) } else { Ok(out.flush().await?) }
 }

@@ -1,4 +1,4 @@
-//! Sends messages to a client that may read slowly, or not at all.
+//! Writing of messages to a client that may read slowly or not at all.
 
 use std::future::poll_fn;
 use std::io;
@@ -12,11 +12,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::clients::write_timeout::WriteTimeoutStream;
 
-/// The buffer is written to the connection when it has at least this size.
+/// The buffer is written to the connection once it reaches this size.
 const BATCH_BYTES: usize = 64 << 10;
 
-/// The sending task waits while the client does not read, so a slow client only delays its own responses.
-/// If the client reads nothing for too long, sending fails.
+/// A buffered writer that waits while the client is not reading, so a slow client only delays its own responses. Sending fails if the client reads nothing for too long.
 pub(super) struct ResponseWriter<'a> {
     stream: &'a mut WriteTimeoutStream,
     buffer: BytesMut,
@@ -27,7 +26,7 @@ impl<'a> ResponseWriter<'a> {
         Self { stream, buffer: BytesMut::new() }
     }
 
-    /// A streamed response consists of several messages, the last of which is marked.
+    /// Sends a response, or one message of a streamed response.
     pub async fn send<M: CodedMessage>(&mut self, message: &M) -> io::Result<()> {
         frame::put(&mut self.buffer, message);
         if self.buffer.len() >= BATCH_BYTES { self.write().await } else { Ok(()) }
@@ -42,7 +41,7 @@ impl<'a> ResponseWriter<'a> {
         self.stream.flush().await
     }
 
-    /// Checks whether the client has sent something during a streamed response. This reads and discards one byte of it.
+    /// Returns whether the client has sent anything during a streamed response. Consumes one byte of it.
     pub async fn has_new_request(&mut self) -> bool {
         let mut byte = [0];
         let mut read = pin!(self.stream.read(&mut byte));

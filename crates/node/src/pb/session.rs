@@ -1,8 +1,6 @@
-//! Serves one connection: decides which messages the client may send at each moment, and how the connection ends.
+//! The state of one connection: which messages the client may send at each point, and how the connection ends.
 //!
-//! If security is on, the client must first start TLS, then log in, and only then send requests, as with Riak. A
-//! connection can stay open for a long time. The node therefore checks three things again for each request: whether
-//! security is on, what the user may do, and whether the user could still log in.
+//! As in Riak, if security is enabled, the client must start TLS and log in before it sends requests. Connections can be long-lived, so for every request the node rechecks whether security is enabled, what the user may do, and whether the user could still log in.
 
 use std::io;
 use std::sync::Arc;
@@ -26,14 +24,13 @@ use crate::security::{Denial, Login, LoginError, Principal, TOO_MANY_CHECKS};
 use crate::tls::{Proof, Stream, Transport};
 
 const FAILED_LOGINS_MAX: u8 = 3;
-/// The maximum time for closing the sending side of a connection. With TLS, this sends a message that the client has to
-/// read.
+/// The timeout for shutting down the write side. With TLS, that sends a message, which the client has to read.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) struct Session<'a> {
     pub client: ClientConnection,
     tls: &'a Transport,
-    /// The client chooses this id itself.
+    /// Chosen by the client.
     client_id: Bytes,
     user: Option<Login>,
     failed_logins: u8,
@@ -65,7 +62,7 @@ impl<'a> Session<'a> {
         loop {
             let next = match self.next_frame(&mut incoming, &mut stream).await {
                 Ok(received) => {
-                    // If the client still has to log in, the connection stays pending, and can be evicted.
+                    // Until the client has logged in, the connection stays pending and evictable.
                     if self.state_between_requests() == ConnectionState::Idle {
                         self.client.permit.set_state(ConnectionState::Busy);
                     }
@@ -78,7 +75,7 @@ impl<'a> Session<'a> {
             match next {
                 NextAction::Request => {}
                 NextAction::End(end) => return end,
-                // Data that arrived before the handshake is not protected by TLS, and could come from anybody.
+                // Data sent before the handshake is not protected by TLS, and could have come from anyone.
                 NextAction::StartTls if !incoming.is_empty() => {
                     return ConnectionEnd::Rejected("data arrived between STARTTLS and TLS".to_owned());
                 }
@@ -90,17 +87,16 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Returns the next frame, or the way in which the connection ended. If the node does not accept the frame, it
-    /// tells the client why.
+    /// Returns the next frame, or how the connection ended. If the frame is rejected, the client is told why.
     async fn next_frame(
         &mut self,
         incoming: &mut FrameReceiver<'_>,
         stream: &mut WriteTimeoutStream,
     ) -> Result<ReceivedFrame, ConnectionEnd> {
         let max = self.frame_bytes_max();
-        // A client that has to log in first gets no more time than for the head of an HTTP request.
-        let is_known = self.is_known();
-        let login_timeout = (!is_known).then_some(self.client.api.header_timeout);
+        // A client that still has to log in gets the same timeout as an HTTP request head.
+        let is_admitted = self.is_admitted();
+        let login_timeout = (!is_admitted).then_some(self.client.api.header_timeout);
         let refusal = tokio::select! {
             biased;
             () = self.client.stop.wait() => return Err(ConnectionEnd::Closed),
@@ -116,7 +112,7 @@ impl<'a> Session<'a> {
                 Ok(Err(ReceiveError::Broken(why))) => return Err(ConnectionEnd::Broken(why)),
                 Ok(Err(ReceiveError::TimedOut(too_slow))) => {
                     let why = format!("a message is incomplete: {too_slow}");
-                    return Err(if is_known { ConnectionEnd::Broken(why) } else { ConnectionEnd::Rejected(why) });
+                    return Err(if is_admitted { ConnectionEnd::Broken(why) } else { ConnectionEnd::Rejected(why) });
                 }
                 Ok(Err(ReceiveError::Refused(refusal))) => refusal,
                 Err(Elapsed { .. }) => return Err(ConnectionEnd::Rejected("login timed out".to_owned())),
@@ -133,20 +129,19 @@ impl<'a> Session<'a> {
         Err(ConnectionEnd::Rejected(why))
     }
 
-    /// Checks whether the client may already send requests.
-    fn is_known(&self) -> bool {
+    /// Returns whether the client may send requests yet.
+    fn is_admitted(&self) -> bool {
         self.user.is_some() || !self.client.api.gate.is_on()
     }
 
-    /// Returns the maximum size of a frame: a value with its metadata. Before the login it only has to fit a name and a
-    /// password.
+    /// Returns the maximum frame size: a value plus its metadata or, before login, just enough for a name and password.
     fn frame_bytes_max(&self) -> usize {
         let api = &self.client.api;
-        api.header_bytes_max + if self.is_known() { api.bodies.body_bytes_max } else { 0 }
+        api.header_bytes_max + if self.is_admitted() { api.bodies.body_bytes_max } else { 0 }
     }
 
     fn state_between_requests(&self) -> ConnectionState {
-        if self.is_known() { ConnectionState::Idle } else { ConnectionState::Pending }
+        if self.is_admitted() { ConnectionState::Idle } else { ConnectionState::Pending }
     }
 
     async fn serve(&mut self, received: ReceivedFrame, stream: &mut WriteTimeoutStream) -> NextAction {
@@ -174,7 +169,7 @@ impl<'a> Session<'a> {
     ) -> io::Result<NextAction> {
         let refusal = match failure {
             RequestFailure::Disconnected(error) => return Err(error),
-            // The user had logged in, but could not log in again.
+            // The user's login is no longer valid.
             RequestFailure::Denied(Denial {
                 refusal: cartwheel_riak::http::Refusal::Unauthenticated,
                 reason,
@@ -191,7 +186,7 @@ impl<'a> Session<'a> {
         let next = if refusal.closes() {
             NextAction::End(ConnectionEnd::Broken(refusal.to_string()))
         } else if self.failed_logins >= FAILED_LOGINS_MAX {
-            NextAction::End(ConnectionEnd::Rejected("too many logins failed".to_owned()))
+            NextAction::End(ConnectionEnd::Rejected("too many failed logins".to_owned()))
         } else {
             NextAction::Request
         };
@@ -225,14 +220,14 @@ impl<'a> Session<'a> {
             Request::GetClientId => {
                 out.send(&RpbGetClientIdResp { client_id: self.client_id.clone() }).await?;
             }
-            // Copy the id, because a slice would keep the whole message in memory.
+            // Copy the ID, because a slice would keep the entire message in memory.
             Request::SetClientId(id) if id.client_id.len() <= CLIENT_ID_BYTES_MAX => {
                 self.client_id = Bytes::copy_from_slice(&id.client_id);
                 out.send_bare(code::SET_CLIENT_ID_RESP);
             }
             Request::SetClientId(_) => {
                 return Err(
-                    Refusal::Invalid(format!("client id: at most {CLIENT_ID_BYTES_MAX} bytes")).into()
+                    Refusal::Invalid(format!("client id: the limit is {CLIENT_ID_BYTES_MAX} bytes")).into()
                 );
             }
             request => dispatch::run(&self.client, &principal, request, out).await?,
@@ -287,9 +282,9 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Closes the sending side of the connection, and then discards what the client still sends.
+    /// Shuts down the write side, then discards the client's remaining input.
     async fn shut_down(&mut self, stream: &mut WriteTimeoutStream) {
-        // The connection can be evicted from now on.
+        // Make the connection evictable while it lingers.
         self.client.permit.set_state(self.state_between_requests());
         if let Ok(Ok(())) = timeout(SHUTDOWN_TIMEOUT, stream.shutdown()).await {
             let ClientConnection { api, permit, stop, .. } = &mut self.client;
@@ -298,7 +293,7 @@ impl<'a> Session<'a> {
     }
 }
 
-/// Waits for `work`, without a timeout if there is no limit: a client may keep an idle connection open.
+/// Waits for `work`, indefinitely if `limit` is `None`, since a client may keep an idle connection open.
 async fn with_timeout<T>(limit: Option<Duration>, work: impl Future<Output = T>) -> Result<T, Elapsed> {
     match limit {
         Some(limit) => timeout(limit, work).await,
@@ -306,5 +301,5 @@ async fn with_timeout<T>(limit: Option<Duration>, work: impl Future<Output = T>)
     }
 }
 
-/// Riak's ids have four bytes.
+/// Riak's client IDs are four bytes long.
 const CLIENT_ID_BYTES_MAX: usize = 1_024;

@@ -1,4 +1,4 @@
-//! Remembers from which boot of each peer this node accepts messages. All connections share this [`PeerAdmission`].
+//! Tracking of which run of each peer's process this node accepts messages from. All connections share one [`PeerAdmission`].
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -9,7 +9,7 @@ use cartwheel_core::membership::{BootConflict, BootId, PeerAdmission};
 use crate::runtime::Clock;
 use crate::sync::lock;
 
-/// The boots that this node accepts messages from. All clones share the same state.
+/// The boot IDs that this node accepts messages from. Clones share the same state.
 #[derive(Clone, Debug)]
 pub(crate) struct CallerTable {
     clock: Clock,
@@ -19,7 +19,7 @@ pub(crate) struct CallerTable {
 #[derive(Debug, Default)]
 struct CallerState {
     callers: PeerAdmission,
-    /// The number of open connections of each boot. A peer that reconnects may have two for a moment.
+    /// The number of open connections per boot ID. A reconnecting peer may briefly have two.
     connections: BTreeMap<(NodeId, BootId), u32>,
 }
 
@@ -30,12 +30,12 @@ impl Default for CallerTable {
 }
 
 impl CallerTable {
-    /// Checks whether this node may accept a connection from `boot`, a boot that claims to be `node`.
+    /// Checks that this node may accept a connection from the process with boot ID `boot`, which claims to be `node`.
     pub fn admit(&self, node: NodeId, boot: BootId) -> Result<(), BootConflict> {
         lock(&self.state).callers.admit(self.clock.now().monotonic, node, boot)
     }
 
-    /// Counts a connection of an admitted boot until the returned value is dropped.
+    /// Counts a connection from an admitted process until the returned value is dropped.
     pub fn open_connection(&self, node: NodeId, boot: BootId) -> CallerConnection {
         *lock(&self.state).connections.entry((node, boot)).or_default() += 1;
         CallerConnection { table: self.clone(), node, boot }

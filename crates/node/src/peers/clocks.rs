@@ -1,5 +1,4 @@
-//! Compares the clock of this node with that of a peer. The core needs the readings for expiry. Single clocks decide under
-//! last-write-wins, so the health checks use them too.
+//! Measurement of peers' clocks against this node's. The core needs the readings for expiry. The health checks use them too, because last-write-wins relies on individual clocks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,20 +15,20 @@ use crate::peers::listener::PeerInput;
 use crate::peers::outgoing::Peer;
 use crate::runtime::Clock;
 
-/// The pause after a question without an answer doubles between these limits.
+/// The backoff after a failed measurement doubles from `RETRY_MIN` up to `RETRY_MAX`.
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockReport {
-    /// The offset is positive if the peer's clock is ahead of this node's.
+    /// Positive if the peer's clock is ahead of this node's.
     pub offset_us: i64,
-    /// The true offset differs from `offset_us` by at most this much: half of the round trip.
+    /// The maximum error of `offset_us`: half the round-trip time.
     pub error_us: u64,
 }
 
 impl ClockReport {
-    /// This node asked at `asked_us` by its own clock, and the peer answered at `answered_us` by the other one.
+    /// Computes the offset from a request sent at `asked_us` on this node's clock, and answered at `answered_us` on the peer's.
     pub(crate) fn measure(asked_us: u64, answered_us: u64, round_trip: Duration) -> Self {
         let error_us = u64::try_from((round_trip / 2).as_micros()).unwrap_or(u64::MAX);
         let signed = |us: u64| i64::try_from(us).unwrap_or(i64::MAX);
@@ -37,7 +36,7 @@ impl ClockReport {
     }
 }
 
-/// This node asked at `asked_at` and `asked_us` by its own clocks, and the peer answered at `answered_us` by its clock.
+/// A request sent at `asked_at` and `asked_us` on this node's monotonic and wall clocks, and answered at `answered_us` on the peer's clock.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Measurement {
     pub asked_at: tokio::time::Instant,
@@ -45,7 +44,7 @@ pub(crate) struct Measurement {
     pub answered_us: u64,
 }
 
-/// Measures the clock of `peer` regularly while this node is connected to it, and passes the readings to the core.
+/// Periodically measures the clock of `peer` while it is connected, and passes the readings to the core.
 pub(crate) async fn watch(
     peer: Arc<Peer>,
     credentials: Arc<Credentials>,

@@ -1,11 +1,10 @@
-//! Defines the addresses of a node as text, which nodes tell each other. The core passes the text on without reading it.
+//! The text form in which nodes advertise their addresses. It is opaque to the core.
 
 use cartwheel_core::membership::Contact;
 
 use crate::config::endpoint::Endpoint;
 
-/// The text has the form `peer=10.0.0.1:8099,http=10.0.0.1:8098,https=10.0.0.1:8443`. A node
-/// ignores unknown fields, because a later release may add some.
+/// A node's addresses, written as `peer=10.0.0.1:8099,http=10.0.0.1:8098,https=10.0.0.1:8443`. Unknown fields are ignored, so that later releases can add more.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Addresses {
     pub peer: Endpoint,
@@ -33,7 +32,7 @@ impl Addresses {
     }
 }
 
-/// By this field, a member tells that it takes N from the ring.
+/// The field by which a member advertises that it reads N from the ring.
 const RAISE_FIELD: &str = "n=ring";
 
 pub(crate) fn can_raise_n(contact: &Contact) -> bool {

@@ -1,4 +1,4 @@
-//! Opens a connection to a peer: finds an address that works, and runs TLS and the handshake.
+//! Dialing a peer: finding a working address, then performing the TLS and peer handshakes.
 
 use std::io;
 use std::pin::pin;
@@ -15,14 +15,12 @@ use crate::peers::outgoing::Peer;
 use crate::runtime;
 use crate::tls::Stream;
 
-/// The time after which the node tries a second address while the first one does not answer.
+/// How long to wait for the first address before also trying a second one.
 const HEAD_START: Duration = Duration::from_millis(250);
 
 pub(crate) type Connection = (FrameReader<tokio::io::ReadHalf<Stream>>, tokio::io::WriteHalf<Stream>);
 
-/// Connects to the address that the peer has reported, or else to the one from which it has last connected, or else to the
-/// one in the configuration. In all cases the handshake checks that the right node answers. The function also returns the
-/// version of the protocol.
+/// Connects to `peer`, and returns the connection and the protocol version. Tries the address that the peer advertised, then the one it last connected from, then the configured one. In each case, the handshake verifies that the right node answered.
 pub(crate) async fn connect(
     peer: &Peer,
     credentials: &Credentials,

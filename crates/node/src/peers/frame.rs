@@ -1,4 +1,4 @@
-//! Reads and writes the [frames](cartwheel_link::frame) of handshakes and inquiries.
+//! Reading and writing the [frames](cartwheel_link::frame) of handshakes and inquiries.
 
 use bytes::{Buf, Bytes, BytesMut};
 use cartwheel_link::LinkError;
@@ -7,10 +7,10 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 
 use crate::tls::describe_io_error;
 
-/// The reader makes room for this many bytes before each read.
+/// The buffer space reserved before each read.
 const READ_BYTES: usize = 4 << 10;
 
-/// After each of these errors, the node gives up the connection, because it cannot trust any later data.
+/// An error after which the connection is closed, because later data cannot be trusted.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FrameError {
     #[error(transparent)]
@@ -21,7 +21,7 @@ pub(crate) enum FrameError {
     Io(#[from] std::io::Error),
 }
 
-/// Appends a frame with `message`. Its size is not limited here: the receiver refuses a frame that is too long, and logs why.
+/// Appends a frame containing `message`. The size is not checked here: the receiver rejects an oversized frame and logs why.
 pub(crate) fn put(out: &mut BytesMut, message: &impl prost::Message) {
     frame::put(out, Kind::Whole, |out| _ = message.encode(out));
 }
@@ -37,13 +37,12 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         Self { io, buffer: BytesMut::new(), payload_max }
     }
 
-    /// Returns the connection, and the bytes that were read beyond the last frame.
+    /// Returns the connection, and any bytes read past the last frame.
     pub fn into_parts(self) -> (R, BytesMut) {
         (self.io, self.buffer)
     }
 
-    /// Returns the next payload, or `None` if the other side closed the connection between two frames. This is
-    /// cancel-safe.
+    /// Returns the next payload, or `None` if the other side closed the connection between frames. Cancel-safe.
     pub async fn next(&mut self) -> Result<Option<Bytes>, FrameError> {
         loop {
             match frame::take(&mut self.buffer, self.payload_max).map_err(LinkError::from)? {
@@ -58,7 +57,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// Reads exactly `N` bytes that are not part of a frame. This is cancel-safe.
+    /// Reads exactly `N` unframed bytes. Cancel-safe.
     pub async fn raw<const N: usize>(&mut self) -> Result<[u8; N], FrameError> {
         loop {
             if let Some(&bytes) = self.buffer.first_chunk::<N>() {

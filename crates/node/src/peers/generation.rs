@@ -1,4 +1,4 @@
-//! Gives a node the name of its present generation, such as `n4~2`. The data directory keeps that name.
+//! A node's generation: the suffix in a name such as `n4~2`, with which a node that has left can rejoin. The data directory stores the full name.
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::base_name;
@@ -7,26 +7,26 @@ use cartwheel_store::Store;
 use crate::config::{Member, Settings};
 
 impl Settings {
-    /// Gives the node the name of another generation.
+    /// Renames the node to another generation.
     pub fn rename(&mut self, name: &str) {
         self.file.node = name.into();
         self.core.node = NodeId::from_name(name);
         self.core.contact.name = name.into();
     }
 
-    /// Lets the node ask `members` too when it joins again. Its configuration may list only itself, or nodes that have gone.
+    /// Renames the node, and adds `members` to the nodes that it contacts to rejoin. Its configuration may list only itself, or nodes that have left.
     pub fn rejoin_as(&mut self, name: &str, members: Vec<Member>) {
         self.rename(name);
         for member in members {
             let is_same = |other: &str| base_name(other) == base_name(&member.name);
-            if !is_same(name) && !self.file.members.iter().any(|it| is_same(&it.name)) {
+            if !is_same(name) && !self.file.members.iter().any(|listed| is_same(&listed.name)) {
                 self.core.founders.push(member.id());
                 self.file.members.push(member);
             }
         }
     }
 
-    /// Returns these settings with the generation that the data directory names. If that cannot be read, its opening says why.
+    /// Returns these settings with the generation recorded in the data directory. A read error is ignored here, because opening the store reports it.
     pub(crate) fn of_data(mut self) -> Self {
         if let Ok(Some(owner)) = Store::owner(&self.file.data)
             && base_name(&owner.node) == base_name(&self.file.node)

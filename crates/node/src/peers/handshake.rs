@@ -1,9 +1,6 @@
-//! Implements the handshake of a peer connection. It checks the names and the cluster of both nodes, and agrees on a
-//! version of the protocol.
+//! The peer handshake, which verifies both nodes' names and cluster, and negotiates a protocol version.
 //!
-//! The caller sends [`MAGIC`] and a frame with a [`Hello`]. The called node answers with [`MAGIC`] and a frame with an
-//! [`Answer`], and closes the connection if it refuses the caller. After a successful handshake the connection carries
-//! the caller's [link](cartwheel_link), unless it has come for an [inquiry](crate::peers::inquiry).
+//! The caller sends [`MAGIC`] and a [`Hello`] frame. The callee responds with [`MAGIC`] and an [`Answer`] frame, and closes the connection if it rejects the caller. After a successful handshake, the connection carries either the caller's [link](cartwheel_link) or an [inquiry](crate::peers::inquiry).
 
 use std::io;
 
@@ -23,9 +20,9 @@ use crate::tls::{Proof, Transport};
 
 /// The first bytes of the protocol. HTTP and other protocols never start with them.
 const MAGIC: [u8; 8] = *b"\x89cwheel\n";
-/// The first byte of a TLS connection: a handshake, or an alert because the other side expected a TLS handshake.
+/// The possible first bytes of a TLS connection: a handshake record, or an alert because the other side expected one.
 const TLS_RECORDS: [u8; 2] = [0x16, 0x15];
-/// This limit applies to each handshake frame, before the caller is known.
+/// The size limit of each handshake frame, which applies before the caller is authenticated.
 pub(crate) const HELLO_BYTES_MAX: usize = 4096;
 
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -40,25 +37,25 @@ pub(crate) struct Hello {
     node: String,
     #[prost(string, tag = "5")]
     callee: String,
-    /// The caller's view of the settings that never change in a cluster.
+    /// The caller's view of the cluster's immutable settings.
     #[prost(string, tag = "6")]
     shape: String,
-    /// Without the caller's addresses, the called node could not answer a new node.
+    /// The caller's addresses, which the callee needs in order to reply to a joining node.
     #[prost(string, tag = "7")]
     address: String,
-    /// Older releases send neither `store` nor `life`, the random number of the boot.
+    /// `store` and `life` make up the boot ID. Older releases send neither.
     #[prost(fixed64, optional, tag = "8")]
     store: Option<u64>,
     #[prost(fixed64, optional, tag = "9")]
     life: Option<u64>,
-    /// The caller sends the identity of its cluster once that identity is settled.
+    /// The identity of the caller's cluster, once it is settled.
     #[prost(fixed64, optional, tag = "10")]
     cluster_id: Option<u64>,
     #[prost(bool, tag = "11")]
     is_inquiry: bool,
 }
 
-/// The purpose for which a node calls another.
+/// Why a node is connecting to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Intent {
     Messages,
@@ -75,25 +72,25 @@ impl Hello {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Caller {
     pub name: String,
-    /// The addresses that the caller has reported, as text.
+    /// The addresses that the caller advertised, as text.
     pub address: String,
-    /// Older releases do not report their boot.
+    /// `None` for older releases.
     pub boot: Option<BootId>,
     pub intent: Intent,
     pub callee: Callee,
 }
 
-/// The called node sends either the agreed version or a refusal.
+/// The callee's response: either the negotiated version or a refusal.
 #[derive(Clone, PartialEq, Eq, Message)]
 struct Answer {
     #[prost(uint32, optional, tag = "1")]
     version: Option<u32>,
     #[prost(string, tag = "2")]
     refusal: String,
-    /// The boot of the caller's node that the called node accepts messages from instead.
+    /// The boot ID of another process that the callee has already accepted under the caller's name.
     #[prost(message, optional, tag = "3")]
     occupied: Option<ActiveBoot>,
-    /// Older releases take every caller for one that sends messages.
+    /// Whether the callee accepts the inquiry. Older releases assume that every caller sends messages.
     #[prost(bool, tag = "4")]
     takes_inquiry: bool,
 }
@@ -122,7 +119,7 @@ pub(crate) enum HandshakeError {
     Tls(String),
     #[error("handshake cannot be decoded: {0}")]
     Decode(#[from] prost::DecodeError),
-    #[error("no handshake in time")]
+    #[error("handshake timed out")]
     TimedOut,
     #[error("{EVICTED}")]
     Evicted,
@@ -130,23 +127,22 @@ pub(crate) enum HandshakeError {
     TooManyUnknown { max: usize },
     #[error("refused: {0}")]
     Refused(String),
-    /// This node accepts messages from another process that runs under the caller's name.
+    /// This node has already accepted another process under the caller's name.
     #[error("refused: {text}")]
     CallerNameInUse { node: NodeId, text: String },
     #[error("refused by the other side: {0}")]
     RefusedByPeer(String),
-    /// The called node accepts messages from another process that runs under this node's name.
+    /// The callee has already accepted another process under this node's name.
     #[error("refused by the other side: {text}")]
     OwnNameInUse { occupied: BootConflict, text: String },
-    /// The node closes the connection, to open another one or because the peer has left the cluster. This is not an
-    /// error.
+    /// This node closed the connection deliberately, to open a new one or because the peer has left the cluster.
     #[error("closed: the peer was silent, changed its address, or left the cluster")]
     Abandoned,
-    #[error("closed: the peer acknowledges nothing")]
+    #[error("closed: the peer is not acknowledging messages")]
     Stalled,
     #[error("speaks peer protocol version {0}, which was not offered")]
     Version(u32),
-    #[error("it runs an older release, which cannot be asked")]
+    #[error("it runs an older release, which does not support inquiries")]
     NoInquiries,
 }
 
@@ -156,14 +152,12 @@ impl HandshakeError {
     }
 }
 
-/// The identity of this node in handshakes. The handshake does not check whether a caller is a member, because a new
-/// node must be heard before it can become one.
+/// This node's identity in handshakes. The handshake does not require the caller to be a member, because a joining node has to make contact before it can become one.
 #[derive(Debug, Default)]
 pub(crate) struct Credentials {
     pub cluster: String,
     pub node: String,
-    /// The settings that never change in a cluster, as text. Nodes refuse each other if they differ: they would look
-    /// for keys in the wrong places.
+    /// The cluster's immutable settings, as text. Nodes whose settings differ reject each other, because they would look for keys in the wrong places.
     pub shape: String,
     pub address: String,
     pub boot: Option<BootId>,
@@ -173,12 +167,12 @@ pub(crate) struct Credentials {
 }
 
 impl Credentials {
-    /// Only tests and fuzzers use these credentials.
+    /// Creates minimal credentials for tests and fuzzers.
     pub fn plain(cluster: &str, node: &str) -> Self {
         Self { cluster: cluster.to_owned(), node: node.to_owned(), ..Self::default() }
     }
 
-    /// `callee` is the name of the node that should answer. The function returns the version of the protocol.
+    /// Performs the caller's side of the handshake with the node named `callee`, and returns the protocol version.
     pub async fn call(
         &self,
         callee: &str,
@@ -213,7 +207,7 @@ impl Credentials {
         }
     }
 
-    /// `proof` is what the caller has proven through TLS.
+    /// Performs the callee's side of the handshake. `proof` is what TLS has established about the caller.
     pub async fn answer(
         &self,
         proof: &Proof,
@@ -228,8 +222,7 @@ impl Credentials {
                 return Err(HandshakeError::Refused(text));
             }
         };
-        // Refuse the caller if this node accepts messages from another process under the same name. Older releases do not
-        // report their boot, so they are not checked. An inquiry must not decide which process is accepted.
+        // Reject the caller if another process has already been accepted under the same name. Older releases send no boot ID, so they are not checked. An inquiry must not affect which process is accepted.
         let node = NodeId::from_name(&hello.node);
         let boot = hello.boot().filter(|_| !hello.is_inquiry);
         if let Some(Err(BootConflict { by, is_proven })) = boot.map(|boot| self.callers.admit(node, boot)) {
@@ -250,8 +243,7 @@ impl Credentials {
         Ok(Caller { name: hello.node, address: hello.address, boot, intent, callee })
     }
 
-    /// Returns the protocol version for this caller and whom it has reached, or the reason to refuse it. The reason
-    /// appears in the logs of both sides.
+    /// Returns the protocol version, and whether the caller has reached the generation it asked for. A rejection is logged on both sides.
     fn admit(&self, hello: &Hello, proof: &Proof) -> Result<(u32, Callee), String> {
         let Self { cluster, node, shape, .. } = self;
         if hello.cluster != *cluster {
@@ -283,10 +275,9 @@ impl Credentials {
         Ok((version, callee))
     }
 
-    /// Refuses a node of another cluster with the same name.
+    /// Rejects a node from a different cluster with the same name.
     ///
-    /// It only refuses if both sides are certain: each must know the settled identity of its cluster, and the caller's
-    /// store must never have been part of this cluster.
+    /// This only happens when both sides are certain: each must know its cluster's settled identity, and the caller's store must never have been part of this cluster.
     fn check_cluster_id(&self, hello: &Hello) -> Result<(), String> {
         let Some(ours) = self.saved_cluster.id() else {
             return Ok(());
@@ -386,7 +377,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_older_release_gets_no_question_and_no_amendment() {
+    async fn an_older_release_gets_no_inquiries_and_no_deltas() {
         let mut answer = Vec::new();
         send(&mut answer, &Answer { version: Some(1), ..Answer::default() })
             .await
@@ -417,8 +408,7 @@ mod tests {
         }
     }
 
-    /// Returns the saved state of a cluster with a settled identity. Different values of `name` give different
-    /// identities.
+    /// Returns the saved state of a cluster whose settled identity depends on `name`.
     fn settled_cluster(name: &str) -> SavedCluster {
         let n2 = NodeId::from_name("n2");
         let ring = Ring::new(&[n2], 8, 1).expect("a ring");
@@ -450,7 +440,7 @@ mod tests {
         let (here, there) = handshake(&node("n1", &one, 1), "n2", &node("n2", &other, 7)).await;
         assert!(here.is_err_and(|why| why.starts_with("refused by the other side: two clusters are called")));
         assert!(there.is_err_and(|why| why.starts_with("refused: two clusters are called \"shop\"")));
-        // The caller was a member on that store.
+        // The caller used to be a member, with that store.
         let (_, there) = handshake(&node("n2", &one, 7), "n1", &node("n1", &other, 1)).await;
         assert!(there.is_ok(), "{there:?}");
     }
@@ -474,7 +464,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_tls_caller_gets_an_error_of_its_own() {
+    async fn a_tls_caller_gets_a_specific_error() {
         for alert_or_hello in [&[0x15, 3, 3, 0, 2, 2, 70][..], &[0x16, 3, 1, 2, 0, 1, 0, 1, 252, 3, 3]] {
             let mut reader = FrameReader::new(alert_or_hello, HELLO_BYTES_MAX);
             let result = credentials("shop", "n2").answer(&PLAIN, &mut reader, &mut Vec::new()).await;

@@ -1,8 +1,6 @@
-//! Lets one node ask another for its clock, its status, or its record of a key.
+//! Inquiries, by which one node asks another for its clock, its status, or its record of a key.
 //!
-//! An inquiry has a connection of its own to the port for peers, with the usual TLS and handshake. The caller sends one
-//! [`Question`], and gets one [`Reply`]. The core gets no message, so an inquiry can neither repair a key nor make a
-//! peer look alive.
+//! Each inquiry uses a separate connection to the peer port, with the usual TLS and handshake. The caller sends one [`Question`] and gets one [`Reply`]. The core is not involved, so an inquiry can neither repair a key nor make a peer look alive.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,20 +22,20 @@ use crate::peers::handshake::{Credentials, HandshakeError, Intent};
 use crate::peers::outgoing::Peer;
 use crate::runtime::{self, JoinSet};
 
-/// A node that takes longer counts as one that does not answer.
+/// How long a node may take before it is considered unresponsive.
 pub(crate) const INQUIRY_TIMEOUT: Duration = Duration::from_secs(3);
-/// The longest key fits.
+/// Large enough for the longest key.
 const QUESTION_BYTES_MAX: usize = 64 << 10;
 const REPLY_BYTES_MAX: usize = 64 << 20;
-/// The number of client requests for which a node asks all members at the same time. Further ones wait.
+/// The maximum number of concurrent requests that fan out to all members. Any more have to wait.
 pub(crate) const SURVEYS_MAX: usize = 4;
 
-/// Every reply has the clock, so the default question asks only for that.
+/// The request of an inquiry. Every reply includes the clock, so the default question asks for nothing else.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(crate) struct Question {
     #[prost(bool, tag = "1")]
     wants_summary: bool,
-    /// The caller wants the record of this key.
+    /// The key whose record the caller wants.
     #[prost(bytes = "bytes", optional, tag = "2")]
     key: Option<Bytes>,
 }
@@ -54,7 +52,7 @@ impl Question {
 
 #[derive(Clone, PartialEq, Eq, Message)]
 struct Reply {
-    /// The time at which the node sent the reply, in microseconds since 1970.
+    /// When the reply was sent, in microseconds since the Unix epoch.
     #[prost(uint64, tag = "1")]
     clock_us: u64,
     #[prost(bytes = "bytes", tag = "2")]
@@ -63,16 +61,15 @@ struct Reply {
     error: Option<String>,
 }
 
-/// The content of a reply, or the reason why there is none. The content is a summary in JSON, or an encoded record. It is
-/// empty if the node has no record.
+/// The content of a reply, or why there is none. The content is a JSON summary or an encoded record, and is empty if the node has no record.
 pub(crate) type Content = Result<Bytes, String>;
 
-/// The nodes that the cluster knows, and the ways to its active members.
+/// The nodes that the cluster knows, and the links to its active members.
 #[derive(Debug)]
 pub(crate) struct Directory {
     pub me: NodeId,
     pub names: BTreeMap<NodeId, String>,
-    /// This node has no link to itself, nor to a member whose address it does not know.
+    /// There is no link to this node itself, or to a member whose address is unknown.
     pub members: Vec<(NodeId, Option<Arc<Peer>>)>,
     pub joining: Vec<(NodeId, Option<Arc<Peer>>)>,
     pub credentials: Arc<Credentials>,
@@ -103,7 +100,7 @@ pub(crate) async fn ask(
     error.map_or(Ok((content, clock)), Err)
 }
 
-/// Reads the question of a caller, and sends what `respond` returns.
+/// Reads a caller's question, and replies with the result of `respond`.
 pub(crate) async fn answer<F: Future<Output = Content>>(
     (mut reader, mut writer): Connection,
     respond: impl FnOnce(Question) -> F,
@@ -129,7 +126,7 @@ fn no_answer() -> String {
 }
 
 impl ClientApi {
-    /// Asks all active members at once, including this node. The result has an entry for each of them.
+    /// Asks all active members concurrently, including this node. The result has an entry for each.
     pub async fn survey(&self, directory: &Directory, question: Question) -> BTreeMap<NodeId, Content> {
         let _permit = self.surveys.acquire().await;
         let mut contents = BTreeMap::new();

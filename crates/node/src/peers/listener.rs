@@ -1,4 +1,4 @@
-//! Accepts the connections of peers, and reads messages from them.
+//! The peer port, which accepts connections from peers and reads their messages.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Weak};
@@ -28,8 +28,7 @@ use crate::tls::Stream;
 
 /// Each peer needs one connection.
 const PEER_CONNECTIONS_MAX: u32 = 1024;
-/// The maximum number of peer connections whose handshake is not complete. When the limit is reached, the oldest of
-/// them is evicted, so that a flood of such connections does not keep peers out.
+/// The maximum number of peer connections with an incomplete handshake. At the limit, the oldest is evicted, so that a flood of them cannot lock peers out.
 const PENDING_MAX: usize = 256;
 
 #[derive(Debug)]
@@ -39,19 +38,18 @@ pub(crate) enum PeerInput {
     Message {
         from: NodeId,
         message: Message,
-        /// The encoded message. It is `None` if this node made the message itself, or got it as an amendment.
+        /// The encoded message, or `None` if it was generated locally or received as a delta.
         bytes: Option<Bytes>,
         priority: Priority,
     },
-    /// Another process has connected under the name of `node`. The server sends a ping to the process that this node
-    /// has accepted as `node`, to find out whether that process is still alive.
+    /// Another process has connected under the name of `node`. The server pings the process that is currently accepted as `node`, to find out whether it is still alive.
     Contested { node: NodeId },
-    /// A peer has answered this node's question for its time.
+    /// A reading of a peer's clock.
     Clock(ClockReading),
 }
 
 impl PeerInput {
-    /// Returns the input for a message that this node has made about the peer `from`.
+    /// Wraps a locally generated message about the peer `from`.
     pub fn on_behalf_of(from: NodeId, message: Message) -> Self {
         Self::Message { from, message, bytes: None, priority: Priority::Foreground }
     }
@@ -63,7 +61,7 @@ pub(crate) struct Inbox {
     pub roster: Roster,
     pub rejections: Arc<Rejections>,
     pub peer_inputs: mpsc::Sender<PeerInput>,
-    /// The API answers inquiries. The connections of peers can outlive it.
+    /// Answers inquiries. Weak, because peer connections can outlive the API.
     pub api: Weak<ClientApi>,
 }
 
@@ -120,12 +118,12 @@ async fn serve_peer(
     Ok(())
 }
 
-/// The caller reports a failure to the person who has asked, so this node does not log it.
+/// Failures are not logged here, because the caller reports them to whoever asked.
 async fn answer_inquiry(caller: &Caller, connection: Connection, inbox: &Inbox) {
     let api = if inbox.roster.knows(NodeId::from_name(&caller.name)) {
         inbox.api.upgrade().ok_or("it is stopping")
     } else {
-        Err("it does not know the node that asks")
+        Err("it does not know the requesting node")
     };
     let answer = inquiry::answer(connection, |question| async move { api?.reply_to(question).await });
     drop(timeout(INQUIRY_TIMEOUT, answer).await);
@@ -144,7 +142,7 @@ async fn handshake(stream: TcpStream, inbox: &Inbox) -> Result<Handshake, Handsh
 
 const STOPPING: &str = "this node is stopping";
 
-/// Returns the reason why the connection ended.
+/// Reads messages until the connection ends, and returns why it did.
 async fn read_messages(
     (reader, mut writer): Connection,
     from: NodeId,
@@ -163,14 +161,14 @@ async fn read_messages(
             match message {
                 Ok(message) if !callee.accepts(&message) => {}
                 Ok(message) => inputs.push(PeerInput::Message { from, message, bytes: encoding, priority }),
-                // Messages may get lost anyway.
+                // The protocol tolerates lost messages.
                 Err(error) => {
                     tracing::warn!(node = %from, %error, "skipped a message that this release cannot decode");
                 }
             }
         }
         let report = receiver.report(clock.monotonic(tokio::time::Instant::now()));
-        inputs.extend(report.filter(|it| callee.accepts(it)).map(|it| PeerInput::on_behalf_of(from, it)));
+        inputs.extend(report.filter(|report| callee.accepts(report)).map(|report| PeerInput::on_behalf_of(from, report)));
         receiver.acknowledge(&mut acknowledgement);
         if !acknowledgement.is_empty() {
             writer.write_all_buf(&mut acknowledgement).await?;

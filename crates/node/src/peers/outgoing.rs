@@ -1,6 +1,6 @@
-//! Drives the [`Sender`] of the link to one peer: connects when it says so, and moves its bytes.
+//! The driver of the [`Sender`] for the link to one peer, which connects when the sender asks for it and transfers its bytes.
 //!
-//! Messages may get lost, so no task ever waits for a peer.
+//! The protocol tolerates lost messages, so no task ever waits for a peer.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -31,15 +31,14 @@ use crate::planted_bugs::PlantedBug;
 use crate::runtime::{self, Clock};
 use crate::sync::lock;
 
-/// A connection is broken if its socket accepts no data for this long. Peers of earlier releases send no acknowledgements.
+/// A connection is considered broken if its socket accepts no data for this long. This covers earlier releases, which send no acknowledgements.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(crate) struct Peer {
     pub name: String,
     address: Mutex<Endpoint>,
-    /// The address from the configuration, if it has one. The node tries it when `address` does not work: if all
-    /// addresses of a cluster have changed at once, no member can report the new ones.
+    /// The configured address, if any, which is tried when `address` fails. If all of a cluster's addresses change at once, no member can advertise the new ones.
     pub configured: Option<Endpoint>,
     last_call_from: Mutex<Option<IpAddr>>,
     link: Mutex<Link>,
@@ -50,7 +49,7 @@ pub(crate) struct Peer {
     clock_doubted: Notify,
     clock: Mutex<Option<ClockReport>>,
     pub connects: AtomicU64,
-    /// The last connection or attempt has failed, and none has succeeded since.
+    /// Whether the last connection or attempt failed, with no success since.
     pub has_failed: AtomicBool,
     pub planted_bug: Option<PlantedBug>,
 }
@@ -59,7 +58,7 @@ pub(crate) struct Peer {
 struct Link {
     sender: Sender,
     dropped: BTreeMap<&'static str, u64>,
-    /// The messages for this node's core.
+    /// Link reports waiting to be passed to this node's core.
     reports: Vec<Message>,
 }
 
@@ -88,13 +87,13 @@ impl Peer {
         }
     }
 
-    /// If the queue is full, it drops a message, which can be this one.
+    /// Queues a message. If the queue is full, one message is dropped, possibly this one.
     pub fn send(&self, message: Message, priority: Priority) {
         self.with_sender(|sender| sender.push(message, priority));
         self.has_work.notify_one();
     }
 
-    /// Records a message of the peer's background work.
+    /// Records a request from the peer's background work.
     pub fn on_background_request(&self, message: &Message) {
         self.with_sender(|sender| sender.on_background_request(message));
     }
@@ -123,8 +122,7 @@ impl Peer {
         self.own_clock.monotonic(tokio::time::Instant::now())
     }
 
-    /// Returns the number of dropped messages of each kind. Messages are dropped if the queue is full, if the peer cannot
-    /// be reached, or if they are too large.
+    /// Returns the number of dropped messages by kind. Messages are dropped if the queue is full, the peer is unreachable, or they are too large.
     pub fn dropped(&self) -> BTreeMap<&'static str, u64> {
         lock(&self.link).dropped.clone()
     }
@@ -141,23 +139,21 @@ impl Peer {
         }
     }
 
-    /// Records that the peer has connected to this node from `ip`, and retries at once, because the peer can be reached
-    /// again.
+    /// Records that the peer has connected from `ip`, and retries immediately, since it is reachable again.
     pub fn on_call(&self, ip: IpAddr) {
         *lock(&self.last_call_from) = Some(ip);
-        // If this machine has stood still with both of its clocks, the new call is the only sign of it.
+        // If this machine was paused along with both of its clocks, the new connection is the only sign of it.
         self.doubt_clock();
         self.retry_now();
     }
 
-    /// Returns the address from which the peer has last connected, if its reported address is a name. For a while, DNS can
-    /// return the previous address of a container that was restarted.
+    /// Returns the address that the peer last connected from, if it advertises a host name. DNS can keep returning a restarted container's old address for a while.
     pub(super) fn address_of_last_call(&self, reported: &Endpoint) -> Option<Endpoint> {
         let ip = *lock(&self.last_call_from);
         ip.filter(|_| reported.ip().is_none()).map(|ip| SocketAddr::new(ip, reported.port()).into())
     }
 
-    /// Ends the pause between two connection attempts. Call this when the peer has connected to this node or has answered again.
+    /// Cuts the reconnect backoff short. Call this when the peer has connected to this node or responded again.
     pub fn retry_now(&self) {
         self.with_sender(Sender::on_peer_returned);
         self.has_work.notify_one();
@@ -170,15 +166,14 @@ impl Peer {
     pub fn set_address(&self, address: Endpoint) {
         let mut present = lock(&self.address);
         if *present != address {
-            tracing::info!(peer = self.name, from = %*present, to = %address, "moved");
+            tracing::info!(peer = self.name, from = %*present, to = %address, "peer address changed");
             *present = address;
             drop(present);
             self.reconnect();
         }
     }
 
-    /// Drops all queued messages and the connection, because the peer has left the cluster for ever. If the peer
-    /// connects again, this node tells it so.
+    /// Drops the connection and all queued messages, because the peer has left the cluster permanently. If it reconnects, this node tells it so.
     pub fn disconnect(&self) {
         self.with_sender(Sender::clear);
         self.reconnect();
@@ -188,7 +183,7 @@ impl Peer {
         self.with_sender(|sender| sender.is_connected())
     }
 
-    /// Has the peer's clock measured again at once.
+    /// Triggers an immediate measurement of the peer's clock.
     pub fn doubt_clock(&self) {
         self.clock_doubted.notify_one();
     }
@@ -220,12 +215,12 @@ impl Peer {
         }
     }
 
-    /// A report is dropped if the core is far behind. Waiting for it would stop the link, and the next report follows soon.
+    /// Passes reports to the core, dropping them if it is far behind. Waiting would stall the link, and the next report follows soon.
     fn pass_reports(&self, peer_inputs: &mpsc::Sender<PeerInput>) {
         self.take_reports().for_each(|report| drop(peer_inputs.try_send(report)));
     }
 
-    /// The result of an attempt to connect is reported only once, so it must not be dropped.
+    /// Passes reports to the core, waiting if necessary: the result of a connection attempt is reported only once, so it must not be dropped.
     async fn report_attempt(&self, peer_inputs: &mpsc::Sender<PeerInput>) {
         for report in self.take_reports() {
             drop(peer_inputs.send(report).await);
@@ -238,7 +233,7 @@ impl Peer {
     }
 }
 
-/// Keeps a connection to `peer` until the task is aborted.
+/// Maintains a connection to `peer` until the task is aborted.
 pub(crate) async fn run(
     peer: Arc<Peer>,
     credentials: Arc<Credentials>,
@@ -256,7 +251,7 @@ pub(crate) async fn run(
                 last_failure.clear();
                 peer.with_sender(|sender| sender.on_connected(peer.now(), version));
                 peer.report_attempt(&peer_inputs).await;
-                // A peer that has come back may have another clock.
+                // The peer's clock may have changed while it was away.
                 peer.doubt_clock();
                 use_connection(&peer, connection, &peer_inputs).await
             }
@@ -281,7 +276,7 @@ pub(crate) async fn run(
     }
 }
 
-/// Returns the reason why the connection ended.
+/// Runs the connection until it ends, and returns why it did.
 async fn use_connection(
     peer: &Peer,
     connection: Connection,
@@ -290,7 +285,7 @@ async fn use_connection(
     let (reader, writer) = connection;
     let (reader, buffer) = reader.into_parts();
     tokio::select! {
-        // Write nothing more to a connection that is to be replaced, and read the acknowledgements before missing them.
+        // Stop writing to a connection that is being replaced, and read any acknowledgements before declaring a stall.
         biased;
         () = peer.reconnect_requested.notified() => HandshakeError::Abandoned,
         Err(reason) = read_acknowledgements(peer, reader, buffer, peer_inputs) => reason,
@@ -345,7 +340,7 @@ async fn write_messages(
     }
 }
 
-/// Fails if the peer accepts no data for [`WRITE_TIMEOUT`]. All of `out` may take longer than that on a slow link.
+/// Fails if the peer accepts no data for [`WRITE_TIMEOUT`]. Writing all of `out` may take longer on a slow link.
 async fn write<W: AsyncWrite + Unpin>(writer: &mut W, mut out: &[u8]) -> Result<(), FrameError> {
     while !out.is_empty() {
         let written = with_timeout(WRITE_TIMEOUT, "writing", writer.write(out)).await?;
@@ -395,8 +390,7 @@ mod tests {
         assert_eq!(message, PING);
         drop(connection);
 
-        // The node may not have noticed yet that the connection is closed. Repeat the message until it arrives on a new
-        // one.
+        // The node may not have noticed the close yet, so resend the message until it arrives on a new connection.
         let silent = loop {
             peer.send(PING, Priority::Foreground);
             if let Ok((message, connection)) =

@@ -1,4 +1,4 @@
-//! Tracks the nodes that the cluster knows. All other callers share a few places.
+//! The set of nodes that the cluster knows. All other callers share a small number of slots.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -6,11 +6,10 @@ use std::sync::{Arc, PoisonError, RwLock};
 use cartwheel_core::id::NodeId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, TryAcquireError};
 
-/// The maximum number of connections from nodes that the cluster does not know. They can be new nodes, or any caller
-/// that knows the cluster's name.
+/// The maximum number of connections from nodes that the cluster does not know. These can be joining nodes, or anyone who knows the cluster's name.
 pub(crate) const UNKNOWN_CALLERS_MAX: usize = 64;
 
-/// All clones share the same state.
+/// Clones share the same state.
 #[derive(Clone, Debug)]
 pub(crate) struct Roster {
     known: Arc<RwLock<BTreeSet<NodeId>>>,
@@ -32,8 +31,7 @@ impl Roster {
         self.known.write().unwrap_or_else(PoisonError::into_inner).insert(node);
     }
 
-    /// Reserves one of the [`UNKNOWN_CALLERS_MAX`] places for `node`. It returns `Ok(None)` for a known node, which
-    /// needs none.
+    /// Reserves one of the [`UNKNOWN_CALLERS_MAX`] slots for `node`. Returns `Ok(None)` for a known node, which needs no slot.
     pub fn reserve_for_unknown(&self, node: NodeId) -> Result<Option<OwnedSemaphorePermit>, TryAcquireError> {
         if self.knows(node) {
             return Ok(None);

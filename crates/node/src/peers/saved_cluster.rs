@@ -1,12 +1,11 @@
-//! Keeps the cluster's state that this node last sent to its store. The handshake uses it to recognise nodes of another
-//! cluster.
+//! The cluster state that this node last sent to its store. The handshake uses it to recognize nodes from another cluster.
 
 use std::sync::{Arc, PoisonError, RwLock};
 
 use cartwheel_core::id::{ClusterId, NodeId};
 use cartwheel_core::membership::{BootId, Cluster};
 
-/// All clones share the same state.
+/// Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SavedCluster(Arc<RwLock<Option<Arc<Cluster>>>>);
 
@@ -23,13 +22,12 @@ impl SavedCluster {
         self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Returns `None` while the identity is not settled.
+    /// Returns `None` until the identity is settled.
     pub fn id(&self) -> Option<ClusterId> {
         self.load()?.id()
     }
 
-    /// Checks whether `node` has run on the store of `boot` as a member of this cluster. Such a node belongs to this
-    /// cluster, whatever identity it reports.
+    /// Returns whether `node` has been a member of this cluster with the store in `boot`. Such a node belongs to this cluster, whatever identity it reports.
     pub fn knows_store(&self, node: &str, boot: Option<BootId>) -> bool {
         let Some(cluster) = self.load() else { return false };
         let Some(boot) = boot else { return false };

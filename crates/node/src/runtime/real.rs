@@ -1,4 +1,4 @@
-//! Runs a node on a real machine: the store's workers are threads.
+//! The runtime for a real machine, where the store's workers are threads.
 
 use std::cell::RefCell;
 use std::io;
@@ -12,26 +12,23 @@ use mio::{Events, Interest, Poll, Token};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 pub(crate) use tokio::task::JoinSet;
-/// Runs work that may block on a thread of its own. It fails if the work panicked.
+/// Runs blocking work on a separate thread. Fails if the work panics.
 pub(crate) use tokio::task::spawn_blocking as blocking;
 
-/// A connection must be idle for this long before the operating system sends the first keepalive probe.
+/// How long a connection must be idle before the operating system sends the first keepalive probe.
 const PROBE_AFTER: Duration = Duration::from_secs(30);
-/// The pause between two probes, and the number of unanswered probes after which the connection is closed.
+/// The interval between probes. The connection is closed after `PROBES_MAX` unanswered ones.
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 const PROBES_MAX: u32 = 3;
 
-/// Makes the operating system close the connection within a minute if the other machine disappears without closing it,
-/// for example because it lost power. A peer that is alive may stay silent for any time, because its operating system
-/// answers the probes.
+/// Makes the operating system close the connection within a minute if the other machine disappears, for example by losing power. A live peer may stay silent indefinitely, because its operating system answers the probes.
 pub(crate) fn keep_alive(stream: &TcpStream) -> io::Result<()> {
     let keepalive =
         TcpKeepalive::new().with_time(PROBE_AFTER).with_interval(PROBE_INTERVAL).with_retries(PROBES_MAX);
     SockRef::from(stream).set_tcp_keepalive(&keepalive)
 }
 
-/// Linux lets a writer go on only when a third of its buffer is free, which can be more than a megabyte. A client on a slow link
-/// would then look like one that does not read.
+/// Limits the unsent data in the socket's buffer. Linux only wakes a writer once a third of the buffer is free, which can be over a megabyte, so a client on a slow link would look as if it were not reading.
 #[cfg(target_os = "linux")]
 pub(crate) fn limit_unsent(stream: &TcpStream) {
     const UNSENT_BYTES_MAX: u32 = 128 << 10;
@@ -41,14 +38,12 @@ pub(crate) fn limit_unsent(stream: &TcpStream) {
 #[cfg(not(target_os = "linux"))]
 pub(crate) fn limit_unsent(_: &TcpStream) {}
 
-/// Copies the first bytes that the other side has sent into `buffer`. They can still be read from the connection. The
-/// reference is exclusive because a simulated connection cannot be shared between threads.
+/// Copies the first received bytes into `buffer` without consuming them. Takes `&mut` because a simulated connection cannot be shared between threads.
 pub(crate) async fn peek(stream: &mut TcpStream, buffer: &mut [u8]) -> io::Result<usize> {
     stream.peek(buffer).await
 }
 
-/// Asks the operating system whether the other side has closed its sending side, or reset the connection. Unlike a peek, this
-/// sees the end behind unread bytes, such as further requests or the last message of TLS. Tokio may not have heard of it yet.
+/// Asks the operating system whether the other side has half-closed or reset the connection, which Tokio may not know yet. Unlike a peek, this detects the end even behind unread bytes, such as pipelined requests or TLS's closing message.
 pub(crate) fn has_input_ended(stream: &TcpStream) -> io::Result<bool> {
     let mut poll = Poll::new()?;
     let mut events = Events::with_capacity(1);
@@ -65,8 +60,7 @@ pub(crate) fn start_store(
     opened.start(partitions, completions)
 }
 
-/// Returns a unique random number that nobody can guess. To save system calls, it requests many numbers from the
-/// operating system at once.
+/// Returns a unique, unpredictable random number. Fetches randomness in batches to save system calls.
 pub(crate) fn unique() -> u128 {
     thread_local!(static NUMBERS: RefCell<Vec<u128>> = const { RefCell::new(Vec::new()) });
     NUMBERS.with_borrow_mut(|numbers| {

@@ -1,7 +1,6 @@
-//! Runs a node on a machine that madsim simulates: the store's workers are tasks.
+//! The runtime for a machine simulated by madsim, where the store's workers are tasks.
 //!
-//! The workers run the shipped code on real files. Between any two steps they wait for a random simulated time, which
-//! the seed of the simulation determines. A crash or another request can therefore come between a commit and its sync.
+//! The workers run the production code on real files. Between steps, they sleep for a random simulated time determined by the seed, so a crash or another request can fall between a commit and its sync.
 
 use std::future::{pending, poll_fn};
 use std::io;
@@ -30,7 +29,7 @@ pub(crate) async fn peek(_: &mut TcpStream, _: &mut [u8]) -> io::Result<usize> {
     pending().await
 }
 
-/// Returns `false`, because madsim shows the end of a connection only to its reader.
+/// Returns `false`, because madsim only reveals the end of a connection to its reader.
 pub(crate) fn has_input_ended(_: &TcpStream) -> io::Result<bool> {
     Ok(false)
 }
@@ -61,19 +60,18 @@ async fn work(worker: Worker, mut notifications: watch::Receiver<()>) {
     }
 }
 
-/// Returns a random duration between half of `span` and all of it.
+/// Returns a random duration between `span / 2` and `span`.
 fn jittered(span: Duration) -> Duration {
     let share = u32::from(u16::from_le_bytes(super::random()));
     span / 2 + span / 2 * share / u32::from(u16::MAX)
 }
 
-/// Returns a unique random number. It requests each number separately: remembered numbers would pass from one
-/// simulation to the next.
+/// Returns a unique random number. Not batched, because leftover numbers would leak from one simulation into the next.
 pub(crate) fn unique() -> u128 {
     u128::from_le_bytes(super::random())
 }
 
-/// Runs `work`, which may block. It delays no other task, because no simulated time passes.
+/// Runs blocking `work` inline. No simulated time passes, so no other task is delayed.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, JoinError> {
@@ -81,7 +79,7 @@ pub(crate) async fn blocking<T: Send + 'static>(
     Ok(work())
 }
 
-/// A set of tasks that are aborted when it is dropped. It replaces tokio's `JoinSet`, which madsim does not have.
+/// A set of tasks that are aborted on drop. Stands in for Tokio's `JoinSet`, which madsim lacks.
 pub(crate) struct JoinSet<T>(Vec<JoinHandle<T>>);
 
 impl<T: Send + 'static> JoinSet<T> {
@@ -97,18 +95,18 @@ impl<T: Send + 'static> JoinSet<T> {
         self.0.push(tokio::spawn(task));
     }
 
-    /// Waits until a task has ended. It returns `None` if the set is empty. This is cancel-safe.
+    /// Waits for a task to finish, or returns `None` if the set is empty. Cancel-safe.
     pub async fn join_next(&mut self) -> Option<Result<T, JoinError>> {
         if self.0.is_empty() {
             return None;
         }
         poll_fn(|cx| {
-            let ended = self.0.iter_mut().enumerate().find_map(|(at, task)| match Pin::new(task).poll(cx) {
-                Poll::Ready(ended) => Some((at, ended)),
+            let ended = self.0.iter_mut().enumerate().find_map(|(index, task)| match Pin::new(task).poll(cx) {
+                Poll::Ready(ended) => Some((index, ended)),
                 Poll::Pending => None,
             });
-            ended.map_or(Poll::Pending, |(at, ended)| {
-                drop(self.0.swap_remove(at));
+            ended.map_or(Poll::Pending, |(index, ended)| {
+                drop(self.0.swap_remove(index));
                 Poll::Ready(Some(ended))
             })
         })

@@ -1,4 +1,4 @@
-//! Determines what a request does, and where. This selects its row in the table of permissions.
+//! The classification of a request by action and scope, which selects its row in the table of permissions.
 
 use cartwheel_core::Key;
 use cartwheel_core::bucket::Bucket;
@@ -36,8 +36,7 @@ impl Access {
             Call::Put(put) => {
                 let action =
                     if put.returns_object { Action::WriteAndReadObject } else { Action::WriteObject };
-                // If the client has not chosen a key, the bucket is known all the same. If the key is too long, the
-                // request fails later.
+                // The bucket is known even if the client has not chosen a key. If the key is too long, the request fails later.
                 let scope = put.key(RequestId(0)).map_or(Scope::Any, |key| Scope::Bucket(Bucket::of(&key)));
                 Self { action, scope }
             }
@@ -74,7 +73,7 @@ impl Access {
         let bucket = |action, bucket_type: Option<&[u8]>, bucket: &[u8]| {
             Self::to_bucket(action, bucket_of(bucket_type, bucket))
         };
-        // Some requests ask for the object in the response. That takes another permission.
+        // Some requests ask for the object in the response, which requires an additional permission.
         let either =
             |shows: bool, with_object, without_object| if shows { with_object } else { without_object };
         match request {
@@ -82,43 +81,43 @@ impl Access {
             Request::Ping | Request::GetClientId | Request::SetClientId(_) | Request::GetServerInfo => {
                 Self::to(Action::GetNodeInfo)
             }
-            Request::Get(it) => bucket(Action::ReadObject, it.bucket_type.as_deref(), &it.bucket),
-            Request::Put(it) => {
-                let shows = it.return_body == Some(true) || it.return_head == Some(true);
+            Request::Get(req) => bucket(Action::ReadObject, req.bucket_type.as_deref(), &req.bucket),
+            Request::Put(req) => {
+                let shows = req.return_body == Some(true) || req.return_head == Some(true);
                 let action = either(shows, Action::WriteAndReadObject, Action::WriteObject);
-                bucket(action, it.bucket_type.as_deref(), &it.bucket)
+                bucket(action, req.bucket_type.as_deref(), &req.bucket)
             }
-            Request::Del(it) => bucket(Action::DeleteObject, it.bucket_type.as_deref(), &it.bucket),
-            Request::DtFetch(it) => bucket(Action::ReadDataType, Some(&it.bucket_type), &it.bucket),
-            Request::DtUpdate(it) => {
-                let shows = it.return_body == Some(true);
+            Request::Del(req) => bucket(Action::DeleteObject, req.bucket_type.as_deref(), &req.bucket),
+            Request::DtFetch(req) => bucket(Action::ReadDataType, Some(&req.bucket_type), &req.bucket),
+            Request::DtUpdate(req) => {
+                let shows = req.return_body == Some(true);
                 let action = either(shows, Action::ChangeAndReadDataType, Action::ChangeDataType);
-                bucket(action, Some(&it.bucket_type), &it.bucket)
+                bucket(action, Some(&req.bucket_type), &req.bucket)
             }
-            Request::CounterGet(it) => bucket(Action::ReadDataType, None, &it.bucket),
-            Request::CounterUpdate(it) => {
-                let shows = it.returnvalue == Some(true);
+            Request::CounterGet(req) => bucket(Action::ReadDataType, None, &req.bucket),
+            Request::CounterUpdate(req) => {
+                let shows = req.returnvalue == Some(true);
                 let action = either(shows, Action::ChangeAndReadDataType, Action::ChangeDataType);
-                bucket(action, None, &it.bucket)
+                bucket(action, None, &req.bucket)
             }
-            Request::ListKeys(it) => bucket(Action::ListKeys, it.bucket_type.as_deref(), &it.bucket),
-            Request::ListBuckets(it) => {
-                let bucket_type = it.bucket_type.as_deref().unwrap_or(Key::DEFAULT_TYPE);
+            Request::ListKeys(req) => bucket(Action::ListKeys, req.bucket_type.as_deref(), &req.bucket),
+            Request::ListBuckets(req) => {
+                let bucket_type = req.bucket_type.as_deref().unwrap_or(Key::DEFAULT_TYPE);
                 Self::to_type(Action::ListBuckets, bucket_type.to_vec())
             }
-            Request::Index(it) => {
-                let shows = it.return_body == Some(true);
+            Request::Index(req) => {
+                let shows = req.return_body == Some(true);
                 let action = either(shows, Action::QueryIndexAndRead, Action::QueryIndex);
-                bucket(action, it.bucket_type.as_deref(), &it.bucket)
+                bucket(action, req.bucket_type.as_deref(), &req.bucket)
             }
-            Request::Coverage(it) => bucket(Action::QueryIndex, it.bucket_type.as_deref(), &it.bucket),
+            Request::Coverage(req) => bucket(Action::QueryIndex, req.bucket_type.as_deref(), &req.bucket),
             Request::MapRed(_) => Self::to(Action::MapReduce),
-            Request::Preflist(it) => bucket(Action::ShowPreflist, it.bucket_type.as_deref(), &it.bucket),
-            Request::GetBucket(it) => bucket(Action::ShowBucket, it.bucket_type.as_deref(), &it.bucket),
-            Request::SetBucket(it) => bucket(Action::ChangeBucket, it.bucket_type.as_deref(), &it.bucket),
-            Request::ResetBucket(it) => bucket(Action::ChangeBucket, it.bucket_type.as_deref(), &it.bucket),
-            Request::GetBucketType(it) => Self::to_type(Action::ShowBucketType, it.bucket_type.to_vec()),
-            Request::SetBucketType(it) => Self::to_type(Action::ChangeBucketType, it.bucket_type.to_vec()),
+            Request::Preflist(req) => bucket(Action::ShowPreflist, req.bucket_type.as_deref(), &req.bucket),
+            Request::GetBucket(req) => bucket(Action::ShowBucket, req.bucket_type.as_deref(), &req.bucket),
+            Request::SetBucket(req) => bucket(Action::ChangeBucket, req.bucket_type.as_deref(), &req.bucket),
+            Request::ResetBucket(req) => bucket(Action::ChangeBucket, req.bucket_type.as_deref(), &req.bucket),
+            Request::GetBucketType(req) => Self::to_type(Action::ShowBucketType, req.bucket_type.to_vec()),
+            Request::SetBucketType(req) => Self::to_type(Action::ChangeBucketType, req.bucket_type.to_vec()),
         }
     }
 }

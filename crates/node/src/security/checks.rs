@@ -1,8 +1,6 @@
-//! Limits how many passwords are checked at the same time, and how many checks may wait. Requests with the same name and
-//! password share one check, because a client often opens many connections at once.
+//! Limits on running and queued password checks. Requests with the same name and password share one check, because a client often opens many connections at once.
 //!
-//! A check takes long on purpose. Without a limit, clients that guess passwords could make all others wait. With only a
-//! common limit, a single address could use it up, so each address has a limit of its own too.
+//! A check is deliberately slow, so without a limit, clients that guess passwords could stall everyone else. There is also a per-address limit, so that a single address cannot exhaust the global one.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -21,21 +19,20 @@ pub(super) struct PasswordChecks {
     queue: Arc<Mutex<Queue>>,
 }
 
-/// The checks by their codes, each with the address of its client and its result.
+/// The pending checks, keyed by the HMAC of their credentials, with each one's client address and result.
 type Queue = BTreeMap<Vec<u8>, (IpAddr, CheckResult)>;
 
-/// The value is `true` if the password is correct, and `None` until the check has finished. The sender
-/// disappears without a result if the check was given up.
+/// Whether the password is correct, or `None` until the check finishes. If the check is cancelled, the sender is dropped without a result.
 pub(super) type CheckResult = watch::Receiver<Option<bool>>;
 
 pub(super) enum QueuedCheck {
     /// The caller has to run the check.
-    New(QueuePlace),
-    /// The same check is in the queue already.
+    New(QueueSlot),
+    /// An identical check is already queued.
     Shared(CheckResult),
 }
 
-pub(super) struct QueuePlace {
+pub(super) struct QueueSlot {
     queue: Arc<Mutex<Queue>>,
     code: Vec<u8>,
     result: watch::Sender<Option<bool>>,
@@ -58,22 +55,22 @@ impl PasswordChecks {
         }
         let (result, receiver) = watch::channel(None);
         queue.insert(code.to_vec(), (address, receiver));
-        Some(QueuedCheck::New(QueuePlace { queue: Arc::clone(&self.queue), code: code.to_vec(), result }))
+        Some(QueuedCheck::New(QueueSlot { queue: Arc::clone(&self.queue), code: code.to_vec(), result }))
     }
 
     /// Waits until the check may run. It counts as running until the returned value is dropped.
-    pub async fn start(&self, _: &QueuePlace) -> Option<OwnedSemaphorePermit> {
+    pub async fn start(&self, _: &QueueSlot) -> Option<OwnedSemaphorePermit> {
         Arc::clone(&self.running).acquire_owned().await.ok()
     }
 }
 
-impl QueuePlace {
+impl QueueSlot {
     pub fn finish(&self, is_correct: bool) {
         self.result.send_replace(Some(is_correct));
     }
 }
 
-impl Drop for QueuePlace {
+impl Drop for QueueSlot {
     fn drop(&mut self) {
         lock(&self.queue).remove(&self.code);
     }
@@ -111,7 +108,7 @@ mod tests {
         assert!(enqueue(&checks, address(1)).is_none());
         assert!(enqueue(&checks, address(2)).is_some());
         of_address.pop();
-        assert!(enqueue(&checks, address(1)).is_some(), "a place in the queue is free again");
+        assert!(enqueue(&checks, address(1)).is_some(), "a slot in the queue is free again");
     }
 
     #[test]

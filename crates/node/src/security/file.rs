@@ -1,5 +1,4 @@
-//! Reads the file with users and grants. The file is TOML. Unknown keys are errors. Every error is a single line that
-//! names the file, the problem and the allowed values.
+//! The TOML file of users and grants. Unknown keys are errors. Every error is a single line that gives the file, the problem and the allowed values.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +14,7 @@ use crate::config::with_line;
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct SecurityFile {
-    /// If this setting is missing, the state of the cluster decides whether security is on.
+    /// If omitted, the cluster state determines whether security is enabled.
     enabled: Option<bool>,
     #[serde(default, rename = "user")]
     users: Vec<UserEntry>,
@@ -60,10 +59,10 @@ struct GrantEntry {
     /// Users and groups, or `all`.
     to: Vec<String>,
     permissions: Vec<String>,
-    /// If the type is missing, the grant applies everywhere.
+    /// If omitted, the grant applies everywhere.
     #[serde(rename = "type")]
     bucket_type: Option<String>,
-    /// If the bucket is missing, the grant applies to all buckets of the type.
+    /// If omitted, the grant applies to all buckets of the type.
     bucket: Option<String>,
 }
 
@@ -105,7 +104,7 @@ impl SecurityFile {
         for grant in self.grants {
             grant.add_to(&mut policy)?;
         }
-        // Grants that allow less than they seem to are not errors, because earlier releases accepted them.
+        // Grants that allow less than they appear to are only warnings, because earlier releases accepted them.
         for ((_, scope), permissions) in &policy.grants {
             for mistake in permissions.iter().filter_map(|permission| permission.mistake_in(scope)) {
                 tracing::warn!(mistake, "a grant in the security file allows less than it seems to");
@@ -194,7 +193,7 @@ mod tests {
         assert!(policy.allows("alice", Permission::Put, &bucket(b"carts")));
         assert!(!policy.allows("alice", Permission::Put, &bucket(b"cards")));
         assert!(!policy.allows("alice", Permission::Delete, &bucket(b"carts")));
-        assert!(!policy.allows("shoppers", Permission::Put, &bucket(b"carts")), "a group is no user");
+        assert!(!policy.allows("shoppers", Permission::Put, &bucket(b"carts")), "a group is not a user");
         assert_eq!(policy.method("alice", [127, 0, 0, 1].into()), Some(Method::Password));
     }
 
@@ -205,7 +204,7 @@ mod tests {
             (
                 "\"riak_kv.put\"",
                 "\"riak_kv.write\"",
-                "grant.permissions: \"riak_kv.write\" is no permission; allowed",
+                "grant.permissions: \"riak_kv.write\" is not a permission; allowed",
             ),
             ("to = [\"shoppers\"]", "to = [\"shopers\"]", "grant.to: \"shopers\" is unknown"),
             (

@@ -1,8 +1,6 @@
-//! Authenticates clients before the API serves them, and checks their permissions.
+//! Authentication of clients before the API serves them, and authorization of their requests.
 //!
-//! Checking a password takes long on purpose, and [`PasswordChecks`] limits the number of checks. The gate therefore
-//! remembers successful checks, by a code that only this process can compute. A client that sends its password with
-//! each request only waits for the first check.
+//! Checking a password is deliberately slow, and [`PasswordChecks`] limits the number of checks. The gate therefore caches successful checks, keyed by an HMAC that only this process can compute. A client that sends its password with every request only waits for the first check.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -17,7 +15,7 @@ use http::header::AUTHORIZATION;
 use ring::hmac;
 
 use super::access::Access;
-use super::checks::{PasswordChecks, QueuePlace, QueuedCheck};
+use super::checks::{PasswordChecks, QueueSlot, QueuedCheck};
 use super::password::PasswordHash;
 use super::policy::{Method, Permission, Policy, Scope};
 use super::read;
@@ -36,7 +34,7 @@ pub(crate) struct Origin {
     pub proof: Proof,
 }
 
-/// The reason for refusing a request: the error for the client, and the reason for the log.
+/// A rejected request: the error for the client, and the reason for the log.
 #[derive(Debug, thiserror::Error)]
 #[error("{reason}")]
 pub(crate) struct Denial {
@@ -52,7 +50,7 @@ impl Denial {
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum LoginError {
-    /// The client has a wrong name or password, or may not connect from its address. The text is for the log.
+    /// The name or password is wrong, or the user may not connect from this address. The details are for the log.
     Rejected(String),
     /// The password was not checked, because too many checks are waiting.
     TooManyChecks,
@@ -60,20 +58,19 @@ pub(crate) enum LoginError {
 
 #[derive(Debug)]
 pub(crate) enum Principal {
-    /// Security is off, so the client may do everything.
+    /// Security is disabled, so the client may do anything.
     Anybody,
-    /// `policy` is the one that applied when the login was last checked.
+    /// `policy` is the one in effect when the login was last checked.
     User { name: String, policy: Arc<Policy> },
 }
 
-/// A user who has logged in on a connection. It records how the user logged in, so that the node can check later
-/// whether the same login would still succeed.
+/// A user who has logged in on a connection. Records how they did, so that the node can later check whether the same login would still succeed.
 #[derive(Debug)]
 pub(crate) struct Login {
     name: String,
     /// The hash that the password matched, if the user needed one.
     password: Option<PasswordHash>,
-    /// The policy for which this login was last checked. The reference is weak, so that old policies can be freed.
+    /// The policy that this login was last checked against. Weak, so that old policies can be freed.
     checked_policy: Weak<Policy>,
 }
 
@@ -90,8 +87,7 @@ pub(crate) struct Gate {
     checks: PasswordChecks,
     code: hmac::Key,
     remembered_passwords: Arc<RememberedPasswords>,
-    /// A hash that no password matches. It is checked when a login must fail for another reason, such as an unknown
-    /// name. All failures then take equally long, so that a client cannot find out which names exist.
+    /// A hash that no password matches, checked when a login is bound to fail for another reason, such as an unknown name. All failures then take equally long, so a client cannot discover which names exist.
     dummy_hash: PasswordHash,
 }
 
@@ -149,9 +145,9 @@ impl Gate {
         Some(self.policy()).filter(|policy| policy.enabled == Some(true))
     }
 
-    /// The certificate of the connection can take the place of `password`.
+    /// Logs a user in. The connection's client certificate can stand in for `password`.
     pub async fn log_in(&self, origin: &Origin, name: &str, password: &str) -> Result<Login, LoginError> {
-        // Security is off, so the client has proven nothing. If security is turned on later, it has to log in again.
+        // Security is disabled, so the client has proven nothing. It has to log in again if security is enabled later.
         let Some(policy) = self.active_policy() else {
             return Ok(Login { name: name.to_owned(), password: None, checked_policy: Weak::new() });
         };
@@ -159,12 +155,10 @@ impl Gate {
         Ok(Login::new(&policy, origin, name))
     }
 
-    /// Returns a user who has logged in earlier, with its current permissions. The login is only checked again if the
-    /// policy has changed. The error is for the log.
+    /// Returns the principal for an earlier login, with its current permissions. The login is only rechecked if the policy has changed. The error is for the log.
     pub fn principal(&self, origin: &Origin, login: &mut Login) -> Result<Principal, String> {
         let Some(policy) = self.active_policy() else { return Ok(Principal::Anybody) };
-        // The weak reference keeps the memory of the old policy allocated, so a new policy cannot have the same
-        // address.
+        // The weak reference keeps the old policy's allocation alive, so a new policy cannot have the same address.
         if !std::ptr::eq(login.checked_policy.as_ptr(), Arc::as_ptr(&policy)) {
             login.check_again(&policy, origin)?;
             login.checked_policy = Arc::downgrade(&policy);
@@ -199,7 +193,7 @@ impl Gate {
                 if self.check(address, &name, &password, hash).await? {
                     Ok(name)
                 } else {
-                    Err(format!("wrong password of user {name:?}").into())
+                    Err(format!("wrong password for user {name:?}").into())
                 }
             }
             Err(reason) => {
@@ -209,10 +203,9 @@ impl Gate {
         }
     }
 
-    /// Returns a hash that no password matches, for a login that must fail anyway.
+    /// Returns a hash that no password matches, for a login that is bound to fail.
     ///
-    /// The check must take as long as for some real user, because hashes can have different numbers of iterations. The
-    /// same name always gets the same number: a client that repeats a name cannot see that it does not exist.
+    /// Hashes can differ in their iteration counts, so the dummy takes the count of some real user. A given name always gets the same count, so trying it repeatedly does not reveal that it does not exist.
     fn dummy_hash_for(&self, policy: &Policy, name: &str) -> PasswordHash {
         let seed = hmac::sign(&self.code, name.as_bytes());
         let seed = seed.as_ref().first_chunk().map_or(0, |bytes| usize::from_le_bytes(*bytes));
@@ -235,13 +228,12 @@ impl Gate {
                 return Ok(true);
             }
             match self.checks.enqueue(address, &code).ok_or(LoginError::TooManyChecks)? {
-                QueuedCheck::New(queue_place) => {
-                    return Ok(self.run_check(queue_place, code, password, hash).await);
+                QueuedCheck::New(queue_slot) => {
+                    return Ok(self.run_check(queue_slot, code, password, hash).await);
                 }
                 QueuedCheck::Shared(mut result) => {
                     let result = result.wait_for(Option::is_some).await.map(|result| *result);
-                    // There is no result if the client that had the place in the queue has disconnected before the
-                    // check began.
+                    // There is no result if the client that queued the check disconnected before it started.
                     if let Ok(Some(is_correct)) = result {
                         return Ok(is_correct);
                     }
@@ -252,35 +244,34 @@ impl Gate {
 
     async fn run_check(
         &self,
-        queue_place: QueuePlace,
+        queue_slot: QueueSlot,
         code: Vec<u8>,
         password: &str,
         hash: &PasswordHash,
     ) -> bool {
-        let Some(running) = self.checks.start(&queue_place).await else { return false };
-        // The same check may have finished just before this one got its place.
+        let Some(running) = self.checks.start(&queue_slot).await else { return false };
+        // An identical check may have finished just before this one was queued.
         if self.remembered_passwords.contains(&code) {
             return true;
         }
         let hash = hash.clone();
         let password = password.to_owned();
         let remembered_passwords = Arc::clone(&self.remembered_passwords);
-        // If the client disconnects, the check continues in its thread. The place in the queue is only free when the
-        // check has finished.
+        // If the client disconnects, the check continues on its thread, and keeps its queue slot until it finishes.
         let work = move || {
             let _running = running;
             let is_correct = hash.matches(&password);
             if is_correct {
                 remembered_passwords.insert(code);
             }
-            queue_place.finish(is_correct);
+            queue_slot.finish(is_correct);
             is_correct
         };
         crate::runtime::blocking(work).await.unwrap_or(false)
     }
 }
 
-/// Only correct passwords are remembered, by their codes. When the set is full, it is emptied.
+/// The HMACs of credentials that were found to be correct. The set is cleared when it is full.
 #[derive(Default)]
 struct RememberedPasswords(Mutex<BTreeSet<Vec<u8>>>);
 
@@ -319,7 +310,7 @@ impl Login {
         let user = policy.users.get(name).ok_or_else(|| format!("user {name:?} no longer exists"))?;
         let address = origin.address;
         match policy.method(name, address) {
-            None => Err(format!("no source lets user {name:?} in from {address} any more")),
+            None => Err(format!("no source admits user {name:?} from {address} any more")),
             Some(Method::Trust) => Ok(()),
             Some(Method::Certificate) if origin.proof.common_name() == Some(name) => Ok(()),
             Some(Method::Certificate) => {
@@ -334,7 +325,7 @@ impl Login {
 }
 
 impl Principal {
-    /// An error names the first missing permission.
+    /// Checks that the principal has the required permissions. The error reports the first missing one.
     pub fn authorize(&self, Access { action, scope }: &Access) -> Result<(), Denial> {
         match action.requirement() {
             Requirement::Everybody | Requirement::Users => Ok(()),
@@ -357,8 +348,7 @@ impl Principal {
     }
 }
 
-/// Returns the hash that the password of `name` must match, or `None` if the user needs no password. It fails if no
-/// password would be accepted. The error is for the log.
+/// Returns the hash that the password for `name` must match, or `None` if no password is needed. Fails if no password would be accepted. The error is for the log.
 fn required_hash<'a>(
     policy: &'a Policy,
     origin: &Origin,
@@ -367,7 +357,7 @@ fn required_hash<'a>(
     let user = policy.users.get(name).ok_or_else(|| format!("unknown user {name:?}"))?;
     let Origin { address, proof } = origin;
     match policy.method(name, *address) {
-        None => Err(format!("no source lets user {name:?} in from {address}")),
+        None => Err(format!("no source admits user {name:?} from {address}")),
         Some(Method::Trust) => Ok(None),
         Some(Method::Certificate) => match proof.common_name() {
             Some(proven) if proven == name => Ok(None),
@@ -453,7 +443,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_log_names_the_reason_of_each_failed_authentication() {
+    async fn the_log_gives_the_reason_for_each_failed_authentication() {
         let gate = gate();
         let local = from([127, 0, 0, 1], Proof::NoCertificate);
         assert_eq!(authenticate(&gate, &local, Some("alice:milk")).await, Ok("alice".to_owned()));
@@ -469,7 +459,7 @@ mod tests {
             (&from([127, 0, 0, 1], Proof::NoTls), Some("alice:milk"), 426, "no TLS"),
             (&local, None, 401, "no credentials"),
             (&local, Some("alice"), 401, "not HTTP Basic"),
-            (&local, Some("alice:mi:lk"), 401, "wrong password of user \"alice\""),
+            (&local, Some("alice:mi:lk"), 401, "wrong password for user \"alice\""),
             (&local, Some("mallory:milk"), 401, "unknown user \"mallory\""),
             (&local, Some("bob:milk"), 401, "user \"bob\" needs a certificate, but sent none"),
             (&with_certificate, Some("alice:"), 401, "wrong password"),
@@ -483,7 +473,7 @@ mod tests {
                 &from([10, 0, 0, 1], Proof::NoCertificate),
                 Some("alice:milk"),
                 401,
-                "no source lets user \"alice\" in from 10.0.0.1",
+                "no source admits user \"alice\" from 10.0.0.1",
             ),
         ] {
             let (status_code, logged) = authenticate(&gate, origin, credentials).await.expect_err(reason);
@@ -493,8 +483,7 @@ mod tests {
         }
     }
 
-    /// Clients from other addresses, and clients whose password is remembered, do not have to wait for somebody who
-    /// guesses passwords.
+    /// Someone guessing passwords does not delay clients from other addresses, or clients whose password is cached.
     #[tokio::test(flavor = "multi_thread")]
     async fn hundreds_of_guesses_do_not_block_other_clients() {
         let gate = Arc::new(gate());
@@ -513,7 +502,7 @@ mod tests {
             "the correct password is cached"
         );
         assert_eq!(authenticate(&gate, &other_address, Some("alice:milk")).await, Ok("alice".to_owned()));
-        // The checked guesses take long. Wait for the first guess that was refused without a check.
+        // Checked guesses are slow, so only wait for the first one that is rejected without a check.
         loop {
             let guess = guesses
                 .join_next()
@@ -523,13 +512,13 @@ mod tests {
             match guess.expect_err("a guess") {
                 (503, reason) => break assert_eq!(reason, TOO_MANY_CHECKS),
                 (status, reason) => {
-                    assert_eq!((status, reason.as_str()), (401, "wrong password of user \"alice\""));
+                    assert_eq!((status, reason.as_str()), (401, "wrong password for user \"alice\""));
                 }
             }
         }
     }
 
-    /// After a start of the node, all connections of a program send the same password at once.
+    /// After a node restarts, all of an application's connections send the same password at once.
     #[tokio::test]
     async fn requests_with_the_same_password_share_one_check() {
         let gate = Arc::new(gate());
@@ -544,7 +533,7 @@ mod tests {
         for _ in 0..10 {
             tokio::task::yield_now().await;
         }
-        // The others need a new check if the client with the place in the queue disconnects.
+        // If the client that queued the check disconnects, the others need a new one.
         first.abort();
         drop(busy);
         for other in others {
@@ -571,7 +560,7 @@ mod tests {
             let result = tokio::time::timeout(std::time::Duration::from_millis(20), async {
                 authenticate(gate, origin, Some(credentials)).await
             });
-            assert!(result.await.is_err(), "{what} takes no hash");
+            assert!(result.await.is_err(), "{what} skips the hash check");
             drop(busy);
             assert!(authenticate(gate, origin, Some(credentials)).await.is_err(), "{what}");
         }
@@ -643,12 +632,12 @@ mod tests {
         let no_source =
             with_change(&gate, |policy| policy.sources.retain(|source| source.grantee != Grantee::All));
         let reason = no_source.principal(&local, &mut alice).expect_err("deleted");
-        assert_eq!(reason, "no source lets user \"alice\" in from 127.0.0.1 any more");
-        assert!(no_source.principal(&with_certificate, &mut bob).is_ok(), "bob has a source of his own");
+        assert_eq!(reason, "no source admits user \"alice\" from 127.0.0.1 any more");
+        assert!(no_source.principal(&with_certificate, &mut bob).is_ok(), "bob has his own source");
 
         let by_password =
             with_change(&gate, |policy| policy.sources.retain(|source| source.grantee == Grantee::All));
-        assert!(by_password.principal(&with_certificate, &mut bob).is_err(), "a certificate is no password");
+        assert!(by_password.principal(&with_certificate, &mut bob).is_err(), "a certificate is not a password");
         assert!(
             gate.principal(&local, &mut alice).is_ok() && gate.principal(&with_certificate, &mut bob).is_ok()
         );

@@ -1,5 +1,4 @@
-//! Provides clients of both protocols within a test. They connect as if through TLS. The node answers no request unless
-//! the test does.
+//! In-process test clients for both protocols, which appear to connect over TLS. The test itself has to answer any request that reaches the node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,26 +27,25 @@ use crate::metrics::rejections::Rejections;
 use crate::server::{ClientCall, NodeRequest};
 use crate::tls::{Certificates, Proof, Transport};
 
-/// The size of the buffer between client and node. It is large enough for all messages of the tests, so that neither
-/// side has to wait for the other.
+/// The size of the buffer between client and node. Large enough for all test messages, so that neither side blocks.
 const PIPE_BYTES: usize = 1 << 20;
 
 /// The node's side of both protocols.
 pub(crate) struct Node {
     pub api: Arc<ClientApi>,
-    /// The requests that the API passes to the node. If the test closes a channel, these requests fail.
+    /// The requests that the API passes to the node. They fail if the test closes the channel.
     pub client_calls: mpsc::Receiver<ClientCall>,
     pub node_requests: mpsc::Receiver<NodeRequest>,
     _store: StoreHandle,
     _dir: tempfile::TempDir,
 }
 
-/// The result of a request with regard to permissions.
+/// The authorization outcome of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     /// The client has the permission. The request itself may have failed.
     Served,
-    /// The client has to prove its identity first.
+    /// The client has to authenticate first.
     Unauthenticated,
     Denied,
 }
@@ -146,7 +144,7 @@ async fn exchange(api: &Arc<ClientApi>, head: &str, user: Option<&str>, body: &s
     String::from_utf8_lossy(&answer).into_owned()
 }
 
-/// Creates the connection of a client that uses TLS without a certificate. It ends when the sender is dropped.
+/// Creates a connection from a client that uses TLS without a certificate. It ends when the sender is dropped.
 pub fn connection(api: &Arc<ClientApi>, permit: ConnectionPermit) -> (watch::Sender<bool>, ClientConnection) {
     let from = ([127, 0, 0, 1], 1).into();
     let origin = Origin { address: [127, 0, 0, 1].into(), proof: Proof::NoCertificate };
@@ -162,7 +160,7 @@ pub fn connection(api: &Arc<ClientApi>, permit: ConnectionPermit) -> (watch::Sen
     (stop_sender, client)
 }
 
-/// Returns a policy with security on and two users: `alice` needs no password, and nobody knows the password of `bob`.
+/// Returns a policy with security enabled and two users: `alice` needs no password, and `bob` has one that nobody knows.
 pub(super) fn users() -> Policy {
     let network = "127.0.0.0/8".parse().expect("a network");
     let source = |user: &str, method| Source { grantee: Grantee::Role(user.to_owned()), network, method };

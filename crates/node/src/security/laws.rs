@@ -1,4 +1,4 @@
-//! Tests properties that must hold for every policy, on random policies.
+//! Property tests on random policies.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
@@ -69,7 +69,7 @@ impl Arbitrary for Policy {
     }
 }
 
-/// Creates an address from a small range, so that networks overlap.
+/// Generates an address from a small range, so that networks overlap.
 fn address(g: &mut Gen) -> Ipv4Addr {
     Ipv4Addr::new(10, 0, u8::arbitrary(g) % 2, u8::arbitrary(g) % 4)
 }
@@ -82,7 +82,7 @@ fn permissions_of(policy: &Policy) -> Vec<bool> {
         scopes.extend(NAMES.map(|name| Scope::Bucket(bucket(name))));
     }
     let checks = USERS.iter().flat_map(|user| scopes.iter().map(move |scope| (user, scope)));
-    let checks = checks.flat_map(|at| Permission::ALL[..4].iter().map(move |permission| (at, *permission)));
+    let checks = checks.flat_map(|pair| Permission::ALL[..4].iter().map(move |permission| (pair, *permission)));
     checks.map(|((user, scope), permission)| policy.allows(user, permission, scope)).collect()
 }
 
@@ -139,27 +139,27 @@ cartwheel_laws::laws! {
     fn the_order_of_sources_does_not_matter(policy: Policy, host: u8) -> bool {
         let mut reversed = policy.clone();
         reversed.sources.reverse();
-        let at = IpAddr::from([10, 0, host / 4 % 2, host % 4]);
-        USERS.iter().all(|user| policy.method(user, at) == reversed.method(user, at))
+        let ip = IpAddr::from([10, 0, host / 4 % 2, host % 4]);
+        USERS.iter().all(|user| policy.method(user, ip) == reversed.method(user, ip))
     }
 
     fn the_most_specific_source_decides(policy: Policy, host: u8) -> bool {
         let mut policy = policy;
-        let at = IpAddr::from([10, 0, host / 4 % 2, host % 4]);
+        let ip = IpAddr::from([10, 0, host / 4 % 2, host % 4]);
         let own = Grantee::Role("alice".to_owned());
         policy.sources.retain(|source| source.grantee != own || source.network.prefix_len() < 32);
-        policy.sources.push(Source { grantee: own, network: IpNet::from(at), method: Method::Trust });
-        policy.method("alice", at) == Some(Method::Trust)
+        policy.sources.push(Source { grantee: own, network: IpNet::from(ip), method: Method::Trust });
+        policy.method("alice", ip) == Some(Method::Trust)
     }
 
     fn a_wider_source_changes_nothing_where_a_narrower_one_decides(policy: Policy, host: u8) -> bool {
-        let at = IpAddr::from([10, 0, host / 4 % 2, host % 4]);
+        let ip = IpAddr::from([10, 0, host / 4 % 2, host % 4]);
         let everywhere: IpNet = "0.0.0.0/0".parse().expect("a network");
         let mut policy = policy;
         policy.sources.retain(|source| source.network != everywhere);
-        let before = policy.method("alice", at);
+        let before = policy.method("alice", ip);
         policy.sources.push(Source { grantee: Grantee::All, network: everywhere, method: Method::Trust });
-        policy.method("alice", at) == before.or(Some(Method::Trust))
+        policy.method("alice", ip) == before.or(Some(Method::Trust))
     }
 }
 
@@ -172,7 +172,7 @@ fn only_users_who_can_log_in_count_as_administrators() {
         (&[everywhere], false, false),
         (&[everywhere, ("oscar", "127.0.0.0/8", Method::Certificate)], false, true),
         (&[everywhere, ("all", "127.0.0.9/32", Method::Trust)], false, true),
-        // These two sources decide everywhere, so the wider one never applies.
+        // The two narrower sources cover the wider one, so it never applies.
         (
             &[
                 ("all", "127.0.0.0/8", Method::Trust),
@@ -209,21 +209,21 @@ fn a_source_for_the_user_comes_before_a_narrower_network() {
         source(Grantee::Role("alice".to_owned()), "10.0.0.0/8", Method::Password),
     ];
     let policy = Policy { sources, ..Policy::default() };
-    let at = |address: &str| address.parse().expect("an address");
-    assert_eq!(policy.method("alice", at("10.0.0.1")), Some(Method::Password));
-    assert_eq!(policy.method("bob", at("10.0.0.1")), Some(Method::Trust));
-    assert_eq!(policy.method("bob", at("::ffff:10.0.0.1")), Some(Method::Trust));
-    assert_eq!(policy.method("bob", at("10.0.0.2")), None);
+    let ip = |address: &str| address.parse().expect("an address");
+    assert_eq!(policy.method("alice", ip("10.0.0.1")), Some(Method::Password));
+    assert_eq!(policy.method("bob", ip("10.0.0.1")), Some(Method::Trust));
+    assert_eq!(policy.method("bob", ip("::ffff:10.0.0.1")), Some(Method::Trust));
+    assert_eq!(policy.method("bob", ip("10.0.0.2")), None);
 }
 
 impl Policy {
     /// Removes one grant. As in Riak, the same permission through a group or in a wider scope remains.
     fn revoke(&mut self, permission: Permission, scope: Scope, grantee: Grantee) {
-        let place = (grantee, scope);
-        if let Some(permissions) = self.grants.get_mut(&place) {
+        let key = (grantee, scope);
+        if let Some(permissions) = self.grants.get_mut(&key) {
             permissions.remove(&permission);
             if permissions.is_empty() {
-                self.grants.remove(&place);
+                self.grants.remove(&key);
             }
         }
     }

@@ -1,5 +1,4 @@
-//! Remembers in a file of its own that security is on. A node that has lost the cluster's state then admits nobody, instead of
-//! everybody, until a peer has told it the users.
+//! A marker file that records that security is enabled. A node that loses the cluster state then admits nobody, rather than everybody, until it has learned the users from a peer.
 
 use std::fs::{self, File};
 use std::io;
@@ -9,7 +8,7 @@ use super::policy::Policy;
 
 const FILE: &str = "secured";
 
-/// Lets the marker in the data directory `data` follow `policy`. If that does not say whether security is on, the marker does.
+/// Updates the marker in the data directory `data` to match `policy`. If the policy does not say whether security is enabled, the marker decides.
 pub(super) fn reconcile(data: &Path, policy: &mut Policy) {
     let path = data.join(FILE);
     let changed = match (policy.enabled, path.exists()) {
@@ -19,8 +18,8 @@ pub(super) fn reconcile(data: &Path, policy: &mut Policy) {
             policy.enabled = Some(true);
             return tracing::error!(
                 marker = %path.display(),
-                "security was on, but this node has lost the users of the cluster, and admits none of them until a peer has them. \
-                 If no node has them, name users in a file (`security`), or delete the marker and restart the node"
+                "security was on, but this node has lost the cluster's users, and admits none of them until a peer supplies them. \
+                 If no node has them, list users in a file (`security`), or delete the marker and restart the node"
             );
         }
         _ => return,
@@ -28,7 +27,7 @@ pub(super) fn reconcile(data: &Path, policy: &mut Policy) {
     if let Err(error) =
         changed.and_then(|()| File::open(data)?.sync_all()).map_err(|error: io::Error| error.to_string())
     {
-        tracing::warn!(marker = %path.display(), error, "the marker that security is on cannot be changed");
+        tracing::warn!(marker = %path.display(), error, "cannot update the security marker");
     }
 }
 

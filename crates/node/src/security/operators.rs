@@ -1,4 +1,4 @@
-//! Runs the commands of operators that change users and grants, with the names and messages of `riak admin security`.
+//! Operator commands that change users and grants, with the names and messages of `riak admin security`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,13 +17,13 @@ pub enum SecurityRequest {
     Enable,
     Disable,
     AddUser(Role),
-    /// Values that are missing here keep their present state.
+    /// Omitted values stay unchanged.
     AlterUser(Role),
-    /// The user's grants are deleted too.
+    /// Also deletes the user's grants.
     DelUser(Role),
     AddGroup(Role),
     AlterGroup(Role),
-    /// The group's grants are deleted too, and its members are removed from it.
+    /// Also deletes the group's grants, and removes its members from it.
     DelGroup(Role),
     AddSource {
         /// Users, or `all`.
@@ -45,7 +45,7 @@ pub enum SecurityRequest {
 #[serde(deny_unknown_fields)]
 pub struct Role {
     pub name: String,
-    /// The hash of a user's password, as `cartwheel security hash` prints it. An empty text removes the password.
+    /// The hash of a user's password, as printed by `cartwheel security hash`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password_hash: Option<String>,
     /// The groups that the user or group is a member of.
@@ -56,27 +56,27 @@ pub struct Role {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Grant {
-    /// Riak's permissions and `cartwheel.admin`. The word `all` stands for all of Riak's permissions.
+    /// Riak's permissions and `cartwheel.admin`. `all` means all of Riak's permissions.
     pub permissions: Vec<String>,
-    /// If the type is missing, the grant applies everywhere.
+    /// If omitted, the grant applies everywhere.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bucket_type: Option<String>,
-    /// If the bucket is missing, the grant applies to all buckets of the type.
+    /// If omitted, the grant applies to all buckets of the type.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bucket: Option<String>,
     /// Users and groups, or `all`.
     pub roles: Vec<String>,
 }
 
-/// The users and grants in the state of the cluster, without passwords and hashes.
+/// The users and grants in the cluster state, without password hashes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SecurityReport {
-    /// This is true if security is on in the state of the cluster.
+    /// Whether security is enabled in the cluster state.
     pub enabled: bool,
-    /// This is true if security is on at the reporting node. The node's own file has priority.
+    /// Whether security is enabled on the reporting node, whose security file takes precedence.
     pub enabled_here: bool,
     pub has_file: bool,
-    /// The users who may administer the cluster. This includes users from the reporting node's file.
+    /// The users who may administer the cluster, including those in the reporting node's file.
     pub admins: Vec<String>,
     pub users: Vec<RoleReport>,
     pub groups: Vec<RoleReport>,
@@ -104,12 +104,12 @@ pub struct SourceReport {
 pub struct GrantReport {
     /// A user, a group or `all`.
     pub role: String,
-    /// If the type is missing, the grant applies everywhere.
+    /// `None` if the grant applies everywhere.
     pub bucket_type: Option<String>,
-    /// If the bucket is missing, the grant applies to all buckets of the type.
+    /// `None` if the grant applies to all buckets of the type.
     pub bucket: Option<String>,
     pub permissions: BTreeSet<String>,
-    /// Explanations of which of these permissions allow less than they seem to, and what to write instead.
+    /// Warnings about permissions that allow less than they appear to, with what to write instead.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub mistakes: Vec<String>,
 }
@@ -117,8 +117,7 @@ pub struct GrantReport {
 /// The changed entries of the cluster's metadata, with their new values. `None` deletes an entry.
 pub(crate) type Changes = Vec<(Vec<u8>, Option<MetadataValue>)>;
 
-/// Returns the metadata changes for an operator's command. An error explains why the command is not possible, with
-/// Riak's message if Riak has one.
+/// Returns the metadata changes for an operator's command. Errors use Riak's message where Riak has one.
 pub(crate) fn changes(metadata: &Metadata, request: SecurityRequest) -> Result<Changes, String> {
     let mut draft = Draft { before: entries(metadata), changes: Changes::new() };
     match request {
@@ -145,7 +144,7 @@ struct Draft {
 
 impl Draft {
     fn set(&mut self, entry: &Entry, what: &impl Serialize) {
-        // Serialization could only fail for maps whose keys are not text, and there are none.
+        // Serialization only fails for maps with non-string keys, and there are none.
         let value = serde_json::to_vec(what).unwrap_or_default();
         self.changes.push((entry.name(), Some(MetadataValue(value))));
     }
@@ -238,7 +237,7 @@ impl Draft {
     fn add_source(&mut self, users: &[String], cidr: &str, method_name: &str) -> Result<(), String> {
         if method(method_name).is_none() {
             return Err(format!(
-                "Source not recognized: {method_name}; allowed are trust, password, certificate"
+                "Source not recognized: {method_name}; expected one of trust, password, certificate"
             ));
         }
         check_known("User(s)", users, |name| name == ALL || self.has_user(name))?;
@@ -272,7 +271,7 @@ impl Draft {
         let is_all = grant.permissions == [ALL];
         for entry in grant.entries()? {
             match mistake(&entry) {
-                // Of `all` permissions, skip those that have no effect in this scope.
+                // When granting `all`, skip the permissions that have no effect in this scope.
                 Some(_) if is_all && !grant.names_any() => {}
                 Some(why) => return Err(why),
                 None => self.set(&entry, &true),
@@ -336,11 +335,11 @@ fn check_known<'a>(
 fn network(cidr: &str) -> Result<IpNet, String> {
     cidr.parse::<IpNet>()
         .map(|network| network.trunc())
-        .map_err(|_| format!("{cidr} is no network; allowed are such as 10.0.0.0/8 and ::1/128"))
+        .map_err(|_| format!("{cidr} is not a network, such as 10.0.0.0/8 or ::1/128"))
 }
 
 impl SecurityReport {
-    /// `effective` is the policy that applies at this node.
+    /// `effective` is the policy in effect on this node.
     pub(crate) fn of(metadata: &Metadata, effective: &Policy, has_file: bool) -> Self {
         let policy = policy_of(metadata);
         let role = |name: &String, groups: &BTreeSet<String>, has_password| RoleReport {

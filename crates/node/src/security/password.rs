@@ -1,5 +1,4 @@
-//! Hashes passwords with PBKDF2 and HMAC-SHA-256. As text, hashes have the form `$pbkdf2-sha256$i=600000$SALT$HASH`. Salt
-//! and hash are in base64 without padding.
+//! Password hashing with PBKDF2-HMAC-SHA-256. The text form is `$pbkdf2-sha256$i=600000$SALT$HASH`, with the salt and hash in unpadded base64.
 
 use std::fmt;
 use std::num::NonZeroU32;
@@ -11,9 +10,9 @@ use ring::pbkdf2::{self, PBKDF2_HMAC_SHA256};
 
 use crate::runtime::random;
 
-/// The number of iterations of a new hash. Checking it takes about a fifth of a second on one core.
+/// The iteration count for new hashes. One check takes about a fifth of a second on one core.
 const ITERATIONS: NonZeroU32 = NonZeroU32::new(600_000).expect("not zero");
-/// With fewer iterations, a hash gives no protection. With more, a check would take seconds.
+/// Fewer iterations give no protection, and more would make a check take seconds.
 const ITERATIONS_ALLOWED: std::ops::RangeInclusive<u32> = 1_000..=10_000_000;
 const SALT_BYTES: usize = 16;
 const HASH_BYTES: usize = 32;
@@ -36,13 +35,13 @@ impl PasswordHash {
         Self { iterations, salt, hash }
     }
 
-    /// Returns a hash that no password matches. Checking it takes as long as for a new hash.
+    /// Returns a hash that no password matches, and that takes as long to check as a new hash.
     pub(super) fn dummy() -> Self {
         let [salt, hash] = [random::<SALT_BYTES>().to_vec(), random::<HASH_BYTES>().to_vec()];
         Self { iterations: ITERATIONS, salt, hash }
     }
 
-    /// Returns the same hash, but checking it takes as long as for `other`.
+    /// Returns a copy that takes as long to check as `other`.
     pub(super) fn with_cost_of(&self, other: &Self) -> Self {
         Self { iterations: other.iterations, ..self.clone() }
     }
@@ -52,7 +51,7 @@ impl PasswordHash {
         self.iterations.get()
     }
 
-    /// Takes long on purpose, so do not call it on a thread that other tasks need.
+    /// Returns whether `password` matches. Deliberately slow, so do not call it on a thread that other tasks need.
     pub fn matches(&self, password: &str) -> bool {
         let Self { iterations, salt, hash } = self;
         pbkdf2::verify(PBKDF2_HMAC_SHA256, *iterations, salt, password.as_bytes(), hash).is_ok()
@@ -66,7 +65,7 @@ impl fmt::Display for PasswordHash {
     }
 }
 
-/// Does not print the hash, because somebody who reads the log could use it to guess the password.
+/// Omits the hash, because anyone who reads the log could use it to guess the password.
 impl fmt::Debug for PasswordHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("PasswordHash")
@@ -81,8 +80,8 @@ impl FromStr for PasswordHash {
         let ["", "pbkdf2-sha256", iterations, salt, hash] = parts.as_slice() else {
             return Err("not a hash; use the output of `cartwheel security hash`".to_owned());
         };
-        let iterations = iterations.strip_prefix("i=").and_then(|it| it.parse::<u32>().ok());
-        let iterations = iterations.filter(|it| ITERATIONS_ALLOWED.contains(it)).and_then(NonZeroU32::new);
+        let iterations = iterations.strip_prefix("i=").and_then(|count| count.parse::<u32>().ok());
+        let iterations = iterations.filter(|count| ITERATIONS_ALLOWED.contains(count)).and_then(NonZeroU32::new);
         let iterations = iterations.ok_or_else(|| {
             let min = ITERATIONS_ALLOWED.start();
             let max = ITERATIONS_ALLOWED.end();

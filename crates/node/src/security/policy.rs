@@ -1,4 +1,4 @@
-//! Decides how a user has to prove its identity, and what it may do.
+//! The security policy: how each user must authenticate, and what they may do.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,7 +11,7 @@ use serde::Deserialize;
 
 use super::password::PasswordHash;
 
-/// The permissions under Riak's names. The last one is Cartwheel's own.
+/// Riak's permissions, plus `Admin`, which is specific to Cartwheel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Permission {
     Get,
@@ -26,7 +26,7 @@ pub(crate) enum Permission {
     SetBucket,
     GetBucketType,
     SetBucketType,
-    /// The permission to show and change the cluster: everything below `/cartwheel/`.
+    /// Permission to view and change the cluster: everything under `/cartwheel/`.
     Admin,
 }
 
@@ -66,31 +66,31 @@ impl Permission {
     }
 }
 
-/// The word that stands for every bucket type in grants. No bucket type may have this name.
+/// The wildcard for all bucket types in grants. No bucket type may have this name.
 const ANY: &str = "any";
 
-/// Accepts [`ANY`] in any spelling.
+/// Returns whether `name` is [`ANY`], ignoring case.
 pub(crate) fn means_any_type(name: &str) -> bool {
     name.eq_ignore_ascii_case(ANY)
 }
 
 impl Permission {
-    /// Explains why a grant of this permission in `scope` allows less than it seems to, and what to write instead.
+    /// If granting this permission in `scope` allows less than it appears to, explains why and what to write instead.
     pub fn mistake_in(self, scope: &Scope) -> Option<String> {
         let permission = self.name();
         let why = match (self, scope) {
             (_, Scope::Any) => return None,
             (Self::Admin, _) => {
-                format!("nothing: it is about the whole cluster; write {permission} on {ANY}")
+                format!("nothing: it applies to the whole cluster; write {permission} on {ANY}")
             }
             (_, Scope::Type(name)) if is_any(name) => {
-                "nothing outside a bucket type of that name; for a grant that holds everywhere name no type"
+                "nothing outside a bucket type of that name; omit the type to grant it everywhere"
                     .to_owned()
             }
             (_, Scope::Bucket(Bucket { bucket_type, name })) if is_any(bucket_type) => {
                 let name = String::from_utf8_lossy(name);
                 format!(
-                    "nothing outside a bucket type that is called {ANY}; write {permission} on TYPE {name} (most buckets are of \
+                    "nothing outside a bucket type named {ANY}; write {permission} on TYPE {name} (most buckets are of \
                      type default), or {permission} on {ANY} for all buckets"
                 )
             }
@@ -99,7 +99,7 @@ impl Permission {
                 Scope::Bucket(Bucket { bucket_type, .. }),
             ) => {
                 let bucket_type = String::from_utf8_lossy(bucket_type);
-                format!("nothing: it is about a whole bucket type; write {permission} on {bucket_type}")
+                format!("nothing: it applies to a whole bucket type; write {permission} on {bucket_type}")
             }
             _ => return None,
         };
@@ -119,7 +119,7 @@ impl FromStr for Permission {
         let found = Self::ALL.into_iter().find(|permission| permission.name() == name);
         found.ok_or_else(|| {
             let allowed = Self::ALL.map(Self::name).join(", ");
-            format!("{name:?} is no permission; allowed are {allowed}")
+            format!("{name:?} is not a permission; allowed values are {allowed}")
         })
     }
 }
@@ -128,20 +128,20 @@ impl FromStr for Permission {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Grantee {
     All,
-    /// A user, or all members of a group. Users and groups cannot have the same name.
+    /// A user, or all members of a group. Users and groups share one namespace.
     Role(String),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Scope {
-    /// A grant with this scope applies everywhere. A request with this scope concerns no bucket.
+    /// For a grant, everywhere. For a request, no particular bucket.
     Any,
     Type(Vec<u8>),
     Bucket(Bucket),
 }
 
 impl Scope {
-    /// Without a type, the scope is everywhere. Without a bucket, it is all buckets of the type.
+    /// Creates a scope that covers everything if there is no type, and all buckets of the type if there is no bucket.
     pub fn new(bucket_type: Option<&str>, bucket: Option<&str>) -> Result<Self, String> {
         let bytes = |name: &str| name.as_bytes().to_vec();
         match (bucket_type.map(bytes), bucket) {
@@ -175,7 +175,7 @@ impl Scope {
     }
 }
 
-/// Formats a scope as Riak's messages do: `TYPE/BUCKET`, `TYPE`, or nothing for everywhere.
+/// Formats a scope as in Riak's messages: `TYPE/BUCKET`, `TYPE`, or an empty string for `Any`.
 impl fmt::Display for Scope {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (bucket_type, bucket) = self.names();
@@ -188,11 +188,11 @@ impl fmt::Display for Scope {
 pub(crate) enum Method {
     Trust,
     Password,
-    /// The user shows a certificate whose common name is the name of the user.
+    /// The user presents a certificate whose common name is their user name.
     Certificate,
 }
 
-/// Allows users to connect from a network, and says how they have to prove their identity.
+/// A network from which users may connect, and how they must authenticate there.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Source {
     pub grantee: Grantee,
@@ -202,17 +202,17 @@ pub(crate) struct Source {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct User {
-    /// Without a hash, the user cannot log in with a password.
+    /// `None` if the user cannot log in with a password.
     pub password: Option<PasswordHash>,
     pub groups: BTreeSet<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Policy {
-    /// `None`: this policy does not decide whether security is on.
+    /// `None` if this policy does not say whether security is enabled.
     pub enabled: Option<bool>,
     pub users: BTreeMap<String, User>,
-    /// The groups, and for each the groups that it is a member of.
+    /// Each group, with the groups that it is a member of.
     pub groups: BTreeMap<String, BTreeSet<String>>,
     pub sources: Vec<Source>,
     pub grants: BTreeMap<(Grantee, Scope), BTreeSet<Permission>>,
@@ -223,8 +223,7 @@ impl Policy {
         self.grants.entry((grantee, scope)).or_default().insert(permission);
     }
 
-    /// Combines two policies. `self` has priority: if both define a user or a group, its definition counts. Sources and
-    /// grants of both apply.
+    /// Combines two policies. If both define a user or group, `self` takes precedence. The sources and grants of both apply.
     pub fn merged_over(&self, other: &Self) -> Self {
         let mut merged = other.clone();
         merged.enabled = self.enabled.or(other.enabled);
@@ -240,16 +239,16 @@ impl Policy {
         merged
     }
 
-    /// Returns the users who have this permission, and can log in from at least one address.
+    /// Returns the users who have this permission and can log in from at least one address.
     pub fn users_allowed(&self, permission: Permission, scope: &Scope) -> Vec<String> {
         let is_allowed = |name: &&String| self.allows(name, permission, scope) && self.can_log_in(name);
         self.users.keys().filter(is_allowed).cloned().collect()
     }
 
-    /// Checks whether `user` could log in from some address with the right password or certificate.
+    /// Returns whether `user` could log in from some address, given the right password or certificate.
     fn can_log_in(&self, user: &str) -> bool {
         let has_password = self.users.get(user).is_some_and(|user| user.password.is_some());
-        // Between two of these addresses, the same sources apply everywhere.
+        // The set of matching sources only changes at these addresses.
         let mut borders = self.sources.iter().flat_map(|source| match source.network {
             IpNet::V4(network) => [network.network(), network.broadcast().saturating_add(1)].map(IpAddr::V4),
             IpNet::V6(network) => [network.network(), network.broadcast().saturating_add(1)].map(IpAddr::V6),
@@ -261,7 +260,7 @@ impl Policy {
         })
     }
 
-    /// A grant can name the user itself, a group that the user belongs to directly or indirectly, or all users.
+    /// Returns whether `permission` is granted in `scope` to the user, to a group that they belong to directly or indirectly, or to all users.
     pub fn allows(&self, user: &str, permission: Permission, scope: &Scope) -> bool {
         if !self.users.contains_key(user) {
             return false;
@@ -275,11 +274,9 @@ impl Policy {
         })
     }
 
-    /// Returns how `user` has to prove its identity when it connects from `address`, or `None` if it may not connect
-    /// from there.
+    /// Returns how `user` must authenticate when connecting from `address`, or `None` if they may not connect from there.
     ///
-    /// The most specific source decides. A source for this user comes before a source for all users, and a narrower
-    /// network before a wider one. Of two equal sources, the stricter method applies.
+    /// The most specific source wins: one for this user beats one for all users, and then a narrower network beats a wider one. Ties go to the stricter method.
     pub fn method(&self, user: &str, address: IpAddr) -> Option<Method> {
         // An IPv4 client on an IPv6 socket must match IPv4 networks.
         let address = address.to_canonical();
@@ -293,7 +290,7 @@ impl Policy {
         strictest.map(|source| source.method)
     }
 
-    /// Returns the user itself, all its groups, direct and indirect, and `All`.
+    /// Returns the user, all their direct and indirect groups, and `All`.
     fn roles(&self, user: &str) -> BTreeSet<Grantee> {
         let mut roles = BTreeSet::from([Grantee::All, Grantee::Role(user.to_owned())]);
         let mut groups_left: Vec<&String> =

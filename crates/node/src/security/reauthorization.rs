@@ -1,22 +1,21 @@
-//! Repeats the permission check during a long request, because users and grants may be removed in the meantime.
+//! Repeated permission checks during a long request, because users and grants may be removed while it runs.
 
 use std::sync::Arc;
 
 use super::access::Access;
 use super::gate::{Denial, Gate, Login, Origin, Principal};
 
-/// Checks whether a user still has the permission for one action. The code that runs the action calls
-/// [`check`](Self::check) before each part.
+/// A check that a user still has permission for one action. The code that runs the action calls [`check`](Self::check) before each part.
 pub(crate) struct Reauthorization {
     gate: Arc<Gate>,
     origin: Origin,
-    /// `None`: security was off when the request began.
+    /// `None` if security was disabled when the request started.
     login: Option<Login>,
     access: Access,
 }
 
 impl Reauthorization {
-    /// `principal` is connected from `origin`, and has the permission now.
+    /// `principal` must be connected from `origin`, and currently have the permission.
     pub fn new(gate: &Arc<Gate>, origin: &Origin, principal: &Principal, access: Access) -> Self {
         let login = match principal {
             Principal::Anybody => None,
@@ -25,7 +24,7 @@ impl Reauthorization {
         Self { gate: Arc::clone(gate), origin: origin.clone(), login, access }
     }
 
-    /// Checks that the user could still log in, and still has the permission.
+    /// Checks that the user could still log in and still has the permission.
     pub fn check(&mut self) -> Result<(), Denial> {
         match &mut self.login {
             Some(login) => {
@@ -33,7 +32,7 @@ impl Reauthorization {
                 principal.authorize(&self.access)
             }
             None if self.gate.is_on() => {
-                Err(Denial::unauthenticated("security was turned on after this request had begun".to_owned()))
+                Err(Denial::unauthenticated("security was turned on after this request had started".to_owned()))
             }
             None => Ok(()),
         }

@@ -1,8 +1,6 @@
-//! Defines the table of permissions: every request that a client can send over either protocol, and the permissions
-//! that it needs.
+//! The table of permissions: every request that a client can send over either protocol, and the permissions that it requires.
 //!
-//! [`Access`](super::Access) finds the row of a request. No request is served without a row. The tests of this module
-//! send every route and every message as every kind of client.
+//! [`Access`](super::Access) finds a request's row, and no request is served without one. The tests send every route and every message as every kind of client.
 
 use super::policy::Permission::{self, *};
 
@@ -11,7 +9,7 @@ pub(crate) enum Requirement {
     /// Every client, even without credentials.
     Everybody,
     Users,
-    /// Users who have all these permissions in the scope of the request.
+    /// Users who have all of these permissions in the request's scope.
     Granted(&'static [Permission]),
 }
 
@@ -42,35 +40,34 @@ macro_rules! table {
 }
 
 table! {
-    /// A request to check whether the process runs and accepts requests: `/health`, `/health/checks`, `/ready`.
+    /// Checking whether the process is running and accepting requests: `/health`, `/health/checks`, `/ready`.
     Probe: Everybody,
     LogIn: Everybody,
-    /// A request to read information that reveals no data: `/ping`, `/`, `/stats`, the node's name and version, and the
-    /// client's own id.
+    /// Reading information that reveals no data: `/ping`, `/`, `/stats`, the node's name and version, and the client's own ID.
     GetNodeInfo: Users,
 
     ReadObject: Granted(&[Get]),
     WriteObject: Granted(&[Put]),
-    /// A request to write an object, and get the stored object in the response (`returnbody`, `return_body`, `return_head`).
+    /// Writing an object and returning the stored object (`returnbody`, `return_body`, `return_head`).
     WriteAndReadObject: Granted(&[Put, Get]),
     DeleteObject: Granted(&[Delete]),
 
-    /// A request to read a data type, or a counter of the older kind.
+    /// Reading a data type or a legacy counter.
     ReadDataType: Granted(&[Get]),
     ChangeDataType: Granted(&[Put]),
-    /// A request to change a data type, and get its value in the response (`returnbody`, `return_body`, `returnvalue`).
+    /// Changing a data type and returning its value (`returnbody`, `return_body`, `returnvalue`).
     ChangeAndReadDataType: Granted(&[Put, Get]),
 
     ListKeys: Granted(&[ListKeys]),
-    /// A request to list the keys of a bucket, and get its properties in the response (`/riak/B?keys=true`).
+    /// Listing a bucket's keys along with its properties (`/riak/B?keys=true`).
     ListKeysAndShowBucket: Granted(&[ListKeys, GetBucket]),
     ListBuckets: Granted(&[ListBuckets]),
     QueryIndex: Granted(&[Index]),
-    /// A request to query an index, and get the objects in the response (`return_body`).
+    /// Querying an index and returning the objects (`return_body`).
     QueryIndexAndRead: Granted(&[Index, Get]),
-    /// A request to export a page of a bucket, or to get its size.
+    /// Exporting a page of a bucket, or getting its size.
     ReadBucket: Granted(&[ListKeys, Get]),
-    /// A request to delete a page of the keys of a bucket.
+    /// Deleting a page of a bucket's keys.
     DeleteKeys: Granted(&[ListKeys, Delete]),
     MapReduce: Granted(&[MapReduce]),
     ShowPreflist: Granted(&[GetPreflist]),
@@ -80,7 +77,7 @@ table! {
     ShowBucketType: Granted(&[GetBucketType]),
     ChangeBucketType: Granted(&[SetBucketType]),
 
-    /// A request to show and change the cluster: `/cartwheel/...`, `/metrics`.
+    /// Viewing and changing the cluster: `/cartwheel/...`, `/metrics`.
     Administer: Granted(&[Admin]),
 }
 

@@ -1,8 +1,6 @@
-//! Defines the part of the security policy that the cluster stores. Operators can change it on any node, and gossip
-//! spreads it to all.
+//! The part of the security policy that is stored in the cluster state. Operators can change it on any node, and gossip spreads it.
 //!
-//! Each user, group, source and grant is a separate entry of the cluster's metadata. The name of an entry is a JSON
-//! list, such as `["grant","alice","riak_kv.get","default","carts"]`, and its value is JSON too.
+//! Each user, group, source and grant is a separate entry in the cluster's metadata. An entry's name is a JSON array, such as `["grant","alice","riak_kv.get","default","carts"]`, and its value is JSON too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -18,7 +16,7 @@ use super::policy::{Grantee, Method, Permission, Policy, Scope, Source, User};
 
 pub(super) const ALL: &str = "all";
 
-/// The policy from the cluster's state. All clones share the same policy.
+/// The policy from the cluster state, shared between clones.
 #[derive(Clone, Default)]
 pub(crate) struct SharedPolicy(Arc<RwLock<Arc<Policy>>>);
 
@@ -27,7 +25,7 @@ impl SharedPolicy {
         Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// `data` is the data directory.
+    /// Puts the policy in `cluster` into effect, and updates the marker in the data directory `data`.
     pub fn publish(&self, cluster: &Cluster, data: &Path) {
         let mut policy = policy_of(&cluster.metadata);
         marker::reconcile(data, &mut policy);
@@ -81,8 +79,7 @@ impl Entry {
         serde_json::json!(list).to_string().into_bytes()
     }
 
-    /// Parses the name of an entry. It returns `None` for an entry that this release does not know, and which must
-    /// therefore not change.
+    /// Parses an entry's name. Returns `None` for an entry that this release does not know, and must therefore leave unchanged.
     pub fn of_name(name: &[u8]) -> Option<Self> {
         let list: Vec<String> = serde_json::from_slice(name).ok()?;
         let list: Vec<&str> = list.iter().map(String::as_str).collect();
@@ -120,7 +117,7 @@ pub(super) fn method(name: &str) -> Option<Method> {
     }
 }
 
-/// Converts the entries into a policy. An invalid entry gives nobody access.
+/// Converts the entries into a policy. Invalid entries grant no access.
 pub(super) fn policy_of(metadata: &Metadata) -> Policy {
     let mut policy = Policy::default();
     for (entry, value) in entries(metadata) {

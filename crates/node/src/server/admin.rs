@@ -9,14 +9,14 @@ use crate::admin::cluster::{
 };
 use crate::security::{self, SecurityRequest};
 
-/// A commit waits for the disk, but an operator rarely has more than one running.
+/// The maximum number of pending admin calls. A commit waits for the disk, but operators rarely run more than one at a time.
 const CALLS_MAX: usize = 256;
 
 pub(crate) type AdminSender = oneshot::Sender<Result<AdminAnswer, AdminError>>;
 
 #[derive(Debug)]
 pub(crate) enum OperatorOp {
-    /// The server passes the operation to the core as it is.
+    /// An operation that is passed to the core unchanged.
     Core(AdminOp),
     Stage(ChangeReport),
     Commit(CommitRequest),
@@ -49,7 +49,7 @@ impl Server {
 
     fn to_admin_op(&self, op: OperatorOp) -> Result<(AdminOp, Option<ChangeReport>), AdminError> {
         if self.admin_calls.len() >= CALLS_MAX {
-            let message = format!("{CALLS_MAX} requests of operators are under way; try again later");
+            let message = format!("{CALLS_MAX} admin requests are in progress; try again later");
             return Err(AdminError::new("overloaded", message));
         }
         let status = self.node.status();
@@ -65,7 +65,7 @@ impl Server {
                 let refused = |why: String| AdminError::new("invalid", why);
                 (AdminOp::SetMetadata { changes: changes.map_err(refused)? }, None)
             }
-            // The core says why a node that does not serve cannot do these.
+            // Let the core report why a node that is not serving cannot do these.
             OperatorOp::Commit(_) | OperatorOp::Cancel(_) if !status.serves() => (AdminOp::Plan, None),
             OperatorOp::Commit(CommitRequest { plan: shown, force }) => {
                 let refused = |error: PlanError| refusal(cluster, &error, None);
@@ -83,7 +83,7 @@ impl Server {
                 {
                     return Err(AdminError::new(
                         "unknown_node",
-                        format!("{name} is no node of this cluster"),
+                        format!("{name} is not a node of this cluster"),
                     ));
                 }
                 cluster.clone().cancel(&ids).map_err(|error| refusal(cluster, &error, None))?;

@@ -8,16 +8,15 @@ use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::ring::Token;
 use tokio::time::Instant;
 
-/// Events of single requests are logged only at the levels `debug` and `trace`.
+/// The logger for the core's events. Per-request events are only logged at the `debug` and `trace` levels.
 pub(crate) struct EventLog {
     me: NodeId,
-    /// Nodes of other clusters that the log has already mentioned. It mentions each of these nodes only once, because
-    /// they keep sending messages.
+    /// Nodes from other clusters that have already been logged. They keep sending messages, so each is only logged once.
     foreign_nodes: BTreeSet<NodeId>,
     large_keys: LargeKeys,
 }
 
-/// Keys with large siblings that the log has already mentioned. The log does not mention them again for each put.
+/// Keys with large siblings that have already been logged, so that they are not logged again on every put.
 struct LargeKeys {
     tokens: BTreeSet<Token>,
     since: Instant,
@@ -25,8 +24,7 @@ struct LargeKeys {
 
 impl LargeKeys {
     const TOKENS_MAX: usize = 10_000;
-    /// All keys are forgotten after this time. The log can then mention a key again, because its siblings may have been
-    /// merged and have grown again.
+    /// How long until the set is cleared. A key can then be logged again, because its siblings may have been merged and grown back.
     const FORGOTTEN_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
 
     fn is_new(&mut self, key: &Key, now: Instant) -> bool {
@@ -56,9 +54,9 @@ impl EventLog {
                 tracing::error!(
                     seen,
                     number,
-                    "this data directory lacks writes that peers know it had: it is an old copy, or its disk lost data. The node takes no \
-                     requests until it has asked them. It keeps a copy that is younger than all reaped tombstones, and fetches the rest. \
-                     It puts an older one aside once the other members hold all that they should"
+                    "this data directory lacks writes that peers know it had: it is a stale copy, or its disk lost data. The node serves no \
+                     requests until it has asked them. It keeps a copy that is newer than all reaped tombstones, and fetches the rest. \
+                     It quarantines an older one once the other members have all their data"
                 );
             }
             Event::MemberChanged { node, status } => self.log_member_change(*node, *status, &name),
@@ -74,7 +72,7 @@ impl EventLog {
             }
             Event::BackgroundRecovered => tracing::info!("background work runs at its full rate again"),
             Event::PartitionRecovered { partition } => {
-                tracing::info!(partition = partition.0, "holds a partition again");
+                tracing::info!(partition = partition.0, "partition recovered");
             }
             Event::RecordDamaged { key } => {
                 tracing::error!(%key, "a record fails its checksum; the node fetches it from the other homes");
@@ -88,7 +86,7 @@ impl EventLog {
             ),
             Event::MetadataChanged => tracing::info!("users and grants of the cluster changed"),
             Event::LastWriteWins { bucket } => {
-                tracing::warn!(%bucket, "last_write_wins: concurrent writes are decided by clocks, acknowledged ones are lost");
+                tracing::warn!(%bucket, "last_write_wins: concurrent writes are resolved by timestamp, so acknowledged ones are lost");
             }
             Event::SiblingsLarge { key, bytes } => {
                 if self.large_keys.is_new(key, Instant::now()) {
@@ -104,7 +102,7 @@ impl EventLog {
                 if self.foreign_nodes.len() < 1_024 && self.foreign_nodes.insert(*node) {
                     tracing::warn!(
                         node = name(*node),
-                        "ignoring a node of a cluster that was founded differently"
+                        "ignoring a node of a cluster that was bootstrapped differently"
                     );
                 }
             }
@@ -119,7 +117,7 @@ impl EventLog {
             _ if node != self.me => tracing::info!(member, status = status_text, "a member changed"),
             MemberStatus::Removed => {
                 tracing::warn!(
-                    "this node was removed from the cluster: it refuses clients; stop it, and empty its data directory if it is to join again"
+                    "this node was removed from the cluster: it refuses clients; stop it, and empty its data directory before it rejoins"
                 );
             }
             MemberStatus::Left => {
@@ -152,10 +150,10 @@ fn log_request(event: &Event, name: impl Fn(NodeId) -> String) {
         Event::PartitionReceived { partition } => {
             tracing::debug!(partition = partition.0, "partition received");
         }
-        Event::SiblingRefused { key, bytes } => tracing::debug!(%key, bytes, "a sibling refused"),
+        Event::SiblingRefused { key, bytes } => tracing::debug!(%key, bytes, "sibling refused"),
         Event::HandedOver { key } => tracing::debug!(%key, "handed over"),
         Event::StorageFailed => tracing::debug!("the store refused or failed an update"),
-        Event::StoreStalled { .. } => tracing::debug!("put taken back from the stalled store"),
+        Event::StoreStalled { .. } => tracing::debug!("put withdrawn from the stalled store"),
         Event::Reaped { key } => tracing::debug!(%key, "reaped"),
         other => tracing::info!(?other, "event"),
     }

@@ -1,5 +1,4 @@
-//! Runs the node's flight recorder. It writes all inputs of the core to the directory `flight/` in the data directory.
-//! It is on by default. If the recorder fails, the node continues without it.
+//! The node's flight recorder, which writes all of the core's inputs to `flight/` in the data directory. It is on by default. If it fails, the node continues without it.
 
 use std::sync::atomic::Ordering;
 
@@ -17,8 +16,7 @@ const DIRECTORY: &str = "flight";
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct FlightReport {
     pub recorded: u64,
-    /// The number of inputs dropped since the start, because the disk was too slow or failed. The inputs after the
-    /// first dropped one cannot be executed again.
+    /// The number of inputs dropped since startup because the disk was too slow or failed. Nothing after the first dropped input can be replayed.
     pub dropped: u64,
     pub bytes: u64,
     pub failed: Option<String>,
@@ -32,7 +30,7 @@ pub(crate) struct Flight {
 }
 
 impl Flight {
-    /// `outputs` are the first outputs of the core, and the time at which it wants to be called next.
+    /// Starts recording. `outputs` holds the core's initial outputs and its next timeout.
     pub fn begin(settings: &Settings, boot: Boot, now: Now, outputs: (&[Output], Option<Instant>)) -> Self {
         let dir = settings.file.data.join(DIRECTORY);
         let bytes_max = settings.file.flight_bytes_max.unwrap_or_else(|| default_bytes_max(&dir));
@@ -54,8 +52,8 @@ impl Flight {
         };
         // `flush_if_due` sets the free space that the store needs.
         let limits = Limits { bytes_max, free_min: settings.file.disk_reserve_bytes };
-        let birth = BootStart { config: settings.core.clone(), boot, now, digest: 0 };
-        let recorder = Recorder::begin(&dir, limits, origin, birth, outputs)
+        let start = BootStart { config: settings.core.clone(), boot, now, digest: 0 };
+        let recorder = Recorder::begin(&dir, limits, origin, start, outputs)
             .inspect_err(|error| tracing::warn!(dir = %dir.display(), %error, "no flight recorder"))
             .ok();
         Self { recorder, ..Self::default() }
@@ -67,7 +65,7 @@ impl Flight {
         }
     }
 
-    /// `next` is the time at which the core wants to be called next.
+    /// `next` is the core's next timeout.
     pub fn record_outputs(&mut self, outputs: &[Output], next: Option<Instant>) {
         if let Some(recorder) = &mut self.recorder {
             recorder.record_outputs(outputs, next);
@@ -79,8 +77,7 @@ impl Flight {
         self.recorder.as_ref()?.due()
     }
 
-    /// Passes the inputs to the recorder's thread if they are many or old enough. It never waits. The recorder must
-    /// leave `free_min` bytes free on the disk.
+    /// Hands buffered inputs to the recorder's thread once there are enough of them or they are old enough. Never blocks. The recorder must leave `free_min` bytes free on the disk.
     pub fn flush_if_due(&mut self, now: Instant, free_min: impl FnOnce() -> u64) {
         let Some(recorder) = &mut self.recorder else { return };
         if recorder.due().is_none_or(|due| due > now) {
@@ -92,12 +89,12 @@ impl Flight {
                 self.has_logged_drops = true;
                 tracing::warn!(
                     inputs,
-                    "the flight recorder cannot keep up with the disk and drops inputs; this start cannot be re-executed beyond here"
+                    "the flight recorder cannot keep up with the disk and drops inputs; this run cannot be replayed beyond this point"
                 );
             }
             RecordOutcome::Failed if !self.has_logged_failure => {
                 self.has_logged_failure = true;
-                let error = recorder.gauges().failed.get().map_or("its thread has ended", String::as_str);
+                let error = recorder.gauges().failed.get().map_or("its thread has exited", String::as_str);
                 tracing::warn!(error, "the flight recorder failed; nothing is recorded any more");
             }
             RecordOutcome::Yes | RecordOutcome::Dropped(_) | RecordOutcome::Failed => {}

@@ -1,4 +1,4 @@
-//! Gathers what the server task knows about the node's health.
+//! The health facts that come from the server task.
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::Message;
@@ -37,7 +37,7 @@ impl Server {
         }
     }
 
-    /// The failure detector probes one member at a time, so an idle node of a large cluster would need long to find that it is cut off.
+    /// The failure detector probes one member at a time, so an idle node in a large cluster would otherwise be slow to notice that it is cut off.
     fn ping_all_if_alone(&mut self) {
         if !std::mem::take(&mut self.has_heard_peer) && self.node.status().serves() {
             let status = self.node.status();

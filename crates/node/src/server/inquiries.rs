@@ -1,4 +1,4 @@
-//! Tells the tasks that ask other nodes whom they can ask, and where a key belongs.
+//! The information that inquiries need from the server task: which nodes to ask, and where a key belongs.
 
 use cartwheel_core::{ClientError, Key};
 

@@ -7,15 +7,14 @@ use super::Server;
 
 #[derive(Debug)]
 pub(crate) enum ListingCall {
-    /// The server first sends the listing's id, then its parts.
+    /// Starts a listing. The server first sends its ID, then its parts.
     Begin(Box<Listing>, oneshot::Sender<CallId>, PartSender),
-    /// A request for the next part, after the caller has taken the last one.
+    /// Requests the next part, once the caller has consumed the previous one.
     Next(CallId),
     Cancel(CallId),
 }
 
-/// Sends the parts of a listing, or an error that ends it. The channel has room for one part: the next part is
-/// requested only after the caller has taken the last one.
+/// The channel for a listing's parts, or for the error that ends it. It has room for one part, because the next is only requested once the previous one has been consumed.
 pub(crate) type PartSender = mpsc::Sender<Result<Part, ListingError>>;
 
 impl Server {
@@ -40,8 +39,7 @@ impl Server {
     pub(super) fn on_listing_part(&mut self, ListingReply { call, result }: ListingReply) {
         let ends = result.as_ref().map_or(true, |part| part.is_last);
         let Some(parts) = self.listings.get(&call) else { return };
-        // If the caller has gone away, it has sent a `Cancel`. If it could not, the core ends the listing after its
-        // timeout.
+        // A caller that has gone away has sent a `Cancel`. If it could not, the listing times out in the core.
         let is_received = parts.try_send(result).is_ok();
         if ends || !is_received {
             self.listings.remove(&call);

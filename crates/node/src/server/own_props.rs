@@ -1,4 +1,4 @@
-//! Lists the properties that operators have set, for an export. Defaults are left out, because they belong to the cluster.
+//! The properties that operators have set, for an export. Defaults are omitted, because they belong to the cluster.
 
 use cartwheel_core::bucket::Props;
 use cartwheel_riak::props::{Owner, OwnerProps, read, render};
@@ -8,7 +8,7 @@ use super::Server;
 use crate::admin::data::PropsLine;
 
 impl Server {
-    /// Returns the bucket types first, and then the buckets that have properties.
+    /// Returns the bucket types, followed by the buckets that have properties.
     pub(super) fn own_props(&self) -> Vec<PropsLine> {
         let status = self.node.status();
         let cluster = status.cluster();
@@ -19,18 +19,18 @@ impl Server {
             };
             render(owner, &OwnerProps::of(&status, owner, String::new())).into_iter().filter(is_set).collect()
         };
-        let types = cluster.types.iter().map(|(name, it)| PropsLine {
+        let types = cluster.types.iter().map(|(name, bucket_type)| PropsLine {
             bucket_type: name[..].into(),
             bucket: None,
-            active: Some(it.is_active),
-            props: set_props(&Owner::Type(name.clone()), &it.props.value),
+            active: Some(bucket_type.is_active),
+            props: set_props(&Owner::Type(name.clone()), &bucket_type.props.value),
         });
-        let buckets = cluster.props.iter().filter(|(_, it)| it.value != Props::default());
-        let buckets = buckets.map(|(bucket, it)| PropsLine {
+        let buckets = cluster.props.iter().filter(|(_, stored)| stored.value != Props::default());
+        let buckets = buckets.map(|(bucket, stored)| PropsLine {
             bucket_type: bucket.bucket_type[..].into(),
             bucket: Some(bucket.name[..].into()),
             active: None,
-            props: set_props(&Owner::Bucket(bucket.clone()), &it.value),
+            props: set_props(&Owner::Bucket(bucket.clone()), &stored.value),
         });
         types.chain(buckets).collect()
     }

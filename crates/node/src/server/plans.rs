@@ -1,4 +1,4 @@
-//! Refuses the changes that the core finds risky, and those that the release of a member cannot make.
+//! Checks that reject changes that the core considers risky, or that a member's release does not support.
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{Cluster, NotReadyReason, Plan, PlanRisks};
@@ -10,24 +10,24 @@ use crate::lifecycle::start::RunError;
 use crate::peers::contact::{Addresses, can_raise_n};
 
 impl Server {
-    /// Compares the members with what this node's configuration says.
+    /// Compares the membership with this node's configuration.
     pub(super) fn check_members(&mut self) {
         let status = self.node.status();
         let cluster = status.cluster();
-        // A node that yields may still have writes to hand over. The core says when its data can be put aside.
+        // A node with a stale copy may still have writes to hand off. The core decides when its data can be quarantined.
         let is_yielding =
             matches!(status.held_back(self.now.monotonic), Some(NotReadyReason::OldCopy { .. }));
         if self.may_rejoin && cluster.is_gone(status.node()) && !is_yielding {
             let contacts = cluster.active().map(|node| &cluster.members[&node].contact.value);
             let members = contacts
-                .filter_map(|it| Some(Member::new(it.name.clone(), Addresses::parse(&it.address)?.peer)));
+                .filter_map(|contact| Some(Member::new(contact.name.clone(), Addresses::parse(&contact.address)?.peer)));
             let name = cluster.next_name(&self.about.node);
             self.stop_reason = Some(RunError::Gone { name, members: members.collect() });
         }
         if self.lists_only_itself && cluster.active().count() > 1 {
             self.lists_only_itself = false;
             tracing::warn!(
-                "this node would found another cluster if it lost its disk; replace the [[member]] in its configuration with the other members"
+                "this node would bootstrap a new cluster if it lost its disk; replace the [[member]] in its configuration with the other members"
             );
         }
     }
@@ -41,8 +41,8 @@ impl Server {
         let PlanRisks { last_copies, awaited, .. } = cluster.risks_of_commit(plan, &self.unreachable());
         if last_copies > 0 && !is_forced {
             let message = format!(
-                "n is still being raised, so the plan may remove the only copies of {last_copies} partitions; start their homes \
-                 again and `clear` the plan, or give that data up with --force"
+                "n is still being raised, so the plan may remove the only copies of {last_copies} partitions; restart their homes \
+                 and `clear` the plan, or abandon that data with --force"
             );
             return Err(AdminError::new("last_copy", message));
         }
@@ -51,7 +51,7 @@ impl Server {
             return Ok(());
         }
         let message = format!(
-            "the change cannot end without {stopped}, which this node cannot reach; start it, or stage `remove` if it is dead, or \
+            "the change cannot finish without {stopped}, which this node cannot reach; start it, or stage `remove` if it is dead, or \
              `clear` the plan; with --force, the change waits for it"
         );
         Err(AdminError::new("stopped", message))
@@ -75,13 +75,13 @@ impl Server {
     }
 }
 
-/// An earlier release would go on with the founding N, so its quorums would miss those of the others.
+/// An earlier release would keep using the original N, so its quorums would not overlap with the other nodes'.
 fn check_releases(cluster: &Cluster, nodes: &[NodeId]) -> Result<(), AdminError> {
     let Some(old) = nodes.iter().find(|node| !can_raise_n(&cluster.members[node].contact.value)) else {
         return Ok(());
     };
     let message = format!(
-        "{} runs an earlier release, which knows only the founding n; upgrade it first",
+        "{} runs an earlier release, which only supports the original n; upgrade it first",
         Names(cluster).of(*old)
     );
     Err(AdminError::new("old_release", message))

@@ -1,8 +1,6 @@
-//! Keeps a node from beginning requests that nobody waits for any more.
+//! Protection against starting requests that nobody is waiting for any more.
 //!
-//! While a node stands still, its operating system accepts connections and requests. Their clients give up, repeat their writes at
-//! other nodes, and go on to replace or delete the values. The first attempts would undo that. TCP does not tell such a client from
-//! one that has only closed its sending side, so the node looks at sockets only after it has stood still.
+//! While a node is paused, its operating system keeps accepting connections and requests. Their clients time out, retry their writes on other nodes, and then go on to replace or delete the values. Running the original attempts would undo that. TCP cannot distinguish such a client from one that has merely half-closed its connection, so the node only inspects sockets after a pause.
 
 use std::time::Duration;
 
@@ -14,32 +12,32 @@ use crate::clients::socket::SocketView;
 
 /// The server task runs at least this often.
 pub(super) const PULSE: Duration = Duration::from_millis(200);
-/// If it has not run for this long, the node has stood still.
-const STANDSTILL_MIN: Duration = Duration::from_millis(500);
-/// The node gets as long to read its backlog as it has stood still, up to this time.
+/// A gap this long between two runs of the server task counts as a pause.
+const PAUSE_MIN: Duration = Duration::from_millis(500);
+/// After a pause, the node gets as long as the pause lasted to read its backlog, up to this limit.
 const BACKLOG_TIME_MAX: Duration = Duration::from_secs(5);
 
-pub(crate) struct Standstills {
+pub(crate) struct PauseDetector {
     request_timeout: Duration,
     ran_at: Instant,
-    /// Requests that the node has read before this time may have waited through a standstill.
+    /// Requests read before this time may have been waiting during a pause.
     backlog_until: Option<Instant>,
 }
 
-impl Standstills {
-    /// Create this when the ports are bound, because requests also wait while the store opens.
+impl PauseDetector {
+    /// Call this as soon as the ports are bound, because requests also queue up while the store opens.
     pub fn new(request_timeout: Duration) -> Self {
         Self { request_timeout, ran_at: Instant::now(), backlog_until: None }
     }
 
     pub fn note_running(&mut self, now: Instant) {
         let gap = now.duration_since(std::mem::replace(&mut self.ran_at, now));
-        if gap >= STANDSTILL_MIN {
+        if gap >= PAUSE_MIN {
             self.backlog_until = self.backlog_until.max(Some(now + gap.min(BACKLOG_TIME_MAX)));
         }
     }
 
-    /// Returns `step` with the rest of its timeout, or `None` if the node must not begin it.
+    /// Returns `step` with its remaining timeout, or `None` if the node must not start it.
     pub fn admit(
         &mut self,
         mut step: Step,
@@ -49,9 +47,8 @@ impl Standstills {
     ) -> Option<Step> {
         self.note_running(now);
         let waited = now.duration_since(received_at);
-        // Timeouts have no finer unit than a millisecond. Only a request without one gets more time for a large value, so an ordinary
-        // wait must not give it one.
-        let notable = if step.timeout.is_some() { Duration::from_millis(1) } else { STANDSTILL_MIN };
+        // Timeouts have millisecond resolution. Only a request without a timeout gets extra time for a large value, so an ordinary wait must not set one.
+        let notable = if step.timeout.is_some() { Duration::from_millis(1) } else { PAUSE_MIN };
         if waited >= notable.min(self.request_timeout) {
             step.timeout = Some(step.timeout.unwrap_or(self.request_timeout).checked_sub(waited)?);
         }
@@ -82,10 +79,10 @@ mod tests {
 
     #[test]
     fn the_time_in_the_channel_counts_against_the_timeout() {
-        let mut standstills = Standstills::new(5 * SECOND);
-        let began = standstills.ran_at;
+        let mut pauses = PauseDetector::new(5 * SECOND);
+        let began = pauses.ran_at;
         let mut left = |timeout, waited| {
-            standstills
+            pauses
                 .admit(Step { timeout, ..get() }, &SocketView::default(), began, began + waited)?
                 .timeout
         };
@@ -95,18 +92,18 @@ mod tests {
     }
 
     #[test]
-    fn a_standstill_between_the_read_and_the_write_of_an_abandoned_delete_ends_it() {
+    fn a_pause_between_the_read_and_the_write_of_an_abandoned_delete_ends_it() {
         let write = step(ClientOp::Put {
             context: Context::EMPTY,
             value: Value::Tombstone,
             options: WriteOptions::default(),
         });
-        let mut standstills = Standstills::new(5 * SECOND);
-        let began = standstills.ran_at;
-        let mut begins =
-            |step, after| standstills.admit(step, &SocketView::default(), began, began + after).is_some();
-        assert!(begins(get().unfilled(), PULSE) && begins(write.clone(), 2 * PULSE));
-        assert!(!begins(write, 2 * SECOND) && !begins(get().unfilled(), 2 * SECOND));
-        assert!(begins(get(), 2 * SECOND));
+        let mut pauses = PauseDetector::new(5 * SECOND);
+        let began = pauses.ran_at;
+        let mut admits =
+            |step, after| pauses.admit(step, &SocketView::default(), began, began + after).is_some();
+        assert!(admits(get().unfilled(), PULSE) && admits(write.clone(), 2 * PULSE));
+        assert!(!admits(write, 2 * SECOND) && !admits(get().unfilled(), 2 * SECOND));
+        assert!(admits(get(), 2 * SECOND));
     }
 }

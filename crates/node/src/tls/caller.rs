@@ -1,4 +1,4 @@
-//! Implements the client side of TLS, for programs that send requests to nodes.
+//! The client side of TLS, for programs that send requests to nodes.
 
 use std::io;
 use std::path::Path;
@@ -24,8 +24,7 @@ impl std::fmt::Debug for CallerTls {
 }
 
 impl CallerTls {
-    /// `ca` is the authority's certificate in PEM. `identity` is a certificate with its key, if the client has one. An
-    /// error names the file and the problem.
+    /// Loads the CA certificate `ca` and, if the client has one, the certificate and key in `identity`, all in PEM format. Errors give the file and the problem.
     pub fn new(ca: &Path, identity: Option<(&Path, &Path)>) -> Result<Self, String> {
         let ca = FileContent::read(ca)?;
         let failed = |error: rustls::Error| format!("{}: {error}", ca.path.display());

@@ -12,20 +12,17 @@ use crate::config::reload::FileContent;
 
 pub(super) struct Configs {
     pub server: Arc<ServerConfig>,
-    /// Only the configuration for peers has a client side, because the node calls only peers.
+    /// Only set for peers, because the node never connects to clients.
     pub client: Option<Arc<ClientConfig>>,
     pub expiry: Expiry,
-    /// The node checks its own certificate only for peers, because it cannot know which authorities and names clients
-    /// expect.
+    /// Only set for peers, because the node cannot know which authorities and names clients expect.
     own_certificate: Option<OwnCertificate>,
 }
 
 impl Configs {
-    /// Both peers show a certificate, and both check that the cluster's authority has signed the other one.
+    /// Configures mutual TLS: each peer presents a certificate, and verifies that the other's is signed by the cluster's CA.
     ///
-    /// The certificate of a node must have the node's name among its DNS names. The caller checks that it has reached
-    /// the right node. The called node compares the certificate with the name that the caller sends in the handshake,
-    /// which runs inside the TLS connection.
+    /// A node's certificate must list its name as a DNS name. The caller verifies that it has reached the right node. The callee compares the certificate with the name that the caller sends in the peer handshake, which runs inside TLS.
     pub fn for_peers(files: &[FileContent], node: &str) -> Result<Self, String> {
         let [ca, certificate, own_key] = files else { return Err("three files are needed".to_owned()) };
         let roots = authorities(ca)?;
@@ -58,7 +55,7 @@ impl Configs {
         Ok(Self { own_certificate: Some(own_certificate), ..configs })
     }
 
-    /// The node always shows a certificate to clients. A client may show one.
+    /// Configures TLS for clients. The node always presents a certificate, and clients may.
     pub fn for_clients(files: &[FileContent]) -> Result<Self, String> {
         let [certificate, own_key, client_ca @ ..] = files else {
             return Err("two files are needed".to_owned());
@@ -82,14 +79,14 @@ impl Configs {
         Ok(Self::new(server, None, Expiry::read(certificate, client_ca.first(), "clients")?))
     }
 
-    /// Disables the resumption of sessions, so that every connection is checked against the current certificates.
+    /// Disables session resumption, so that every connection is verified against the current certificates.
     fn new(mut server: ServerConfig, client: Option<ClientConfig>, expiry: Expiry) -> Self {
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
         Self { server: Arc::new(server), client: client.map(Arc::new), expiry, own_certificate: None }
     }
 
-    /// Returns the reason why the other side would refuse the certificate at present, if there is one.
+    /// Returns why the other side would currently reject the certificate, if it would.
     pub fn problem(&self) -> Option<String> {
         match &self.own_certificate {
             Some(certificate) => certificate.problem(),

@@ -1,15 +1,14 @@
-//! Describes errors of TLS handshakes in words that help an operator to fix them.
+//! Descriptions of TLS handshake errors that help an operator fix them.
 
 use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
-/// Describes in one line why a connection has ended. With TLS, a caller only learns from this error that the other side
-/// has not accepted it.
+/// Describes in one line why a connection ended. With TLS, this error is the caller's only sign that it was rejected.
 pub(crate) fn describe_io_error(error: &io::Error) -> String {
     match tls_error(error) {
         Some(tls_error) => format!("TLS: {}", describe_tls_error(tls_error)),
-        // The text of this error would be a link to a manual.
+        // This error's own message is a link to the rustls manual.
         None if error.kind() == io::ErrorKind::UnexpectedEof => "the other side is gone".to_owned(),
         None => error.to_string(),
     }
@@ -36,7 +35,7 @@ fn describe_tls_error(error: &Error) -> String {
         Error::InvalidMessage(
             InvalidMessage::InvalidContentType | InvalidMessage::UnknownProtocolVersion,
         ) => "the other side does not use TLS, but this port requires it".to_owned(),
-        Error::NoCertificatesPresented => "the other side has shown no certificate".to_owned(),
+        Error::NoCertificatesPresented => "the other side presented no certificate".to_owned(),
         // If another authority has the same name, only the signature is wrong.
         Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
             "the other side's certificate was issued by an untrusted authority".to_owned()
@@ -45,12 +44,12 @@ fn describe_tls_error(error: &Error) -> String {
             "the other side's certificate has expired".to_owned()
         }
         Error::InvalidCertificate(why) => format!("the other side's certificate is not accepted: {why}"),
-        Error::AlertReceived(alert) => format!("the other side gave up: {}", describe_alert(*alert)),
+        Error::AlertReceived(alert) => format!("the other side aborted: {}", describe_alert(*alert)),
         other => other.to_string(),
     }
 }
 
-/// Describes why peers refuse the certificate of the node `name`.
+/// Describes why peers would reject the certificate of the node `name`.
 pub(super) fn describe_refusal(error: &Error, name: &str) -> String {
     use CertificateError as Reason;
     let Error::InvalidCertificate(reason) = error else { return error.to_string() };

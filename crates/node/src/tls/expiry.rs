@@ -1,4 +1,4 @@
-//! Reports when certificates expire, and warns in time. A chain is only valid as long as all its certificates are.
+//! Reports and advance warnings of certificate expiry. A chain is only valid while all of its certificates are.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::runtime::unix_seconds;
 use crate::sync::lock;
 
 const DAY: i64 = 24 * 3_600;
-/// The node starts to warn this many days before a certificate expires.
+/// How many days before a certificate expires the warnings start.
 const WARNING_DAYS: i64 = 30;
 const REMIND_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
 const SUBJECT_CHARS_MAX: usize = 200;
@@ -22,19 +22,19 @@ const OWN: &str = "own";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificateReport {
     pub file: String,
-    /// The other side of the connections for which the certificate is used: `peers` or `clients`.
+    /// Who is on the other end of the connections that use the certificate: `peers` or `clients`.
     pub shown_to: String,
     /// One of `own`, `intermediate` and `authority`.
     #[serde(default)]
     pub role: String,
-    /// The place of the certificate in its file, from 1.
+    /// The certificate's position in its file, starting at 1.
     #[serde(default)]
     pub position: usize,
     #[serde(default)]
     pub subject: String,
-    /// The time is in seconds since 1970.
+    /// The expiry time, in seconds since the Unix epoch.
     pub expires: i64,
-    /// The number is negative if the certificate has expired.
+    /// Negative if the certificate has expired.
     pub days_left: i64,
 }
 
@@ -44,12 +44,12 @@ impl CertificateReport {
     }
 }
 
-/// The node's own certificate comes first.
+/// The expiry of each certificate, the node's own first.
 #[derive(Clone, Debug)]
 pub(super) struct Expiry(Vec<CertificateReport>);
 
 impl Expiry {
-    /// Reads all certificates of both files.
+    /// Reads all certificates in both files.
     pub fn read(
         own: &FileContent,
         authorities: Option<&FileContent>,
@@ -66,7 +66,7 @@ impl Expiry {
                     Err(error) if role == OWN => {
                         return Err(error_line(file, &format!("contains no readable certificate: {error}")));
                     }
-                    // TLS may work all the same.
+                    // TLS may still work.
                     Err(error) => {
                         let file = file.path.display();
                         tracing::warn!(%file, position, %error, "cannot tell when this certificate expires");
@@ -87,7 +87,7 @@ impl Expiry {
         Ok(Self(reports))
     }
 
-    /// Only the node's own certificate counts, because the other side may know another way to its authority.
+    /// Only the node's own certificate counts, because the other side may have another path to its CA.
     pub fn problem(&self) -> Option<String> {
         let own = self.0.first()?;
         (own.expires < unix_seconds()).then(|| format!("{}: it has expired", own.file))
@@ -95,15 +95,15 @@ impl Expiry {
 
     pub fn report(&self) -> Vec<CertificateReport> {
         let now = unix_seconds();
-        let report = |it: &CertificateReport| CertificateReport {
-            days_left: (it.expires - now).div_euclid(DAY),
-            ..it.clone()
+        let report = |certificate: &CertificateReport| CertificateReport {
+            days_left: (certificate.expires - now).div_euclid(DAY),
+            ..certificate.clone()
         };
         self.0.iter().map(report).collect()
     }
 }
 
-/// Remembers the last warnings: the times at which their certificates expire, and when they were logged.
+/// The last round of warnings: the expiry times that it covered, and when it was logged.
 #[derive(Debug, Default)]
 pub(super) struct Reminder(Mutex<Option<(Vec<i64>, tokio::time::Instant)>>);
 
@@ -113,7 +113,7 @@ impl Reminder {
         expiring.retain(|certificate| certificate.days_left <= WARNING_DAYS);
         let times: Vec<i64> = expiring.iter().map(|certificate| certificate.expires).collect();
         let mut last = lock(&self.0);
-        if last.as_ref().is_some_and(|(logged, at)| *logged == times && at.elapsed() < REMIND_INTERVAL) {
+        if last.as_ref().is_some_and(|(logged, logged_at)| *logged == times && logged_at.elapsed() < REMIND_INTERVAL) {
             return;
         }
         *last = Some((times, tokio::time::Instant::now()));

@@ -1,4 +1,4 @@
-//! Reads certificates and keys from PEM files, and describes errors in them.
+//! Parsing of certificates and keys from PEM files.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ pub(super) fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
-/// Reads a certificate, and the intermediate certificates between it and its authority.
+/// Reads a certificate, and any intermediates between it and its CA.
 pub(super) fn chain(file: &FileContent) -> Result<Vec<CertificateDer<'static>>, String> {
     let read: Result<Vec<_>, Error> = CertificateDer::pem_slice_iter(&file.bytes).collect();
     match read {

@@ -1,4 +1,4 @@
-//! Checks whether peers will accept the certificate of this node.
+//! A check of whether peers will accept this node's certificate.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -12,14 +12,14 @@ use rustls::{CertificateError, Error};
 use super::Proof;
 use super::error_text::describe_refusal;
 
-/// The certificate that this node shows to its peers, with verifiers like theirs.
+/// The certificate that this node presents to its peers, with verifiers that match theirs.
 pub(super) struct OwnCertificate {
     pub node: String,
     pub path: PathBuf,
     pub chain: Vec<CertificateDer<'static>>,
-    /// A verifier that checks the certificate as the peers that this node calls do.
+    /// Verifies the certificate the way peers do when this node connects to them.
     pub called: Arc<dyn ClientCertVerifier>,
-    /// A verifier that checks the certificate as the peers that call this node do.
+    /// Verifies the certificate the way peers do when they connect to this node.
     pub calling: Arc<WebPkiServerVerifier>,
 }
 
@@ -38,7 +38,7 @@ impl OwnCertificate {
         let now = UnixTime::now();
         self.called.verify_client_cert(own, intermediates, now)?;
         self.calling.verify_server_cert(own, intermediates, &name.map_err(|_| wrong_name())?, &[], now)?;
-        // The handshake compares the names without wildcards.
+        // The peer handshake does not accept wildcard names.
         if Proof::of(Some(&self.chain)).proves_name(&self.node) { Ok(()) } else { Err(wrong_name()) }
     }
 }

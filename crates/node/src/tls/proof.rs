@@ -8,10 +8,10 @@ pub(crate) enum Proof {
     /// The connection does not use TLS, so no proof was required.
     #[default]
     NoTls,
-    /// The other side uses TLS, but has shown no certificate.
+    /// The other side uses TLS, but presented no certificate.
     NoCertificate,
     Certificate {
-        /// The common name of the subject. For Riak, this is the name of a user.
+        /// The subject's common name, which Riak treats as the user name.
         common_name: Option<String>,
         /// The DNS names in the certificate. For a node, they include its name.
         names: Vec<String>,
@@ -19,7 +19,7 @@ pub(crate) enum Proof {
 }
 
 impl Proof {
-    /// The first certificate of the chain is the other side's own.
+    /// Extracts the identity from the first certificate in `chain`, which is the other side's own.
     pub fn of(chain: Option<&[CertificateDer<'_>]>) -> Self {
         let Some(first) = chain.and_then(|chain| chain.first()) else { return Self::NoCertificate };
         let Ok((_, certificate)) = X509Certificate::from_der(first) else { return Self::NoCertificate };
@@ -34,13 +34,13 @@ impl Proof {
         Self::Certificate { common_name, names: names.collect() }
     }
 
-    /// Checks whether the other side's certificate contains the DNS name `name`. Without TLS, every name is accepted.
+    /// Returns whether the other side's certificate contains the DNS name `name`. Without TLS, every name is accepted.
     pub fn proves_name(&self, name: &str) -> bool {
         match self {
             Self::NoTls => true,
             Self::NoCertificate => false,
             Self::Certificate { names, .. } => {
-                names.iter().any(|its| its == cartwheel_core::membership::base_name(name))
+                names.iter().any(|listed| listed == cartwheel_core::membership::base_name(name))
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Tests TLS between two nodes, over a real connection.
+//! Tests of TLS between two nodes, over a real connection.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -56,8 +56,7 @@ impl Authority {
     }
 }
 
-/// Lets `caller` connect to `callee`, which should be n2. It returns the result of each side. The caller only knows
-/// that it was accepted when it gets an answer, so both sides send a byte.
+/// Connects `caller` to `callee`, which should be n2, and returns each side's result. The caller only learns that it was accepted when it gets a response, so both sides send a byte.
 async fn connect(caller: &Transport, callee: &Transport) -> (Result<u8, String>, Result<Proof, String>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address: SocketAddr = listener.local_addr().expect("an address");
@@ -153,7 +152,7 @@ async fn a_caller_without_a_certificate_is_refused_in_the_tls_handshake() {
         n2.accept(stream).await.map(|(_, proof)| proof)
     };
     let (here, there) = tokio::join!(here, there);
-    assert_error(&there, "the other side has shown no certificate");
+    assert_error(&there, "the other side presented no certificate");
     assert_error(&here, "it wants a certificate");
 }
 
@@ -215,7 +214,7 @@ async fn a_renewed_certificate_that_peers_refuse_does_not_replace_a_good_one() {
     }
 }
 
-/// The peers of a node can trust an authority that the node itself does not know.
+/// A node's peers may trust an authority that the node itself does not know.
 #[test]
 fn a_certificate_that_was_always_in_doubt_can_be_renewed() {
     let authority = Authority::new();
@@ -260,7 +259,7 @@ fn every_certificate_of_the_chain_is_reported() {
     std::fs::write(middle.path("n1.pem"), own + &certificate.pem()).expect("written");
 
     let reports = middle.node("n1", &root.path("ca.pem")).report();
-    let places: Vec<_> = reports.iter().map(|it| (it.role.as_str(), it.position)).collect();
+    let places: Vec<_> = reports.iter().map(|report| (report.role.as_str(), report.position)).collect();
     assert_eq!(places, [("own", 1), ("intermediate", 2), ("authority", 1)]);
     assert_eq!((reports[1].subject.as_str(), reports[1].days_left), ("CN=middle", 5));
 }

@@ -1,4 +1,4 @@
-//! Implements the node's side of TLS. An operator can replace the certificates while the node runs.
+//! The node's side of TLS. Certificates can be replaced while the node runs.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use super::{ByteStream, CertificateReport, Proof, Stream};
 use crate::config::reload::{FileContent, RELOAD_INTERVAL, ReloadedFiles};
 use crate::config::{ClientTls, PeerTls};
 
-/// The TLS settings for peers or for clients. The default is a connection without TLS.
+/// The TLS settings for peers or for clients. The default is no TLS.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Transport(Option<Arc<NodeTls>>);
 
@@ -25,7 +25,7 @@ struct NodeTls {
 }
 
 impl Transport {
-    /// Reads the files that the configuration names, if it names any. An error names the file and the problem.
+    /// Loads the configured files, if any. Errors give the file and the problem.
     pub fn for_peers(settings: Option<&PeerTls>, node: &str) -> Result<Self, String> {
         let Some(PeerTls { ca, certificate, key }) = settings else { return Ok(Self(None)) };
         let paths = [ca, certificate, key].map(Clone::clone).into();
@@ -47,8 +47,7 @@ impl Transport {
         let read = move |files: &[FileContent], present: Option<&Configs>| {
             let new = read(files)?;
             let Some(problem) = new.problem() else { return Ok(new) };
-            // Open connections would hide the mistake until they end. If the present certificate has a problem too, the
-            // new one makes nothing worse: its peers may trust more authorities than this node.
+            // Reject a bad replacement, because open connections would hide the problem until they close. If the current certificate has a problem too, the new one is no worse, and peers may trust more authorities than this node does.
             if present.is_some_and(|present| present.problem().is_none()) {
                 return Err(problem);
             }
@@ -68,7 +67,7 @@ impl Transport {
         self.0.is_some()
     }
 
-    /// Runs the TLS handshake on a connection to the node `name`, if TLS is configured.
+    /// Performs the TLS handshake on a connection to the node `name`, if TLS is configured.
     pub async fn connect(&self, stream: TcpStream, name: &str) -> Result<Stream, String> {
         let Some(tls) = &self.0 else { return Ok(Box::new(stream)) };
         let client = tls.files.present().client.clone();
@@ -81,8 +80,7 @@ impl Transport {
         Ok(Box::new(stream.map_err(|error| explain(&error))?))
     }
 
-    /// Runs the TLS handshake on an incoming connection, if TLS is configured. It also returns what the caller has
-    /// proven.
+    /// Performs the TLS handshake on an incoming connection, if TLS is configured. Also returns the caller's proven identity.
     pub async fn accept(&self, stream: impl ByteStream + 'static) -> Result<(Stream, Proof), String> {
         let Some(tls) = &self.0 else { return Ok((Box::new(stream), Proof::NoTls)) };
         let acceptor = TlsAcceptor::from(Arc::clone(&tls.files.present().server));
@@ -91,7 +89,7 @@ impl Transport {
         Ok((Box::new(stream), proof))
     }
 
-    /// Returns the reason why the other side would refuse the certificate at present, if there is one.
+    /// Returns why the other side would currently reject the certificate, if it would.
     pub fn problem(&self) -> Option<String> {
         self.0.as_ref()?.files.present().problem()
     }

@@ -1,4 +1,4 @@
-//! Asks the nodes of a plan for their space, and refuses a commit that will not fit.
+//! Queries the disk space of the nodes in a plan, and rejects a commit that will not fit.
 
 use cartwheel_core::AdminOp;
 use serde::Deserialize;
@@ -10,7 +10,7 @@ use crate::clients::api::ClientApi;
 use crate::peers::inquiry::{Content, Question};
 use crate::server::{NodeRequest, OperatorOp};
 
-/// The part of a node's summary that is needed here, so that the rest may differ between releases.
+/// The part of a node's summary needed here. The rest may differ between releases.
 #[derive(Deserialize)]
 struct Summary {
     status: Status,
@@ -22,7 +22,7 @@ struct Status {
 }
 
 impl ClientApi {
-    /// Runs an operation that returns a plan, and adds the sizes to it.
+    /// Runs an operation that returns a plan, and fills in the plan's sizes.
     pub(crate) async fn change_plan(&self, op: impl Into<OperatorOp>) -> Result<AdminAnswer, AdminError> {
         let mut answer = self.change(op).await?;
         if let Some(plan) = &mut answer.plan {
@@ -31,9 +31,9 @@ impl ClientApi {
         Ok(answer)
     }
 
-    /// Commits the staged changes, unless they are known not to fit and the request does not force them.
+    /// Commits the staged changes. Fails if they are known not to fit, unless the request forces the commit.
     pub(crate) async fn commit(&self, request: CommitRequest) -> Result<AdminAnswer, AdminError> {
-        // Without a plan, or with another one, the commit itself gives the reason for the refusal.
+        // If there is no plan, or not the expected one, the commit itself reports the error.
         let planned = self.change_plan(AdminOp::Plan).await.ok().and_then(|answer| answer.plan);
         let planned = planned.filter(|plan| request.plan.as_ref().is_none_or(|shown| *shown == plan.plan));
         if !request.force {
@@ -77,8 +77,8 @@ fn check_fit(plan: &PlanReport) -> Result<(), AdminError> {
         return Ok(());
     }
     let message = format!(
-        "the data will not fit on the disks of {}; stage more nodes or other weights, or free space, or `clear` the plan; with \
-         `cluster commit --force`, the change begins and stops when these disks are full",
+        "the data will not fit on the disks of {}; stage more nodes or different weights, free up space, or `clear` the plan; with \
+         `cluster commit --force`, the change starts but stalls once these disks are full",
         names.join(", ")
     );
     Err(AdminError::new("no_room", message))

@@ -1,4 +1,4 @@
-// Describes what the node sends, and fetches it.
+// The types of the node's responses, and functions to fetch them.
 
 /**
  * @typedef {{ all: number, done: number }} Progress
@@ -36,7 +36,7 @@ const FETCH_TIMEOUT_MS = 10_000;
 export async function load(path) {
   const address = new URL(path, location.origin + location.pathname);
   const response = await fetch(address, { signal: AbortSignal.timeout(FETCH_TIMEOUT_MS) }).catch(() => {
-    throw new Error("The node that serves this page does not answer.");
+    throw new Error("The node that serves this page is not responding.");
   });
   if (response.ok) return response.json();
   const isJson = response.headers.get("content-type") === "application/json";
@@ -52,7 +52,7 @@ export const summaryOf = ({ nodes }, name) => (Object.hasOwn(nodes, name) ? node
 /** @param {Overview} overview */
 export const presentMembers = ({ cluster }) => cluster.members.filter(({ status }) => status !== "left" && status !== "removed");
 
-/** A node of an earlier release reports no checks. @param {NodeStatus | undefined} status */
+/** Earlier releases report no checks. @param {NodeStatus | undefined} status */
 export const failedChecks = (status) => status?.health?.checks.filter(({ state }) => state === "failed") ?? [];
 
 /** @param {NodeStatus | undefined} status @param {string} check */

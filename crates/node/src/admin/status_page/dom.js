@@ -1,4 +1,4 @@
-// Builds elements. Texts only ever become text nodes, so no value of a user can become markup.
+// DOM helpers. Strings only ever become text nodes, so user data cannot inject markup.
 
 /** @typedef {Node | string} Child */
 
@@ -25,7 +25,7 @@ export const span = (classes, ...children) => element("span", { class: classes }
 /** @param {string} text */
 export const note = (text) => element("p", { class: "faint" }, text);
 
-/** Leaves equal content alone, and restores the focus, so that an update disturbs no reader. @param {string} id @param {...Child} children */
+/** Skips unchanged content and restores focus, so that refreshes do not disturb the user. @param {string} id @param {...Child} children */
 export function show(id, ...children) {
   const [place, fresh, focused] = [byId(id), element("div", {}, ...children), document.activeElement];
   if (place.innerHTML === fresh.innerHTML) return;
@@ -34,7 +34,7 @@ export function show(id, ...children) {
 }
 
 /**
- * A heading that begins with `#` is for numbers, and one with `~` for long texts. The last cell of a short row fills the row.
+ * A heading prefixed with `#` marks a numeric column, and `~` a long text column. The last cell of a short row spans the rest.
  * @param {string[]} head @param {Child[][]} rows
  */
 export function table(head, rows) {
@@ -50,7 +50,7 @@ export function table(head, rows) {
   return element("table", {}, element("thead", {}, element("tr", {}, ...headings)), element("tbody", {}, ...body));
 }
 
-/** Draws a part of a whole. Both numbers are shares from 0 to 1. @param {number} from @param {number} width */
+/** Draws a bar segment. Both numbers are fractions from 0 to 1. @param {number} from @param {number} width */
 export const bar = (from, width, classes = "") =>
   shape(
     "svg",
@@ -71,5 +71,5 @@ export function size(bytes) {
   return `${number.toFixed(power > 0 && number < 10 ? 1 : 0)} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}`;
 }
 
-/** The logs of the nodes are in UTC too. @param {number} ms */
+/** Uses UTC, like the nodes' logs. @param {number} ms */
 export const timeOfDay = (ms) => new Date(ms).toISOString().slice(11, 19);

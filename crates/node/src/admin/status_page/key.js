@@ -1,4 +1,4 @@
-// Shows a key on its replicas.
+// The lookup of a key on its replicas.
 
 import { load } from "./data.js";
 import { byId, count, element, show, span, table, timeOfDay } from "./dom.js";
@@ -7,7 +7,7 @@ import { byId, count, element, show, span, table, timeOfDay } from "./dom.js";
 
 let lookups = 0;
 
-/** Shows the key in the form, unless a later lookup has begun. @param {(partition: number | undefined) => void} mark */
+/** Looks up the key entered in the form. Discards the result if a newer lookup has started. @param {(partition: number | undefined) => void} mark */
 export async function lookUp(mark) {
   const names = ["type", "bucket", "key"].map((name) => [name, byId(name).value]).filter(([, value]) => value !== "");
   const lookup = ++lookups;
@@ -30,15 +30,15 @@ function showKey({ key, partition, homes_agree, verdict, replicas, versions }) {
   show("verdict", element("strong", { class: homes_agree ? "green" : "red" }, verdict), where);
   const labels = (/** @type {string[]} */ dots) => versions.flatMap(({ dot }, index) => (dots.includes(dot) ? `v${index + 1}` : [])).join(" ") || "-";
   const clock = (/** @type {string[]} */ dots) => element("code", {}, dots.join(" ") || "-");
-  const replicaRows = replicas.map((it) => {
-    const state = span({ current: "green", empty: "" }[it.state] ?? "red", it.state);
-    const rest = it.error ? [it.error] : [labels(it.versions), labels(it.lacks), it.hints.join(" ") || "-", clock(it.vector_clock)];
-    return [it.node, it.is_home ? "home" : "other", state, ...rest];
+  const replicaRows = replicas.map((replica) => {
+    const state = span({ current: "green", empty: "" }[replica.state] ?? "red", replica.state);
+    const rest = replica.error ? [replica.error] : [labels(replica.versions), labels(replica.lacks), replica.hints.join(" ") || "-", clock(replica.vector_clock)];
+    return [replica.node, replica.is_home ? "home" : "other", state, ...rest];
   });
   show("replicas", table(["node", "role", "state", "has", "lacks", "hints for", "~vector clock"], replicaRows));
-  const versionRows = versions.map((it, index) => {
-    const value = it.preview === null ? span("faint", it.kind) : element("code", {}, it.preview);
-    return [`v${index + 1}`, it.is_current ? "current" : "replaced", clock([it.dot]), clock(it.past), it.written_at, count(it.bytes), value];
+  const versionRows = versions.map((version, index) => {
+    const value = version.preview === null ? span("faint", version.kind) : element("code", {}, version.preview);
+    return [`v${index + 1}`, version.is_current ? "current" : "replaced", clock([version.dot]), clock(version.past), version.written_at, count(version.bytes), value];
   });
   show("versions", versions.length > 0 ? table(["version", "state", "dot", "~has read", "written", "#bytes", "~value"], versionRows) : "");
 }

@@ -1,4 +1,4 @@
-// Says in words what an operator should look at.
+// Descriptions of the problems that need an operator's attention.
 
 import { answered, failedChecks } from "./data.js";
 import { counted, size } from "./dom.js";
@@ -27,7 +27,7 @@ function problemsOfNode({ health, serves, held_back, suspected, disk, memory, ce
     return `has a certificate that ${when}: ${subject} in ${file}`;
   });
   return [
-    !health && !serves && `takes no requests${held_back ? `: ${held_back}` : ""}`,
+    !health && !serves && `is not serving requests${held_back ? `: ${held_back}` : ""}`,
     unreached.length > 0 && `suspects ${unreached.join(", ")}`,
     disk && disk.damaged_files > 0 && `has found ${counted(disk.damaged_files, "damaged file")}`,
     memory && memory.bytes > 0.9 * memory.limit_bytes && `uses ${size(memory.bytes)} of ${size(memory.limit_bytes)} of memory`,

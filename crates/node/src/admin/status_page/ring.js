@@ -1,4 +1,4 @@
-// Draws the ring. Each partition is a sector, with its owner outside and its other homes further in.
+// The ring diagram. Each partition is a sector, with its owner on the outside and its other homes further in.
 
 import { presentMembers, summaryOf } from "./data.js";
 import { counted, element, note, shape, show, span } from "./dom.js";
@@ -25,7 +25,7 @@ function sector(partition, partitions, outer, inner) {
     const angle = (2 * Math.PI * (partition + step)) / partitions;
     return `${(radius * Math.sin(angle)).toFixed(2)} ${(-radius * Math.cos(angle)).toFixed(2)}`;
   };
-  // One arc cannot draw the full circle of a single partition, so each edge has two.
+  // A single arc cannot draw a full circle, which a ring with one partition needs, so each edge uses two.
   const arcs = (/** @type {number} */ radius, /** @type {number} */ end) =>
     [0.5, end].map((step) => `A${radius} ${radius} 0 0 ${end} ${point(step, radius)}`).join("");
   return `M${point(0, outer)}${arcs(outer, 1)}L${point(1, inner)}${arcs(inner, 0)}Z`;
@@ -56,7 +56,7 @@ export function showRing(overview, chosen) {
   const mark = chosen.partition === undefined ? [] : [shape("path", { class: "chosen", d: sector(chosen.partition, partitions, OUTER + 2, INNER - 1) })];
   const words = [counted(partitions, "partition"), `n = ${ring.n}`, `epoch ${ring.epoch}, ${ring.phase}`];
   const texts = words.map((text, line) => shape("text", { y: 18 * line - 14 }, text));
-  const label = `The ring: ${words.join(", ")}. The table of members has the share of each.`;
+  const label = `The ring: ${words.join(", ")}. The members table lists each member's share.`;
   const attributes = { viewBox: "-165 -165 330 330", role: "img", "aria-label": label, class: partitions <= PARTED_MAX ? "parted" : "" };
   show("ring", shape("svg", attributes, ...groups, ...mark, ...texts));
   const buttons = presentMembers(overview).map(({ name }) =>

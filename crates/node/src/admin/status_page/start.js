@@ -1,4 +1,4 @@
-// Connects the controls, and keeps the page up to date.
+// Event handlers, and the refresh loop.
 
 import { load } from "./data.js";
 import { byId, counted, element, note, show, span, timeOfDay } from "./dom.js";
@@ -34,14 +34,14 @@ async function refresh() {
   if (overview instanceof Error) return showProblems("out of date", [overview.message]);
   shown = overview;
   show("title", `Cluster ${overview.cluster.cluster}`);
-  show("updated", `as ${overview.cluster.node} saw it at ${timeOfDay(Date.now())} UTC`);
+  show("updated", `as seen by ${overview.cluster.node} at ${timeOfDay(Date.now())} UTC`);
   const problems = problemsOf(overview);
   showProblems(problems.length > 0 ? counted(problems.length, "problem") : "all members answer", problems);
   showRing(overview, choice);
   showTables(overview);
 }
 
-/** A page in a hidden tab asks for nothing. */
+/** Polls the node, except while the tab is hidden. */
 async function keepFresh() {
   try {
     if (!isPaused && !(document.hidden && shown)) await refresh();

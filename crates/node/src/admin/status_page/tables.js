@@ -1,4 +1,4 @@
-// Shows the members, and what each of them reports.
+// The tables of members and their reports.
 
 import { answered, failedChecks, hasFailed, presentMembers, summaryOf } from "./data.js";
 import { bar, byId, count, counted, element, note, show, size, span, table, timeOfDay } from "./dom.js";
@@ -42,7 +42,7 @@ function healthCell(status) {
 
 /** @param {Overview} overview */
 function showLatencies(overview) {
-  const cells = (/** @type {Latency} */ it) => [count(it.count), ...[it.us_median, it.us_99].map((us) => (it.count ? (us / 1e3).toFixed(1) : "-"))];
+  const cells = (/** @type {Latency} */ latency) => [count(latency.count), ...[latency.us_median, latency.us_99].map((us) => (latency.count ? (us / 1e3).toFixed(1) : "-"))];
   const rows = Object.entries(overview.nodes).map(([name, { latencies }]) =>
     latencies ? [name, ...cells(latencies.get), ...cells(latencies.put)] : [name, span("red", "no answer")],
   );
@@ -69,8 +69,8 @@ function showTransfers(overview) {
   );
   const sentences = [
     ...(ring.phase === "settled" ? [] : [`The ring is changing: ${ring.phase}.`]),
-    ...answered(overview).filter(([, it]) => it.handoff_open > 0).map(([name, it]) => `${name} checks ${counted(it.handoff_open, "partition")} for handoff.`),
-    ...answered(overview).filter(([, it]) => it.recovering > 0).map(([name, it]) => `${name} recovers ${counted(it.recovering, "partition")}.`),
+    ...answered(overview).filter(([, status]) => status.handoff_open > 0).map(([name, status]) => `${name} is checking ${counted(status.handoff_open, "partition")} for handoff.`),
+    ...answered(overview).filter(([, status]) => status.recovering > 0).map(([name, status]) => `${name} is recovering ${counted(status.recovering, "partition")}.`),
     ...staged.map(({ node, change }) => `Staged, but not committed: ${change} ${node}.`),
   ];
   const parts = [...fetching, ...sentences.map((sentence) => element("p", {}, sentence))];
@@ -86,15 +86,15 @@ function showHints(overview) {
 /** @param {Overview} overview */
 function showSlowRequests(overview) {
   const reports = answered(overview).map(([name, status]) => ({ name, ...status.slow_requests }));
-  const limits = [...new Set(reports.map(({ limit_ms }) => (limit_ms > 0 ? `from ${count(limit_ms)} ms on` : "not recorded")))];
+  const limits = [...new Set(reports.map(({ limit_ms }) => (limit_ms > 0 ? `${count(limit_ms)} ms or more` : "not recorded")))];
   byId("slow-limit").textContent = `${limits.join(", or ")}; ${count(reports.reduce((sum, { total }) => sum + total, 0))} since the nodes started`;
   const latest = reports.flatMap(({ name, latest }) => latest.map((request) => ({ name, ...request })));
   latest.sort((a, b) => b.ended_at_ms - a.ended_at_ms);
-  const rows = latest.slice(0, SLOW_ROWS_MAX).map((it) => [timeOfDay(it.ended_at_ms), it.name, it.operation, it.key, it.outcome, count(it.took_ms), waitsOf(it)]);
+  const rows = latest.slice(0, SLOW_ROWS_MAX).map((request) => [timeOfDay(request.ended_at_ms), request.name, request.operation, request.key, request.outcome, count(request.took_ms), waitsOf(request)]);
   show("slow", rows.length > 0 ? table(["UTC", "node", "request", "~key", "outcome", "#ms", "waited for"], rows) : none(overview));
 }
 
-/** The log also has the waits that are too short to matter. @param {SlowRequest} request */
+/** Omits negligible waits, which only appear in the log. @param {SlowRequest} request */
 function waitsOf({ waits, took_ms }) {
   const lines = waits.filter((wait) => wait.took_ms >= took_ms / 20).map((wait) => {
     const picture = bar(wait.after_ms / took_ms, wait.took_ms / took_ms, wait.is_answered ? "" : "red");

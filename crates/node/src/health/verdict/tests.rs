@@ -13,7 +13,7 @@ fn failed_checks(facts: &Facts) -> Vec<Check> {
     Check::ALL.into_iter().filter(|check| verdict(*check, facts).is_failed()).collect()
 }
 
-/// Returns the checks that fail after `change` to the facts of a healthy node.
+/// Applies `change` to a healthy node's facts, and returns the checks that fail.
 fn failed_after(change: impl FnOnce(&mut NodeFacts, &mut DiskFacts)) -> Vec<Check> {
     let mut node = NodeFacts { quorum: 2, peers: vec![peer(true, Some(0)); 2], ..NodeFacts::default() };
     let mut disk = DiskFacts { probe_wait: Duration::ZERO, write: Some(Ok(())), space: with_free(500) };

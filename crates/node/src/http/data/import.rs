@@ -1,4 +1,4 @@
-//! Merges the keys of an export into the cluster, as [`cartwheel_core::import`] decides.
+//! Merging of exported keys into the cluster, following the rules in [`cartwheel_core::import`].
 
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::import::{Deletes, Homes, Outcome, Target};
@@ -20,20 +20,20 @@ struct Incoming {
 impl ClientConnection {
     pub(super) async fn import(&self, request: ImportRequest) -> Result<Vec<ImportOutcome>, AdminError> {
         if request.lines.len() > KEYS_PER_REQUEST_MAX {
-            let why = format!("{} lines; allowed are {KEYS_PER_REQUEST_MAX}", request.lines.len());
+            let why = format!("{} lines; the limit is {KEYS_PER_REQUEST_MAX}", request.lines.len());
             return Err(AdminError::new("invalid", why));
         }
         let (incoming, refusal) = self.decode_lines(&request).await?;
         let deletes = if request.undelete { Deletes::Undo } else { Deletes::Keep };
         let mut outcomes = Vec::new();
-        for some in incoming.chunks(CALLS_MAX) {
-            let keys: Vec<Key> = some.iter().map(|it| it.key.clone()).collect();
+        for batch in incoming.chunks(CALLS_MAX) {
+            let keys: Vec<Key> = batch.iter().map(|line| line.key.clone()).collect();
             let mut merges = Vec::new();
             let mut is_refused = false;
             let targets =
                 self.api.send_request(|answer| NodeRequest::ImportTargets(keys.clone(), answer)).await?;
             let reads = self.read_targets(&keys, &targets).await?;
-            for ((incoming, target), (held, homes)) in some.iter().zip(targets).zip(reads) {
+            for ((incoming, target), (held, homes)) in batch.iter().zip(targets).zip(reads) {
                 let (outcome, state) = target.decide(&incoming.state, (&held, homes), deletes);
                 let outcome = report(&incoming.key, outcome);
                 let merge = |siblings| ClientOp::Merge { siblings, options: WriteOptions::default() };
@@ -68,7 +68,7 @@ impl ClientConnection {
         }
     }
 
-    /// Returns the lines before the first bad one, and what is wrong with that.
+    /// Decodes lines up to the first invalid one, and returns them along with that line's error.
     async fn decode_lines(
         &self,
         request: &ImportRequest,
@@ -102,7 +102,7 @@ fn report(key: &Key, outcome: Outcome) -> ImportOutcome {
             "{key} has {count} siblings, but its bucket here would keep one; set allow_mult and not last_write_wins"
         )),
         Outcome::TooManySiblings(total) => ImportOutcome::Refused(format!(
-            "{key} would have {total} siblings, and {SIBLINGS_MAX} are allowed; resolve them here"
+            "{key} would have {total} siblings, but the limit is {SIBLINGS_MAX}; resolve them here"
         )),
         other => ImportOutcome::Refused(format!("{key}: {other:?}")),
     }

@@ -1,8 +1,6 @@
-//! Follows each running client request through the inputs and outputs of the core, to learn what it waits for.
+//! Tracing of in-flight client requests through the core's inputs and outputs, to find out what each one waits for.
 //!
-//! The core does not say for which request it sends a message. An output belongs to a request if it has the request's key,
-//! and if the input that caused it belongs to that request too. A timeout or a sync can concern many requests. What it
-//! causes goes to the request that has already used the same operation id, or else to the oldest one with that key.
+//! The core does not say which request a message is for. An output is attributed to a request if it has that request's key and was caused by an input attributed to the same request. A timeout or a sync can affect many requests, so the outputs it causes go to the request that has already used the same operation ID, or failing that, to the oldest request with that key.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +22,7 @@ pub(crate) struct Traces {
     running: BTreeMap<CallId, Trace>,
     by_token: BTreeSet<(Token, CallId)>,
     owners: BTreeMap<WaitId, CallId>,
-    /// The cause of the outputs that the core returns next.
+    /// The cause of the core's next outputs.
     cause: Cause,
 }
 
@@ -32,7 +30,7 @@ pub(crate) struct Traces {
 pub(crate) struct Trace {
     pub operation: Operation,
     pub key: Key,
-    /// The time at which the connection passed the request on, and the time at which the core got it.
+    /// When the connection forwarded the request. `began_at` is when the core received it.
     pub received_at: Instant,
     began_at: Instant,
     waits: Vec<Wait>,
@@ -41,14 +39,14 @@ pub(crate) struct Trace {
 #[derive(Debug)]
 struct Wait {
     id: WaitId,
-    /// `None`: the request waits for this node's store.
+    /// `None` if the request is waiting for the local store.
     peer: Option<NodeId>,
-    words: &'static str,
+    label: &'static str,
     began_at: Instant,
     ended_at: Option<Instant>,
 }
 
-/// Updates come first, so that one range has all those that a sync ends.
+/// `Update` sorts first, so that a single range covers all the waits that a sync completes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum WaitId {
     Update(Ticket),
@@ -106,7 +104,7 @@ impl Traces {
             Input::Storage(StorageCompletion::Read { ticket, .. }) => {
                 self.end_wait(WaitId::Read(*ticket), None, now)
             }
-            // An update that has succeeded still waits for its sync.
+            // A successful update still has to wait for its sync.
             Input::Storage(StorageCompletion::Applied { ticket, result: Ok(Ok(_)) }) => {
                 self.owners.get(&WaitId::Update(*ticket)).map_or(Cause::Other, |call| Cause::Request(*call))
             }
@@ -126,22 +124,22 @@ impl Traces {
 
     pub fn on_send(&mut self, to: NodeId, message: &Message, now: Instant) {
         use ReplicaMessage::{Read, ReadDigest, Write};
-        let (op, key, words) = match message {
+        let (op, key, label) = match message {
             Message::Replica(Read { op, key } | ReadDigest { op, key, .. }) => (op, key, "read from"),
             Message::Replica(Write { op, key, .. }) => (op, key, "write to"),
             Message::Forward(ForwardMessage::Offer { op, key, .. }) => (op, key, "forward to"),
             _ => return,
         };
-        self.add(key, Wait { id: WaitId::Peer(*op), peer: Some(to), words, began_at: now, ended_at: None });
+        self.add(key, Wait { id: WaitId::Peer(*op), peer: Some(to), label, began_at: now, ended_at: None });
     }
 
     pub fn on_storage(&mut self, StorageRequest { ticket, op }: &StorageRequest, now: Instant) {
-        let (id, key, words) = match op {
+        let (id, key, label) = match op {
             StorageOp::Read { key } => (WaitId::Read(*ticket), key, "read from own disk"),
             StorageOp::Apply { key, .. } => (WaitId::Update(*ticket), key, "write to own disk"),
             _ => return,
         };
-        self.add(key, Wait { id, peer: None, words, began_at: now, ended_at: None });
+        self.add(key, Wait { id, peer: None, label, began_at: now, ended_at: None });
     }
 
     fn add(&mut self, key: &Key, wait: Wait) {
@@ -153,7 +151,7 @@ impl Traces {
         let Some((call, trace)) = owner.and_then(|call| Some((call, self.running.get_mut(&call)?))) else {
             return;
         };
-        let is_repeated = trace.waits.iter().any(|it| it.is_open(wait.id, wait.peer));
+        let is_repeated = trace.waits.iter().any(|earlier| earlier.is_open(wait.id, wait.peer));
         if trace.key == *key && !is_repeated && trace.waits.len() < WAITS_MAX {
             self.owners.insert(wait.id, call);
             trace.waits.push(wait);
@@ -188,8 +186,8 @@ impl Trace {
             is_answered: ended_at.is_some(),
         };
         let queue = report("queue".to_owned(), self.received_at, Some(self.began_at));
-        let others = self.waits.iter().map(|Wait { peer, words, began_at, ended_at, .. }| {
-            let what = peer.map_or_else(|| (*words).to_owned(), |peer| format!("{words} {}", name(peer)));
+        let others = self.waits.iter().map(|Wait { peer, label, began_at, ended_at, .. }| {
+            let what = peer.map_or_else(|| (*label).to_owned(), |peer| format!("{label} {}", name(peer)));
             report(what, *began_at, *ended_at)
         });
         std::iter::once(queue).chain(others).collect()
@@ -221,7 +219,7 @@ mod tests {
         }
         let reply = ReplicaMessage::ReadReply { op: OpId(2), result: Ok(Siblings::default()) };
         traces.on_input(&from_n2(Message::Replica(reply)), at(12));
-        // Another coordinator reads the same key here.
+        // Another coordinator reads the same key from this node.
         traces.on_input(&from_n2(read(7)), at(20));
         traces.on_storage(
             &StorageRequest { ticket: Ticket(1), op: StorageOp::Read { key: key.clone() } },
@@ -234,7 +232,7 @@ mod tests {
             let waits = traces.end(CallId(call)).expect("traced").waits(at(300), |node| node.to_string());
             waits
                 .iter()
-                .map(|it| format!("{} {} {}", it.what, it.took_ms, it.is_answered))
+                .map(|wait| format!("{} {} {}", wait.what, wait.took_ms, wait.is_answered))
                 .collect::<Vec<_>>()
         };
         assert_eq!(waits(1), ["queue 5 true", "read from n2 295 false", "read from n3 295 false"]);

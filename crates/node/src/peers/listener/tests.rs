@@ -1,4 +1,4 @@
-//! Tests the port for peers against unknown callers, on real connections.
+//! Tests of the peer port against unauthenticated callers, over real connections.
 
 use std::time::Duration;
 
@@ -10,14 +10,14 @@ use tokio::time::timeout;
 
 use super::*;
 
-/// Every step of these tests is much faster.
+/// Far longer than any step of these tests takes.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn credentials(node: &str) -> Credentials {
     Credentials { address: "peer=127.0.0.1:1".to_owned(), ..Credentials::plain("shop", node) }
 }
 
-/// The listener belongs to the node n2.
+/// Starts a listener for node n2.
 async fn start_listener() -> (SocketAddr, mpsc::Receiver<PeerInput>, Arc<Rejections>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("an address");
@@ -56,12 +56,12 @@ async fn an_unknown_node_learns_nothing_by_an_inquiry() {
     let (address, mut inputs, _) = start_listener().await;
     let n2 = crate::peers::outgoing::Peer::new("n2".to_owned(), address.into(), 1);
     let result = inquiry::ask(&n2, &credentials("n1"), &inquiry::Question::summary()).await;
-    assert_eq!(result.map(drop), Err("it does not know the node that asks".to_owned()));
-    assert!(inputs.try_recv().is_err(), "the inquiry has reached the core");
+    assert_eq!(result.map(drop), Err("it does not know the requesting node".to_owned()));
+    assert!(inputs.try_recv().is_err(), "the inquiry must not reach the core");
 }
 
 #[tokio::test]
-async fn a_call_for_another_generation_passes_only_what_that_may_take() {
+async fn a_call_for_another_generation_delivers_only_permitted_messages() {
     let (address, mut inputs, _) = start_listener().await;
     let peer = Arc::new(crate::peers::outgoing::Peer::new("n2~2".to_owned(), address.into(), 10));
     let result = inquiry::ask(&peer, &credentials("n1"), &inquiry::Question::summary()).await;
@@ -99,7 +99,7 @@ async fn thousands_of_half_open_connections_do_not_keep_peers_out() {
 #[tokio::test]
 async fn a_frame_of_a_gibibyte_is_refused_by_its_length() {
     let (address, mut inputs, rejections) = start_listener().await;
-    // The node refuses an unknown caller as soon as it has read the length.
+    // The node rejects an unauthenticated caller as soon as it has read the length.
     let mut stranger = TcpStream::connect(address).await.expect("connected");
     let mut sent = BytesMut::from(&b"\x89cwheel\n"[..]);
     sent.put_u32(1 << 30);
@@ -107,7 +107,7 @@ async fn a_frame_of_a_gibibyte_is_refused_by_its_length() {
     wait_until_closed(&mut stranger).await;
     assert_eq!(rejections.report().peers_refused, 1);
 
-    // The node also closes the connection of a peer.
+    // The same applies to an accepted peer.
     let mut peer = connect(address).await;
     inputs.recv().await.expect("the core gets an input");
     peer.write_all(&(1_u32 << 30).to_be_bytes()).await.expect("written");
@@ -116,7 +116,7 @@ async fn a_frame_of_a_gibibyte_is_refused_by_its_length() {
 
 #[tokio::test]
 async fn random_bytes_are_refused_whatever_they_are() {
-    let (address, _hearing, rejections) = start_listener().await;
+    let (address, _inputs, rejections) = start_listener().await;
     for round in 1..=50_u64 {
         let mut stranger = TcpStream::connect(address).await.expect("connected");
         let bytes: [u8; 64] = crate::runtime::random();
@@ -127,8 +127,7 @@ async fn random_bytes_are_refused_whatever_they_are() {
     }
 }
 
-/// A machine that lost its power does not close its connections. The node would not notice, because it only reads from
-/// them.
+/// A machine that loses power does not close its connections. Without keepalive the node would not notice, because it only reads from them.
 #[tokio::test]
 async fn accepted_connections_use_keepalive() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");

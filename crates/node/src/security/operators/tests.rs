@@ -80,7 +80,7 @@ fn commands_change_the_policy() {
     assert!(policy.users["alice"].password.as_ref().expect("set").matches("milk"));
     assert_eq!(policy.method("alice", [10, 9, 9, 9].into()), Some(Method::Password));
     assert_eq!(policy.method("alice", [127, 0, 0, 1].into()), Some(Method::Trust));
-    assert!(policy.allows("alice", Permission::Put, &bucket("default", "carts")), "by a group of her group");
+    assert!(policy.allows("alice", Permission::Put, &bucket("default", "carts")), "through a nested group");
     assert!(!policy.allows("alice", Permission::Put, &bucket("default", "cards")));
     assert!(policy.allows("alice", Permission::Delete, &bucket("maps", "any")));
     assert!(policy.allows("alice", Permission::ListKeys, &bucket("default", "cards")));
@@ -145,7 +145,7 @@ fn errors_use_riaks_messages() {
         (SecurityRequest::DelGroup(role("alice", &[])), "Group not recognized: alice"),
         (source(&["bob"], "10.0.0.0/8", "trust"), "User(s) not recognized: bob"),
         (source(&["alice"], "10.0.0.0/8", "pam"), "Source not recognized: pam"),
-        (source(&["alice"], "10.0.0.0/99", "trust"), "10.0.0.0/99 is no network"),
+        (source(&["alice"], "10.0.0.0/99", "trust"), "10.0.0.0/99 is not a network"),
         (
             SecurityRequest::Grant(grant(&["riak_kv.fly"], &[], &["alice"])),
             "Permission not recognized: riak_kv.fly",
@@ -202,7 +202,7 @@ fn a_grant_without_effect_is_refused_with_advice() {
         ("cartwheel.admin", &["default", "carts"], "write cartwheel.admin on any"),
         ("riak_kv.get", &["any", "carts"], "write riak_kv.get on TYPE carts"),
         ("riak_kv.get", &["Any", "carts"], "write riak_kv.get on TYPE carts"),
-        ("riak_kv.get", &["any"], "for a grant that holds everywhere name no type"),
+        ("riak_kv.get", &["any"], "omit the type to grant it everywhere"),
         ("riak_kv.list_buckets", &["maps", "carts"], "write riak_kv.list_buckets on maps"),
         ("riak_core.set_bucket_type", &["maps", "carts"], "write riak_core.set_bucket_type on maps"),
         ("all", &["any", "carts"], "on TYPE carts"),
@@ -236,7 +236,7 @@ fn stored_grants_on_the_type_any_have_no_wider_effect_and_are_reported() {
     assert!(!policy.allows("alice", Permission::Index, &bucket("default", "carts")));
     assert!(
         policy.allows("alice", Permission::Index, &bucket("any", "carts")),
-        "the grant holds in the bucket type `any`"
+        "the grant applies to the bucket type `any`"
     );
     let mistakes = |shop: &TestCluster| {
         let report = SecurityReport::of(&shop.0.metadata, &shop.policy(), false);

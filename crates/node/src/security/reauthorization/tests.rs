@@ -24,7 +24,7 @@ fn listing() -> Policy {
     policy
 }
 
-/// The text names the change.
+/// A description, and the change itself.
 type PolicyChange = (&'static str, fn(&mut Policy));
 
 fn changes() -> [PolicyChange; 4] {
@@ -36,7 +36,7 @@ fn changes() -> [PolicyChange; 4] {
     ]
 }
 
-/// Serves one listing with two parts. The policy `after` applies from the second part on.
+/// Serves one listing of two parts, switching to the policy `after` before the second.
 async fn list(node: &mut Node, after: &Policy) {
     let mut part_sender: Option<mpsc::Sender<_>> = None;
     loop {
@@ -48,7 +48,7 @@ async fn list(node: &mut Node, after: &Policy) {
             }
             NodeRequest::List(ListingCall::Next(_)) => {
                 node.set_policy(after);
-                let part_sender = part_sender.take().expect("the listing has begun");
+                let part_sender = part_sender.take().expect("the listing has started");
                 part_sender.send(Ok(part("second", true))).await.expect("the receiver is still waiting");
                 return;
             }
@@ -84,9 +84,9 @@ async fn a_listing_is_cut_off_when_its_user_loses_the_permission() {
             assert_eq!(answer.contains("second"), !is_cut_off, "{path}, {what}: {answer}");
             let is_streamed = answer.contains("chunked");
             // A complete chunked body ends with an empty chunk.
-            let is_whole =
+            let is_complete =
                 answer.starts_with("HTTP/1.1 200") && (!is_streamed || answer.ends_with("0\r\n\r\n"));
-            assert_eq!(is_whole, !is_cut_off, "{path}, {what}: {answer}");
+            assert_eq!(is_complete, !is_cut_off, "{path}, {what}: {answer}");
         }
     }
 }

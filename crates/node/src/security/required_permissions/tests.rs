@@ -1,7 +1,6 @@
-//! Sends every route and every message as every kind of client.
+//! Tests that send every route and every message as every kind of client.
 //!
-//! The required permissions are written here a second time, so that an accidental change of the table fails a test. The
-//! tests also fail if they do not cover a row of the table, a route for operators, a kind of call, or a message.
+//! The required permissions are deliberately duplicated here, so that an accidental change to the table fails a test. The tests also fail if they miss a table row, an admin route, a kind of call, or a message.
 
 use std::collections::BTreeSet;
 
@@ -221,8 +220,7 @@ struct TestClient {
 const SCOPES: [&str; 7] =
     ["", "default", "maps", "default/carts", "maps/carts", "default/cards", "sets/carts"];
 
-/// Returns a client without credentials, one with a wrong password, and `alice` with each single grant, with all
-/// permissions except one, with none and with all.
+/// Returns a client without credentials, one with a wrong password, and `alice` with each single grant, all permissions but one, none, and all.
 fn clients() -> Vec<TestClient> {
     let alice = |grants| TestClient { user: Some("alice:"), grants };
     let all_permissions = || Permission::ALL.into_iter().map(|permission| (permission, ""));
@@ -230,7 +228,7 @@ fn clients() -> Vec<TestClient> {
         [None, Some("bob:guess")].map(|user| TestClient { user, grants: all_permissions().collect() });
     let single = SCOPES.iter().flat_map(|place| Permission::ALL.map(|permission| vec![(permission, *place)]));
     let all_but =
-        Permission::ALL.map(|left_out| all_permissions().filter(|(it, _)| *it != left_out).collect());
+        Permission::ALL.map(|left_out| all_permissions().filter(|(permission, _)| *permission != left_out).collect());
     let others = [Vec::new(), all_permissions().collect()];
     unauthenticated.into_iter().chain(single.chain(all_but).chain(others).map(alice)).collect()
 }
@@ -248,7 +246,7 @@ impl TestClient {
         let holds = |granted: &str| {
             granted.is_empty() || granted == place || place.starts_with(&format!("{granted}/"))
         };
-        let has = |permission| self.grants.iter().any(|(its, granted)| its == permission && holds(granted));
+        let has = |permission| self.grants.iter().any(|(held, granted)| held == permission && holds(granted));
         match self.user {
             Some("alice:") if permissions.iter().all(has) => Outcome::Served,
             Some("alice:") => Outcome::Denied,
@@ -385,7 +383,7 @@ fn the_tests_cover_every_request() {
         actions.insert(Access::of_pb(&request).action);
     }
     assert!(actions.iter().eq(Action::ALL), "each row of the table is tried: {actions:?}");
-    let sent = |code| messages.iter().any(|(its, ..)| *its == code);
+    let sent = |code| messages.iter().any(|(sent_code, ..)| *sent_code == code);
     let left_out = (0..=u8::MAX).filter(|code| is_request(*code) && !sent(*code));
     let left_out: Vec<u8> = left_out.collect();
     assert_eq!(left_out, [code::AUTH_REQ, code::START_TLS], "each message is in `messages`");
@@ -393,7 +391,7 @@ fn the_tests_cover_every_request() {
 
 const KINDS: usize = 9;
 
-/// Returns the number of a kind of call. If you add a kind here, also add a line to [`CALLS`].
+/// Returns the index of a kind of call. If you add a kind here, also add a line to [`CALLS`].
 fn kind(call: &Call) -> usize {
     match call {
         Call::Ping => 0,
@@ -408,7 +406,7 @@ fn kind(call: &Call) -> usize {
     }
 }
 
-/// Security is off, and a web page sends each request that changes something.
+/// With security disabled, a web page sends every mutating request.
 #[tokio::test]
 async fn web_pages_of_other_origins_cannot_change_anything() {
     let mut node = Node::new();
@@ -420,10 +418,10 @@ async fn web_pages_of_other_origins_cannot_change_anything() {
             ["origin: http://elsewhere.example", "origin: null", "referer: http://elsewhere.example/a"]
         {
             let answer = node.http(&format!("{line} HTTP/1.1\r\n{page}"), None).await;
-            assert_eq!(answer.contains("A web page from elsewhere"), !is_read, "{line}, {page}: {answer}");
+            assert_eq!(answer.contains("Web pages from other origins"), !is_read, "{line}, {page}: {answer}");
         }
         let own = format!("{line} HTTP/1.1\r\norigin: https://127.0.0.1:8098");
-        assert!(!node.http(&own, None).await.contains("A web page from elsewhere"), "{line}");
+        assert!(!node.http(&own, None).await.contains("Web pages from other origins"), "{line}");
     }
 }
 
@@ -439,5 +437,5 @@ async fn a_bucket_type_cannot_be_called_any() {
     }
     let create = "POST /cartwheel/types/create HTTP/1.1";
     let other = node.http_with(create, "{\"name\": \"anything\", \"props\": {}}").await;
-    assert!(other.contains("the node is stopping"), "any other name is handed on: {other}");
+    assert!(other.contains("the node is stopping"), "any other name reaches the server task: {other}");
 }
