@@ -1,4 +1,4 @@
-// Measures how soon the explorer shows the outcome of a changed run, and how long a page of 200,000 events takes to draw.
+// Measures how quickly the explorer shows the outcome of a changed run, and how long a page with 200,000 events takes to draw.
 
 import { writeFileSync } from "node:fs";
 import { cartwheel, close, explore, open, press, textOf, waitFor, work } from "./browser.mjs";
@@ -39,13 +39,13 @@ const redraws = await long.evaluate(async () => {
     requestAnimationFrame(() => (began = performance.now()));
     document.body.dispatchEvent(new KeyboardEvent("keydown", { key, bubbles: true }));
     await new Promise(requestAnimationFrame);
-    // The copy makes the browser finish the pictures.
+    // Copying each canvas forces the browser to finish rendering it.
     document.querySelectorAll("canvas").forEach((canvas) => new OffscreenCanvas(1, 1).getContext("2d")?.drawImage(canvas, 0, 0));
     times.push(performance.now() - began);
   }
   return times;
 });
 console.log(`redraws, in ms: ${redraws.map(Math.round).join(" ")}`);
-const size = await long.$eval("#why p", (it) => it.textContent);
+const size = await long.$eval("#why p", (paragraph) => paragraph.textContent);
 console.log(`redraw: median ${median(redraws).toFixed(0)} ms, at most ${Math.max(...redraws).toFixed(0)} ms; ${size}`);
 await close();

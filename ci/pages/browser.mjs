@@ -1,4 +1,4 @@
-// Starts `cartwheel` and a headless Chromium, for the tests, the benchmark and the pictures of the pages.
+// Helpers that start `cartwheel` and a headless Chromium for the page tests, the benchmark and the screenshots.
 
 import { spawn, spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
@@ -40,13 +40,13 @@ export async function serve(address, ...args) {
     const found = address.exec(line);
     if (found) return server.stdout.resume(), found[0];
   }
-  throw new Error(`cartwheel ${args.join(" ")} has ended without an address`);
+  throw new Error(`cartwheel ${args.join(" ")} exited without printing an address`);
 }
 
 /** @param {...string} args */
 export const explore = (...args) => serve(/http:\S+/, "explore", ...args);
 
-/** Errors of the page's script come in `errors`. @param {string} address */
+/** Opens a page, and collects its script errors in `errors`. @param {string} address */
 export async function open(address, { width = 1440, height = 900, theme = "light", scale = 1 } = {}) {
   const page = await browser.newPage();
   /** @type {unknown[]} */
@@ -59,7 +59,7 @@ export async function open(address, { width = 1440, height = 900, theme = "light
   return { page, errors };
 }
 
-/** Presses keys, and waits until each is drawn. @param {Page} page @param {...import("puppeteer-core").KeyInput} keys */
+/** Presses keys, waiting for a redraw after each. @param {Page} page @param {...import("puppeteer-core").KeyInput} keys */
 export async function press(page, ...keys) {
   for (const key of keys) {
     await page.keyboard.press(key);
@@ -68,7 +68,7 @@ export async function press(page, ...keys) {
 }
 
 /** @param {Page} page @param {string} selector */
-export const textOf = (page, selector) => page.$eval(selector, (it) => it.textContent ?? "");
+export const textOf = (page, selector) => page.$eval(selector, (element) => element.textContent ?? "");
 
 /** @param {Page} page @param {string} selector @param {string} words */
 export async function waitFor(page, selector, words) {

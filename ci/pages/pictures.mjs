@@ -1,4 +1,4 @@
-// Makes the pictures of the pages for the README and the docs.
+// Takes the screenshots of the report pages for the README and the docs.
 
 import { cartwheel, close, explore, open, press, waitFor, work } from "./browser.mjs";
 

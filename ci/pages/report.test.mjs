@@ -1,4 +1,4 @@
-// Tests the report page and the explorer in a browser. With SCREENSHOTS=DIR, the pictures of all layouts are kept there.
+// Tests the report page and the explorer in a browser. Set SCREENSHOTS=DIR to save a screenshot of each layout there.
 
 import assert from "node:assert/strict";
 import { readFileSync, statSync, writeFileSync } from "node:fs";
@@ -21,7 +21,7 @@ async function checkLayouts(page, name) {
   }
 }
 
-test("a green run is small, opens on its faults, and shows arrows on request", async () => {
+test("a passing run is small, opens on its faults, and shows arrows on request", async () => {
   cartwheel("sim", "run", "shopping-cart", "--seed", "42", "--report", "green.html");
   assert.ok(statSync(`${work}/green.html`).size <= 2_000_000);
   const { page, errors } = await open(`file://${work}/green.html`);
@@ -32,7 +32,7 @@ test("a green run is small, opens on its faults, and shows arrows on request", a
   await page.keyboard.type("w2000");
   await press(page, "Enter", "Escape", "o");
   assert.match(await textOf(page, "#details"), /put.*w2000/);
-  assert.match(await textOf(page, "#caption"), /A square is.*Folded: \d+ clients/);
+  assert.match(await textOf(page, "#caption"), /A square is.*Hidden: \d+ clients/);
   assert.match(await textOf(page, "#ring-says"), /Homes: n\d n\d n\d\. Fallbacks: n\d n\d\./);
   await press(page, "Enter");
   const details = await textOf(page, "#details");
@@ -45,8 +45,8 @@ test("a green run is small, opens on its faults, and shows arrows on request", a
 test("a failure opens at its cause, whose events are those of the trace", async () => {
   const printed = cartwheel("sim", "run", ...BUG, "--report", "red.html", "--trace", "red.jsonl");
   const { page, errors } = await open(`file://${work}/red.html`);
-  const sentences = await page.$$eval("ol.chain span:last-child", (all) => all.map((it) => it.textContent));
-  assert.deepEqual(sentences, [...printed.replaceAll(/\n {5}/g, " ").matchAll(/^ {2}\d\. (.*)/gm)].map((it) => it[1]));
+  const sentences = await page.$$eval("ol.chain span:last-child", (all) => all.map((span) => span.textContent));
+  assert.deepEqual(sentences, [...printed.replaceAll(/\n {5}/g, " ").matchAll(/^ {2}\d\. (.*)/gm)].map((match) => match[1]));
   await press(page, "j");
   const seq = Number(/event (\d+)/.exec(await textOf(page, "#details"))[1]);
   const event = JSON.parse(readFileSync(`${work}/red.jsonl`, "utf8").split("\n")[seq - 1]);
@@ -63,7 +63,7 @@ test("the text of a scenario stays text", async () => {
   assert.deepEqual([await textOf(page, "#title"), await page.$$("img"), errors], [markup, [], []]);
 });
 
-test("by keyboard, the fault is taken away, nothing is lost, and the saved run replays", async () => {
+test("by keyboard, the fault is removed, nothing is lost, and the saved run replays", async () => {
   const { page, errors } = await open(await explore(...BUG));
   await waitFor(page, "#why", "without that fault, none");
   await press(page, "j", "j", "j", "j");
@@ -85,7 +85,7 @@ test("by keyboard, the fault is taken away, nothing is lost, and the saved run r
   assert.deepEqual(errors, []);
 });
 
-test("a changed run survives a reload, and a repeated change is named", async () => {
+test("a changed run survives a reload, and a repeated change is reported", async () => {
   const { page, errors } = await open(await explore(...BUG));
   await press(page, "x");
   await waitFor(page, "#status", "first differ");
@@ -94,13 +94,13 @@ test("a changed run survives a reload, and a repeated change is named", async ()
   await waitFor(page, "#status", "first differ");
   assert.equal(await textOf(page, "#results"), results);
   await press(page, "x");
-  assert.match(await textOf(page, "#status"), /has this change already/);
+  assert.match(await textOf(page, "#status"), /already has this change/);
   await press(page, "u");
   await page.waitForSelector("#comparison[hidden]");
   assert.deepEqual(errors, []);
 });
 
-test("the explorer answers only its own page, and refuses changes that cannot be", async () => {
+test("the explorer answers only its own page, and rejects invalid changes", async () => {
   const address = await explore(...BUG);
   const status = (url, headers) => new Promise((done) => get(url, { headers }, (response) => done(response.resume().statusCode)));
   const answers = [status(new URL("/", address)), status(address, { host: "example.org" }), status(address, { origin: "http://example.org" })];

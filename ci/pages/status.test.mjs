@@ -1,4 +1,4 @@
-// Tests the status page of a real cluster in a browser. With SCREENSHOTS=DIR, the pictures of all layouts are kept there.
+// Tests the status page of a real cluster in a browser. Set SCREENSHOTS=DIR to save a screenshot of each layout there.
 
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
@@ -16,7 +16,7 @@ page.on("console", (message) => message.text().includes("Content Security Policy
 await page.reload();
 
 const focused = () => page.evaluate(() => document.activeElement.id);
-// The badge also depends on the disk of the machine.
+// Check the ring rather than the badge, which also depends on this machine's disk.
 const allAnswer = () => page.waitForFunction(() => document.querySelectorAll("#ring g:not(.silent)").length === 3, { timeout: 120_000 });
 const ground = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor);
 
@@ -36,18 +36,18 @@ async function checkLayouts(name) {
 test("the keyboard reaches every control, and an update keeps the focus", async () => {
   await allAnswer();
   await press(page, "Tab", "Enter");
-  assert.equal(await page.$eval("#pause", (it) => it.ariaPressed), "true");
+  assert.equal(await page.$eval("#pause", (button) => button.ariaPressed), "true");
   await press(page, "Enter", "Tab", "Enter");
   assert.equal(await ground(), "rgb(20, 23, 27)");
   await page.evaluate(() => delete document.documentElement.dataset.theme);
   await press(page, "Tab", "Tab", "Space");
   assert.equal(await focused(), "member-n2");
-  assert.deepEqual(await page.$$eval("#ring g:not(.dim)", (all) => all.map((it) => it.textContent)), ["n2"]);
+  assert.deepEqual(await page.$$eval("#ring g:not(.dim)", (all) => all.map((node) => node.textContent)), ["n2"]);
   await press(page, "Space", "Tab", "Tab");
   assert.equal(await focused(), "bucket");
 });
 
-test("the key and the value of a user stay text", async () => {
+test("user keys and values are shown as text", async () => {
   assert.equal(await put(MARKUP, MARKUP, "?w=all"), 204);
   await page.keyboard.type("carts");
   await press(page, "Tab");

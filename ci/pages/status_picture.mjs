@@ -1,4 +1,4 @@
-// Makes the picture of the status page for the docs: five nodes, of which one hangs and is then killed.
+// Takes the screenshot of the status page for the docs: five nodes, one of which hangs and is then killed.
 
 import { cartwheel, close, open, waitFor } from "./browser.mjs";
 import { get, put, startCluster } from "./cluster.mjs";

@@ -1,4 +1,4 @@
-//! Presents a run to people and to other tools: as reports, pages, recordings, and as the state at a given time.
+//! Views of a run for people and for other tools: reports, HTML pages, recordings, and the cluster state at a given time.
 
 pub mod cause;
 pub mod operations;

@@ -1,4 +1,4 @@
-//! Runs many scenarios, to find failures and to make them small enough for a person to understand.
+//! Fuzzing and shrinking: running many scenarios to find failures, and reducing them until a person can understand them.
 
 pub mod corpus;
 pub mod fuzz;

@@ -1,10 +1,8 @@
-//! Tells why a run has failed, in at most six sentences.
+//! An explanation of why a run failed, in at most six sentences.
 //!
-//! The *chain* begins with the facts of the violation that is closest to a client, and walks back through the recording: from a
-//! missing write to the event that took each of its copies, from a missing reply to the fault that stopped it. Each rule says only
-//! what the recording shows, and knows nothing of planted bugs. If it does not find what it looks for, the chain ends there.
+//! The *chain* starts from the violation that is most visible to a client and walks back through the recording: from a missing write to the event that removed each of its copies, from a missing reply to the fault that blocked it. A rule states only what the recording shows, and knows nothing about planted bugs. If it does not find the event it is looking for, the chain ends there.
 //!
-//! The last sentence comes from other runs: [`Suspects`] takes faults away, and counts the seeds that still fail.
+//! The last sentence comes from additional runs: [`Suspects`] removes faults and counts the seeds that still fail.
 
 mod clocks;
 mod copies;
@@ -43,32 +41,33 @@ use crate::internal::{Fault, Observers, Promise, Scenario};
 use crate::scenario::Span;
 
 const CHAIN_MAX: usize = 5;
-/// A longer run is not recorded again for each fault that its chain names.
+/// A run with more events than this is not recorded again for each fault in its chain.
 const REPEATED_EVENTS_MAX: u64 = 1_500_000;
 const SETTLE_MIN: Span = Span::from_ms(30_000);
 
+/// The explanation of a failure.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Cause {
-    /// The failure comes first, and then what led to it.
+    /// The failure, followed by what led to it.
     pub sentences: Vec<Sentence>,
-    /// The key that the chain is about.
+    /// The key that the chain is about, if any.
     pub key: Option<String>,
-    /// The chain names these faults.
+    /// The faults that the chain mentions.
     #[serde(skip)]
     faults: Vec<Fault>,
     #[serde(skip)]
-    stops_short: bool,
-    /// The scenario has `disk.slow`, which no other run takes away.
+    is_incomplete: bool,
+    /// Whether the scenario has `disk.slow`, which the additional runs never remove.
     #[serde(skip)]
     has_slow_disks: bool,
-    /// The scenario has `network.connections`, which loses no single message at random.
+    /// Whether the scenario has `network.connections`, in which case individual messages are never lost at random.
     #[serde(skip)]
     has_connections: bool,
     #[serde(skip)]
     pub(crate) mechanism: Mechanism,
 }
 
-/// Two causes are of the same kind if they have the same mechanism. They may differ in their nodes, keys and times.
+/// The kind of a cause. Causes with the same mechanism may differ in their nodes, keys and times.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Mechanism {
     kind: ViolationKind,
@@ -87,14 +86,16 @@ impl fmt::Display for Mechanism {
     }
 }
 
+/// One sentence of a [`Cause`].
 #[derive(Clone, Debug, Serialize)]
 pub struct Sentence {
+    /// The sentence, including its full stop.
     pub text: String,
-    /// The `seq` of its event in a trace.
+    /// The `seq` of the trace event that the sentence describes, if any.
     pub event: Option<u64>,
 }
 
-/// A rule adds sentences, and returns `None` if the recording lacks an event that it needs.
+/// A function that adds sentences. Returns `None` if an event that it needs is missing from the recording.
 type Rule = fn(&Trail, &Violation, &mut Cause) -> Option<()>;
 
 fn rule(violation: &Violation) -> Rule {
@@ -104,8 +105,8 @@ fn rule(violation: &Violation) -> Rule {
         ViolationKind::NotLinearizable => stale_reads::not_linearizable,
         ViolationKind::Lost => missing_copies::lost,
         ViolationKind::Returned => deletes::returned,
-        ViolationKind::KeptBeside => versions::kept_beside,
-        ViolationKind::DoneTwice => requests::done_twice,
+        ViolationKind::KeptBeside => versions::kept_alongside,
+        ViolationKind::DoneTwice => requests::applied_twice,
         ViolationKind::UnknownRequest => requests::unknown_request,
         ViolationKind::DotReused => dots::issued_twice,
         ViolationKind::Miscounted => dots::miscounted,
@@ -119,13 +120,13 @@ fn rule(violation: &Violation) -> Rule {
         ViolationKind::WrongExpiry => clocks::wrong_expiry,
         ViolationKind::WrongRing => members::misplaced,
         ViolationKind::Disagreement => members::disagreement,
-        ViolationKind::StorePutAside | ViolationKind::NeedlessRecovery => members::taken_for_old_copy,
+        ViolationKind::StorePutAside | ViolationKind::NeedlessRecovery => members::mistaken_for_stale,
         _ => |_, _, _| None,
     }
 }
 
-/// A chain begins with the first of these that a run shows. They are ordered from what clients see to what only oracles see.
-const BEGINNINGS: [Symptom; 14] = [
+/// A chain starts from the first of these that a run shows. They are ordered from what clients see to what only oracles see.
+const CHAIN_STARTS: [Symptom; 14] = [
     Symptom::LostWrite,
     Symptom::Broken(Promise::NoResurrect),
     Symptom::Broken(Promise::OncePerRequest),
@@ -142,35 +143,35 @@ const BEGINNINGS: [Symptom; 14] = [
     Symptom::Diverged,
 ];
 
-/// Returns the broken promise that the cause of a run explains. Writes that the scenario expects to lose come last.
+/// Returns the symptom that a run's cause explains. Write losses that the scenario expects have the lowest priority.
 pub fn symptom(report: &Report) -> Option<Symptom> {
     unexpected_symptom(report).or((report.lost_writes > 0).then_some(Symptom::LostWrite))
 }
 
 fn unexpected_symptom(report: &Report) -> Option<Symptom> {
-    // A collapse also holds up hints and repairs, but clients see the failed requests.
+    // A collapse also delays hints and repairs, but what clients see is the failed requests.
     let has_collapsed =
         report.judgement.service.get(&Service::Recovers).is_some_and(|ruling| ruling.violations() > 0);
     if has_collapsed && !Symptom::LostWrite.is_in(report) {
         return Some(Symptom::Guarantee(Guarantee::Writable));
     }
-    let mut first = BEGINNINGS.into_iter().chain(Guarantee::ALL.map(Symptom::Guarantee));
+    let mut first = CHAIN_STARTS.into_iter().chain(Guarantee::ALL.map(Symptom::Guarantee));
     first.find(|symptom| symptom.is_in(report)).or_else(|| Symptom::of(report))
 }
 
-/// Returns the failure that the cause of a run explains.
+/// Returns the failure that a run's cause explains.
 fn failure(report: &Report) -> Option<Failure> {
     let unexpected = unexpected_symptom(report).map(Failure::Symptom).or_else(|| Failure::of(report));
     unexpected.or_else(|| symptom(report).map(Failure::Symptom))
 }
 
-/// Returns whether a run fails in this way, even if its scenario expects that.
+/// Returns whether a run shows `symptom`, even if its scenario expects it.
 pub fn shows(report: &Report, symptom: Symptom) -> bool {
     symptom.is_in(report) || (symptom == Symptom::LostWrite && report.lost_writes > 0)
 }
 
 impl Scenario {
-    /// Returns the same run with its random faults listed, so that each can be taken away.
+    /// Returns a scenario for the same run with the random faults listed explicitly, so that each can be removed.
     pub fn with_listed_faults(&self, seed: u64) -> Self {
         let fault = match self.nemesis {
             Some(_) => self.run_and_spell_out(seed).1.fault,
@@ -179,11 +180,11 @@ impl Scenario {
         Self { seed: Some(seed), fault, nemesis: None, ..self.clone() }.into_variant()
     }
 
-    /// Explains the run that gave `report`. It returns `None` if nothing is broken.
+    /// Explains the run that produced `report`. Returns `None` if it did not fail, or if it uses the leader-based design.
     pub fn explain(&self, report: &Report, effort: &Effort<'_>) -> Option<Cause> {
-        // A run with a leader makes no recording.
+        // Leader-based runs produce no recording.
         let failure = failure(report).filter(|_| !self.has_leader())?;
-        // A report that was read from JSON has no facts.
+        // A report read from JSON lacks the structured violations.
         let again = report.judgement.violations.is_empty().then(|| self.run(report.seed));
         let mut trail = self.trail(again.as_ref().unwrap_or(report))?;
         let mut cause = Cause::of_trail(&trail);
@@ -198,7 +199,7 @@ impl Scenario {
             if events <= REPEATED_EVENTS_MAX {
                 cause = scenario.without_bystanders(&mut trail, cause, effort);
             }
-            // A run that merely lacks the time to converge does not fail like one that has converged.
+            // With too little time to converge, a variant could fail for that reason alone, unlike the original run.
             if report.oracles.get(CONVERGE).is_some_and(|ruling| ruling.violations() == 0) {
                 scenario.settle = scenario.settle.max(SETTLE_MIN);
             }
@@ -208,7 +209,7 @@ impl Scenario {
         Some(cause)
     }
 
-    /// Repeats the run that gave `report`, and returns its cause without asking other runs.
+    /// Repeats the run that produced `report` and returns its chain, without trying other seeds or removing faults.
     pub(crate) fn chain(&self, report: &Report) -> Option<Cause> {
         Some(Cause::of_trail(&self.trail(report)?))
     }
@@ -223,7 +224,7 @@ impl Scenario {
         }))
     }
 
-    /// Takes the faults out of `cause` without which the run has the very same chain. They were in the way, but changed nothing.
+    /// Drops from `cause` the faults without which the run has exactly the same chain. They coincided with the failure but did not affect it.
     fn without_bystanders(&self, trail: &mut Trail, mut cause: Cause, effort: &Effort<'_>) -> Cause {
         let mut scenario = self.clone();
         let mut tried = Vec::new();
@@ -235,7 +236,7 @@ impl Scenario {
             let is_same_without = |trail: &Trail| {
                 variant.check().ok()?;
                 let other = variant.chain(&variant.run(trail.report.seed))?;
-                Some(Cause::of_trail(trail)).filter(|own| own.tells_the_same_as(&other))
+                Some(Cause::of_trail(trail)).filter(|own| own.has_same_chain(&other))
             };
             if variant.fault.len() < scenario.fault.len()
                 && let Some(shorter) = trail.without_fault(&fault, is_same_without)
@@ -250,7 +251,7 @@ impl Scenario {
 }
 
 impl Cause {
-    /// `run` repeats the run, and passes on the parts of its recording. The memory does not grow with the events of other keys.
+    /// Builds the chain from `run`, which must repeat the run and pass on each part of its recording. Memory use does not grow with the events of other keys.
     #[doc(hidden)]
     pub fn of_repeated_run(
         report: &Report,
@@ -260,7 +261,7 @@ impl Cause {
         Self::of_trail(&Trail::new(report, Failure::Symptom(symptom), |add| run(&mut |part| add(&part))))
     }
 
-    /// Returns the chain alone, without asking other runs.
+    /// Returns only the chain, without any additional runs.
     pub fn of_recording(report: &Report, recording: &Recording) -> Option<Self> {
         Some(Self::of_trail(&Trail::new(report, failure(report)?, |add| add(recording))))
     }
@@ -272,36 +273,36 @@ impl Cause {
         let has_connections = trail.has_connections;
         let mut cause =
             Self { key: trail.key_name(), mechanism, has_slow_disks, has_connections, ..Self::default() };
-        let is_whole = rule(violation)(trail, violation, &mut cause).is_some() && !cause.stops_short;
+        let is_whole = rule(violation)(trail, violation, &mut cause).is_some() && !cause.is_incomplete;
         if cause.sentences.is_empty() {
             cause.add(trail.nearest(violation), &trail.summary);
         }
-        // If a judge finds a violation only at the end, the cluster may just have needed more time.
+        // If a checker finds a violation only at the end of the run, the cluster may just have needed more time.
         let is_at_end = violation.at_ns.is_none_or(|at_ns| at_ns >= trail.report.simulated_ns);
         if !(is_whole || is_at_end && settling::out_of_time(trail, &mut cause).is_some()) {
             cause.sentences.truncate(CHAIN_MAX - 1);
-            cause.say("The chain ends here, because no rule of Cartwheel finds what led to this");
+            cause.say("The chain ends here: Cartwheel has no rule that finds what led to this");
         }
         cause.sentences.truncate(CHAIN_MAX);
         cause
     }
 
-    /// Adds a sentence without an event. `text` has no full stop.
+    /// Adds a sentence that refers to no event. `text` must not end in a full stop.
     pub fn say(&mut self, text: impl fmt::Display) {
         self.add(None, text);
     }
 
-    /// The first sentence can count failures elsewhere in the run, so it only matters if there is no other.
-    fn tells_the_same_as(&self, other: &Self) -> bool {
+    /// Returns whether both chains are the same. The first sentence can count failures elsewhere in the run, so it is ignored unless it is the only one.
+    fn has_same_chain(&self, other: &Self) -> bool {
         let skipped = usize::from(self.sentences.len() > 1);
         let [own, others] =
-            [self, other].map(|cause| cause.sentences.iter().skip(skipped).map(|it| &it.text));
+            [self, other].map(|cause| cause.sentences.iter().skip(skipped).map(|sentence| &sentence.text));
         self.key == other.key && own.eq(others)
     }
 
-    /// Takes the result of a further rule.
-    fn go_on(&mut self, result: Option<()>) {
-        self.stops_short |= result.is_none();
+    /// Marks the chain as incomplete if a follow-up rule returned `None`.
+    fn follow_up(&mut self, result: Option<()>) {
+        self.is_incomplete |= result.is_none();
     }
 
     fn tell(&mut self, event: &Event, text: impl fmt::Display) {
@@ -312,14 +313,14 @@ impl Cause {
         self.sentences.push(Sentence { text: format!("{text}."), event: event.map(|event| event.seq) });
     }
 
-    /// Returns the words for the fault of `event`, and makes it a suspect.
+    /// Adds the fault of `event` to the suspects and returns its description.
     fn blame(&mut self, event: &Event) -> String {
         let Some(fault) = event.fault() else { return event.text.clone() };
         self.note(fault.name());
         suspects::name(self.faults.push_mut(fault.clone().struck_at(Span::from_ns(event.at_ns))))
     }
 
-    /// Returns `preposition` and the words for the fault, or nothing without one.
+    /// Like [`Self::blame`], but prefixed with `preposition`. Returns an empty string if there is no fault.
     fn blame_with(&mut self, preposition: &str, fault: Option<&Event>) -> String {
         fault.map(|fault| format!("{preposition} {}", self.blame(fault))).unwrap_or_default()
     }
@@ -334,10 +335,13 @@ impl Cause {
     }
 }
 
-/// Each sentence has a line of its own, with its number.
+/// Formats the sentences as a numbered list, one per line.
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("why")?;
-        self.sentences.iter().zip(1..).try_for_each(|(it, number)| write!(f, "\n  {number}. {}", it.text))
+        self.sentences
+            .iter()
+            .zip(1..)
+            .try_for_each(|(sentence, number)| write!(f, "\n  {number}. {}", sentence.text))
     }
 }

@@ -1,55 +1,59 @@
-//! Defines the row that a run gives for each operation of a client.
+//! The row that a run produces for each client operation.
 
 use cartwheel_check::WriteId;
 use cartwheel_core::id::RequestId;
 
-/// One request with all its attempts. Times are microseconds of simulated time. `docs/lab/operations.md` describes each field.
+/// One client request, including all of its attempts. Times are in microseconds of simulated time. See also `docs/lab/operations.md`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct OperationRow<'a> {
-    /// Clients are counted from 1.
+    /// The client's number, starting at 1.
     pub client: u32,
-    /// The zone of the client.
+    /// The client's zone, or `None` if the scenario has no zones.
     pub zone: Option<&'a str>,
-    /// The node of the last attempt, counted from 1.
+    /// The node that the last attempt was sent to, numbered from 1.
     pub node: u32,
+    /// The bucket and key, such as `carts/cart-0`.
     pub key: &'a str,
-    /// This is `get`, `put`, `delete`, or `update` for a change of a data type.
+    /// `get`, `put`, `delete`, or `update` for a data type operation.
     pub kind: &'static str,
-    /// All attempts have this id, unless the write takes that of another one. A missed visit has 0.
+    /// The request ID, shared by all attempts unless the write reuses the ID of another write. 0 for a missed visit.
     pub request: RequestId,
+    /// When the request started. The first request of a visit (one action of a simulated client) starts when the visit is due, even if its client is busy.
     pub start_us: u64,
-    /// The first attempt began at this time. It is later than the start if the visit had to wait for its client.
+    /// When the first attempt was sent. Later than `start_us` if the visit had to wait for its client.
     pub sent_us: u64,
+    /// When the request ended.
     pub end_us: u64,
-    /// This is less than the time from the start to the end only if the client was down meanwhile.
+    /// The time from `start_us` to `end_us`, excluding any time for which the client was down.
     pub latency_us: u64,
+    /// The number of attempts: 1 plus the retries, or 0 for a missed visit.
     pub attempts: u32,
-    /// This is `ok`, `missed` for a visit that never began, or the reason why the last attempt failed.
+    /// `ok`, `missed` for a visit that never started, or the reason why the last attempt failed.
     pub outcome: &'static str,
-    /// The write that a put or a delete makes.
+    /// The ID of the write, for a put or a delete.
     pub write: Option<WriteId>,
     /// The number of versions in the response, including tombstones.
     pub versions: Option<u32>,
-    /// The writes that made these versions. The list is empty for data types.
+    /// The writes that created the returned versions. Empty for data types.
     pub returned: Vec<WriteId>,
-    /// Only a successful get of a plain value has this.
+    /// How stale the response was. `None` except for a successful get of a plain value.
     pub staleness: Option<Staleness>,
-    /// Of the writes that a stale get has missed, this one was acknowledged first.
+    /// For a stale get, the missed write that was acknowledged first.
     pub missed_write: Option<WriteId>,
 }
 
-/// The distance of a get from the writes that had been acknowledged to their clients when it was sent.
+/// How far a get lags behind the writes that had been acknowledged to their clients when it was sent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Staleness {
-    /// The number of these writes that the get has missed.
+    /// The number of acknowledged writes that the get missed.
     pub versions: u64,
-    /// The time from the acknowledgement of the oldest missed write to the sending of the get.
+    /// The time from the acknowledgement of the oldest missed write until the get was sent, in microseconds.
     pub time_us: u64,
-    /// The client of the get has made this many of the missed writes itself, which breaks read-your-writes.
+    /// The number of missed writes that came from the get's own client. Any such write violates read-your-writes.
     pub own_writes: u64,
-    /// The get misses this many writes that its client has read before, acknowledged or not, which breaks monotonic reads.
+    /// The number of writes, acknowledged or not, that the get missed although its client had read them before. Any such write violates monotonic reads.
     pub own_reads: u64,
     pub(crate) oldest: Option<WriteId>,
 }

@@ -1,4 +1,4 @@
-//! Defines the report of a simulated run, and compares it with the expectations of the scenario.
+//! The report of a simulated run, and its comparison with the scenario's expectations.
 
 mod measurements;
 pub mod page;
@@ -29,15 +29,17 @@ pub use crate::compat::former_names::Broken;
 use crate::internal::{self, Scenario};
 use crate::simulator::workload::Clients;
 
+/// The violations of one invariant.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Violations {
+    /// The total number of violations.
     pub count: u64,
-    /// One sentence for each of the first violations. There are at most [`Violations::EXAMPLES_MAX`].
+    /// One sentence for each of the first [`Violations::EXAMPLES_MAX`] violations.
     pub examples: Vec<String>,
 }
 
 impl Violations {
-    /// Further violations are only counted.
+    /// The maximum number of examples. Additional violations are only counted.
     pub const EXAMPLES_MAX: usize = 20;
 
     pub(crate) fn add(&mut self, sentence: String) {
@@ -45,7 +47,7 @@ impl Violations {
         self.examples.extend((self.examples.len() < Self::EXAMPLES_MAX).then_some(sentence));
     }
 
-    /// `why` is the reason that the ruling gives if there are no cases.
+    /// Converts the violations to a verdict. `why` is the reason it gives if there were no cases to check.
     pub(crate) fn ruling(self, cases: u64, why: &str) -> Ruling {
         match (self.count, cases) {
             (0, 0) => Ruling::NotChecked { why: why.into() },
@@ -57,20 +59,22 @@ impl Violations {
     }
 }
 
+/// One of the scenario's expectations, compared with the result of the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Expectation {
-    /// A description of the expected and the actual value.
+    /// The quantity with its actual value and its limit, such as `stale reads: 3, at most 0`.
     pub what: String,
+    /// Whether the run met the expectation.
     pub holds: bool,
 }
 
 impl Expectation {
-    /// Returns what is measured, such as `stale reads`.
+    /// Returns the name of the quantity, such as `stale reads`.
     pub(crate) fn name(&self) -> &str {
         self.what.split_once(": ").map_or(&self.what, |(name, _)| name)
     }
 
-    /// Returns whether this only demands that a judge or an oracle finds nothing, so that its ruling says the same.
+    /// Returns whether this only requires a checker or an oracle to find nothing, and so duplicates that check's verdict.
     fn restates_a_check(&self) -> bool {
         self.what.ends_with(", at most 0") && self.name() != STALE_READS
     }
@@ -90,73 +94,85 @@ impl Expectation {
 /// let report = scenario.run(1);
 /// assert!(report.expectations_hold, "{report}");
 /// for (guarantee, ruling) in report.judgement.rulings() {
-///     // A ruling without cases has checked nothing.
+///     // A verdict with no cases has checked nothing.
 ///     println!("{guarantee}: {} violations in {} cases", ruling.violations(), ruling.cases());
 /// }
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Report {
-    /// The rulings of the judges, and the exemptions that judges and oracles have used. In JSON, these are the
-    /// fields `guarantees`, `service` and `exemptions`.
+    /// The verdicts of the checkers, which test guarantees against the clients' history, and the exemptions that checkers and oracles applied. In JSON, these are the fields `guarantees`, `service` and `exemptions`.
     #[serde(flatten)]
     pub judgement: Judgement,
-    /// The ruling of each oracle, by its name.
+    /// The verdict of each oracle, by name. An oracle checks an invariant and can see inside the nodes.
     #[serde(default)]
     pub oracles: BTreeMap<String, Ruling>,
-    /// The program that made the report.
+    /// The build that produced the report.
     #[serde(default)]
     pub build: String,
-    /// One sentence for each fault of the scenario that never struck.
+    /// One sentence for each fault in the scenario that was never injected.
     #[serde(default)]
     pub missed_faults: Vec<String>,
+    /// The name of the scenario.
     pub scenario: String,
+    /// The seed of the run.
     pub seed: u64,
+    /// The name of the planted bug (a bug that only tests enable), if the run had one.
     pub flaw: Option<String>,
-    /// The verdict is `green` if the run found no problem, or else `red`.
+    /// `green` if the run found no problem, otherwise `red`.
     pub verdict: String,
     /// A hash of everything that happened. Two runs are identical if their digests are.
     pub trace_digest: String,
+    /// The length of the run in nanoseconds of simulated time, including the time to converge.
     pub simulated_ns: u64,
+    /// The number of events that the simulator executed.
     pub events: u64,
-    /// Only messages between nodes count, including lost ones.
+    /// The number of messages sent between nodes, including lost ones.
     pub messages_sent: u64,
-    /// The size of the messages that nodes received from each other, in bytes, without frames.
+    /// The total size of the messages that nodes received from each other, in bytes, excluding framing.
     pub bytes_received: u64,
+    /// Counts and latencies of the clients' gets.
     pub gets: Requests,
+    /// Counts and latencies of the clients' puts, including deletes and data type updates.
     pub puts: Requests,
-    /// The share of requests that succeeded, between 0 and 1. Without requests, it is NaN, and `null` in JSON.
+    /// The fraction of requests that succeeded, between 0 and 1. NaN (`null` in JSON) if there were no requests.
     #[serde(deserialize_with = "number_or_null")]
     pub availability: f64,
-    /// In JSON, its fields stand beside those of the report.
+    /// Additional measurements. In JSON, their fields are flattened into the report.
     #[serde(flatten)]
     pub measurements: Measurements,
     /// The largest number of versions that a get found.
     pub siblings_max: u32,
-    /// The events that have happened. Newer ones are in [`Measurements::further_counters`].
+    /// How often each kind of event occurred. Newer counters are in [`Measurements::further_counters`].
     pub counters: BTreeMap<Counter, u64>,
+    /// The number of hints still undelivered at the end of the run.
     pub hints_left: u64,
+    /// A description of each piece of work that was still unfinished at the end of the run.
     pub unfinished: Vec<String>,
+    /// The number of plain writes that were acknowledged to clients. Data type updates are not included.
     pub acked_writes: u64,
+    /// The number of acknowledged writes that were lost.
     pub lost_writes: u64,
-    /// One sentence for each lost write, at most [`Report::EXAMPLES_MAX`].
+    /// One sentence for each lost write, up to [`Report::EXAMPLES_MAX`].
     pub lost: Vec<String>,
-    /// The keys whose replicas differ at the end, at most [`Report::EXAMPLES_MAX`].
+    /// The keys whose replicas differ at the end of the run, up to [`Report::EXAMPLES_MAX`].
     pub diverged: Vec<DivergedKey>,
-    /// This count includes the keys that `diverged` leaves out. They are no violation if the scenario repairs nothing.
+    /// The total number of keys whose replicas differ, including those omitted from `diverged`. They are not a violation if the scenario disables repair.
     pub diverged_keys: u64,
-    /// A count of 0 does not mean that the promise was checked: `oracles` tells.
+    /// The violations of each invariant. A count of 0 does not mean that the invariant was checked; see `oracles` for that.
     pub promises: BTreeMap<Promise, Violations>,
-    /// The course of the run, in steps of a quarter of a simulated second.
+    /// Measurements over time, in intervals of 250 ms of simulated time.
     pub timeline: Vec<TimelineEntry>,
+    /// The scenario's expectations, each compared with the result of the run.
     pub expectations: Vec<Expectation>,
+    /// Whether the run met all expectations. A `red` run meets them if the scenario expects its violations.
     pub expectations_hold: bool,
 }
 
 impl Report {
-    /// The limit for `lost` and `diverged`. Further cases are only counted.
+    /// The maximum length of `lost` and `diverged`. Additional cases are only counted.
     pub const EXAMPLES_MAX: usize = 20;
 
-    /// Adds the ruling on linearizability, if the scenario asks for one.
+    /// Adds the linearizability verdict, if the scenario asks for one.
     pub(crate) fn add_linearizability(&mut self, scenario: &Scenario, clients: &Clients) {
         if let Some(transcript) = clients.transcript().filter(|_| scenario.checks_linearizability()) {
             let (ruling, facts) = transcript.judge_linearizability(scenario);
@@ -165,7 +181,7 @@ impl Report {
         }
     }
 
-    /// Completes the measurements of a run with the result of the checker, and compares them with the expectations.
+    /// Adds the checker's result to the measurements of a run, and compares them with the expectations.
     pub(crate) fn judge(mut self, verdict: Verdict, scenario: &Scenario, keys: u64) -> Self {
         let succeeded = self.gets.succeeded + self.puts.succeeded;
         self.availability = succeeded as f64 / self.operations() as f64;
@@ -179,20 +195,25 @@ impl Report {
         self.oracles
             .insert(NO_LOST_ACK.into(), lost.ruling(self.acked_writes, "no plain write was acknowledged"));
         self.oracles.insert(CONVERGE.into(), self.convergence(scenario, keys));
-        let is_green = self.judgement.is_green() && self.oracles.values().all(|it| it.violations() == 0);
+        let is_green =
+            self.judgement.is_green() && self.oracles.values().all(|ruling| ruling.violations() == 0);
         self.verdict = if is_green { "green" } else { "red" }.to_string();
         self.expectations = self.check_expectations(scenario);
         self.expectations_hold = self.expectations.iter().all(|expectation| expectation.holds);
-        // Stale and failed requests are violations only beyond their limits.
-        let within = Vec::from_iter([STALE_READS, AVAILABILITY].into_iter().filter(|it| !self.misses(it)));
-        self.judgement.violations.retain(|it| !within.contains(&&*it.check));
+        // Stale and failed requests are violations only if they exceed the scenario's limits.
+        let within =
+            Vec::from_iter([STALE_READS, AVAILABILITY].into_iter().filter(|name| !self.misses(name)));
+        self.judgement.violations.retain(|violation| !within.contains(&&*violation.check));
         self
     }
 
     fn convergence(&self, scenario: &Scenario, keys: u64) -> Ruling {
         let converges = scenario.cluster.converges();
-        let diverged =
-            self.diverged.iter().filter(|_| converges).map(|it| format!("replicas of {} differ", it.key));
+        let diverged = self
+            .diverged
+            .iter()
+            .filter(|_| converges)
+            .map(|copies| format!("replicas of {} differ", copies.key));
         let hints = (self.hints_left > 0).then(|| plural(self.hints_left, "hint is left", "hints are left"));
         let others = self.unfinished.len() as u64 + u64::from(hints.is_some());
         let examples =
@@ -202,13 +223,13 @@ impl Report {
             .ruling(keys, "neither anti-entropy nor read repair is on")
     }
 
-    /// Returns whether the run had a case for the oracle with this name.
+    /// Returns whether the named oracle had at least one case to check in this run.
     pub fn has_checked(&self, oracle: &str) -> bool {
         self.oracles.get(oracle).is_some_and(|ruling| ruling.cases() > 0)
     }
 
-    /// Describes the main problem in one sentence, if there is one. Losses that the scenario expects come last.
-    #[deprecated(note = "`shrink::Symptom::cause` says it in plain words")]
+    /// Describes the main problem, if any, in one sentence. Losses that the scenario expects have the lowest priority.
+    #[deprecated(note = "use `shrink::Symptom::cause`, which gives a clearer description")]
     pub fn explanation(&self) -> Option<String> {
         let lost = || self.lost.first().cloned();
         let unexpected = lost().filter(|_| self.misses(LOSSES));
@@ -236,23 +257,23 @@ impl Report {
         lost.chain(guarantees).chain(diverged).chain(broken).chain(unfinished).collect()
     }
 
-    /// Returns the share of requests that succeeded without a retry, between 0 and 1. Without requests, it is NaN.
+    /// Returns the fraction of requests that succeeded without a retry, between 0 and 1, or NaN if there were no requests.
     pub fn first_attempt_availability(&self) -> f64 {
         let Measurements { gets_first_attempt, puts_first_attempt, .. } = self.measurements;
         (gets_first_attempt + puts_first_attempt) as f64 / self.operations() as f64
     }
 
-    /// Returns the number of requests that were due. A missed visit counts as one, although it was never sent.
+    /// Returns the number of requests that were due. A visit that never started because its client was busy counts as one request.
     pub fn operations(&self) -> u64 {
         self.gets.attempted + self.puts.attempted + self.count_of(internal::Counter::MissedVisits)
     }
 
-    /// Returns whether the run misses the expectation with this name.
+    /// Returns whether the run fails the named expectation.
     pub(crate) fn misses(&self, name: &str) -> bool {
         self.expectations.iter().any(|expected| !expected.holds && expected.what.starts_with(name))
     }
 
-    /// Replicas may differ if the scenario repairs nothing.
+    /// Returns the diverged keys that count as violations. Replicas may differ if the scenario disables repair.
     fn wrongly_diverged(&self) -> &[DivergedKey] {
         if self.oracles.get(CONVERGE).is_some_and(|ruling| ruling.cases() == 0) {
             &[]
@@ -265,7 +286,7 @@ impl Report {
         self.judgement.guarantees.get(&guarantee)
     }
 
-    /// Returns the oracles that have checked something, and found no violation.
+    /// Returns the oracles that checked at least one case and found no violation.
     fn kept_promises(&self) -> Vec<String> {
         let kept = self.oracles.iter().filter(|(_, ruling)| matches!(ruling, Ruling::Held { .. }));
         kept.map(|(name, _)| name.clone()).collect()
@@ -291,7 +312,7 @@ impl Report {
         found.extend(at_most("hints left", self.hints_left, 0));
         found.extend(at_most("things unfinished", self.unfinished.len() as u64, 0));
         for (promise, broken) in
-            self.violations_by_promise().filter(|(it, _)| self.has_checked(&it.to_string()))
+            self.violations_by_promise().filter(|(promise, _)| self.has_checked(&promise.to_string()))
         {
             found.extend(at_most(&format!("{promise} broken"), broken.count, 0));
         }
@@ -317,7 +338,7 @@ impl Report {
 pub(crate) const NO_LOST_ACK: &str = "NoLostAck";
 pub(crate) const CONVERGE: &str = "Converge";
 
-/// The descriptions of expectations begin with these names.
+/// The names that the descriptions of expectations start with.
 pub(crate) const LOSSES: &str = "acknowledged writes lost";
 pub(crate) const DIVERGED_KEYS: &str = "keys diverged";
 pub(crate) const STALE_READS: &str = "stale reads";
@@ -337,8 +358,7 @@ fn at_least(what: &str, found: u64, min: u64) -> Expectation {
     Expectation { what: format!("{what}: {found}, at least {min}"), holds: found >= min }
 }
 
-/// `part` is between 0 and 1, or NaN if it is a share of no requests. The result has three decimals, and is 100 % only
-/// for the whole.
+/// Formats a fraction between 0 and 1 as a percentage with three decimals, without ever rounding up to 100 %. NaN means that there were no requests.
 pub fn percent(part: f64) -> String {
     if part.is_nan() {
         return "unknown without requests".into();

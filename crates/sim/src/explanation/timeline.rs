@@ -1,14 +1,15 @@
-//! Records the course of a run over simulated time: the latency of client requests, and the amount of background work.
+//! Client latency and background work over the course of a run.
 
 use serde::{Deserialize, Serialize};
 
-/// The measurements of one interval. Each interval is a quarter of a simulated second long.
+/// The measurements for one interval of 250 ms of simulated time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TimelineEntry {
+    /// The start of the interval, in milliseconds of simulated time.
     pub from_ms: u64,
     /// The number of client requests that succeeded in the interval.
     pub requests: u64,
-    /// The 99th percentile of their latencies, retries included, in microseconds. `None`: no request succeeded.
+    /// The 99th percentile of their latencies in microseconds, including retries, or `None` if no request succeeded.
     pub p99_us: Option<u64>,
     /// The number of records that background work moved: delivered hints and keys repaired by anti-entropy.
     pub background_records: u64,
@@ -49,7 +50,7 @@ impl Timeline {
     fn close(&mut self) {
         self.latencies_us.sort_unstable();
         let rank = (self.latencies_us.len() * 99).div_ceil(100);
-        let p99_us = rank.checked_sub(1).map(|at| self.latencies_us[at]);
+        let p99_us = rank.checked_sub(1).map(|index| self.latencies_us[index]);
         let requests = self.latencies_us.len() as u64;
         self.entries.push(TimelineEntry { requests, p99_us, ..self.current });
         self.latencies_us.clear();

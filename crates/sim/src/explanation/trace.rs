@@ -1,4 +1,4 @@
-//! Traces runs. Every run has a digest: one hash of all inputs of all nodes. Recordings are made on request.
+//! Traces of runs. Every run has a digest, which is a hash of all inputs to all nodes. A full recording is made only on request.
 
 mod chrome;
 mod datatype;
@@ -38,21 +38,20 @@ pub use crate::compat::faults::fault_name;
 pub use crate::compat::former_names::{Shown, Testimony, Witness};
 pub use crate::compat::trace::size;
 
-/// The minimum number of input bytes that are hashed at once. A few bytes at a time would take much longer.
+/// The minimum number of bytes to hash at a time. Hashing a few bytes at a time would be much slower.
 const HASHED_BYTES_MIN: usize = 4_096;
 
-/// The hash of the time, the node and the contents of every input, in order.
+/// A hash of the time, node and contents of every input, in order.
 ///
-/// The `Hash` implementations of the inputs write their data into a byte string of little-endian words. So the digest
-/// does not depend on the platform or on the key of any hasher.
+/// The inputs' `Hash` implementations write to a buffer of little-endian words, so the digest does not depend on the platform or on any hasher's key.
 #[derive(Debug, Default)]
 pub struct TraceDigest {
-    /// The digest of the earlier inputs, followed by the later inputs.
+    /// The digest of the earlier inputs, followed by the bytes of the inputs not yet hashed.
     bytes: CanonicalBytes,
 }
 
 impl TraceDigest {
-    /// Returns the size of the input, in bytes.
+    /// Adds an input, and returns its size in bytes.
     pub(crate) fn push(&mut self, now_ns: u64, node: u32, input: &Input) -> u64 {
         if self.bytes.as_slice().len() >= HASHED_BYTES_MIN {
             let before = self.value();
@@ -66,19 +65,20 @@ impl TraceDigest {
         (self.bytes.as_slice().len() - before) as u64
     }
 
+    /// Returns the digest of all inputs so far.
     pub fn value(&self) -> u128 {
         xxh3_128(self.bytes.as_slice())
     }
 }
 
-/// Returns the approximate size of `message` on the network: its data without encoding, and a small frame.
+/// Returns the approximate size of `message` on the network: its unencoded data plus a small frame.
 pub(crate) fn message_size(message: &Message) -> u64 {
     let mut size = Size(24);
     message.hash(&mut size);
     size.0
 }
 
-/// A hasher that only counts the bytes that it gets.
+/// A hasher that only counts the bytes written to it.
 struct Size(u64);
 
 impl Hasher for Size {
@@ -90,7 +90,7 @@ impl Hasher for Size {
         self.0 += bytes.len() as u64;
     }
 
-    /// Lengths and the numbers of variants count as 64 bits on every machine.
+    /// Lengths and enum discriminants count as 64 bits on every platform.
     fn write_usize(&mut self, value: usize) {
         self.write_u64(value as u64);
     }

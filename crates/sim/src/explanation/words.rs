@@ -1,4 +1,4 @@
-//! Formats times and lists for reports, recordings and oracles.
+//! Formatting of times and lists for reports, recordings and oracles.
 
 /// Formats a time in seconds with milliseconds, such as `2.310 s`.
 pub fn seconds(ns: u64) -> String {
@@ -16,7 +16,7 @@ pub fn join(items: impl IntoIterator<Item = impl ToString>, separator: &str) -> 
 
 const NAMED_MAX: usize = 7;
 
-/// Returns a list such as `n1, n2 and n3`. The end of a long one is only counted.
+/// Returns a list such as `n1, n2 and n3`. The tail of a long list is replaced with a count.
 pub fn and(items: impl IntoIterator<Item = impl ToString>) -> String {
     let mut items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
     if items.len() > NAMED_MAX {
@@ -33,7 +33,7 @@ pub fn counted(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
-/// Returns `number` with the words that agree with it, such as `1 key differs` or `2 keys differ`.
+/// Returns `number` followed by the words that agree with it, such as `1 key differs` or `2 keys differ`.
 pub fn plural(number: u64, one: &str, many: &str) -> String {
     format!("{number} {}", if number == 1 { one } else { many })
 }

@@ -1,12 +1,10 @@
-//! Lets a fuzzing campaign learn from its runs: it keeps scenarios that reached something new, and mutates them.
+//! Coverage-guided fuzzing: a corpus of scenarios that reached something new, which the campaign mutates.
 //!
-//! The scenario of a run is kept if the run is the first to reach a [`Mark`]. From then on, every second seed on average runs a mutant of a
-//! kept scenario. Those with the states that the fewest runs have reached are chosen most often.
+//! A run's scenario is kept if the run is the first to reach a [`Mark`]. From then on, half of the seeds on average run a mutant of a kept scenario. Scenarios with the states that the fewest runs have reached are picked most often.
 //!
-//! A kept scenario still draws its visits and random faults, so each mutant has new ones. That is worth more than repeating the timing
-//! of one run: a rare state is usually common in its own scenario.
+//! A kept scenario still generates its visits and random faults, so each mutant gets new ones. That is more useful than repeating the timing of one run, because a rare state is usually common in the scenario that reached it.
 //!
-//! The campaign works in generations. The scenario of a seed depends only on the seeds of earlier generations.
+//! The campaign works in generations. The scenario for a seed depends only on the seeds of earlier generations.
 
 mod mutate;
 
@@ -21,37 +19,42 @@ use crate::explanation::report::Report;
 use crate::internal::{Counter, ExpectSpec, Scenario, Situation, State};
 use crate::simulator::streams::{Component, Streams};
 
+/// The number of seeds in a generation. The corpus is updated only between generations.
 pub const GENERATION: usize = 64;
 
-/// A scenario whose run has this many events is chosen half as often as a very short one.
+/// A scenario whose run has this many events is picked half as often as a very short one.
 const COSTLY_EVENTS: u64 = 100_000;
 
+/// The scenarios that a campaign has kept, and the coverage that its runs have reached.
 #[derive(Clone, Debug, Default)]
 pub struct Corpus {
     kept: Vec<KeptScenario>,
-    /// Each kept scenario repeats the run at the same place of this list.
+    /// The run that each kept scenario reproduces, at the same index.
     origins: Vec<Arc<Origin>>,
-    /// How often each kept scenario is chosen.
+    /// The relative probability of picking each kept scenario.
     weights: Vec<u64>,
     /// The number of runs that have reached each mark.
     reached: BTreeMap<Mark, u64>,
     skipped: Vec<String>,
 }
 
-/// Something that a run can reach.
+/// A unit of coverage: something that a run can reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mark {
-    /// A counter of the protocol has reached 2 to this power. Counters of faults do not count, because mutants raise them at will.
+    /// A protocol counter reached 2 to this power. Fault counters are excluded, because mutants can raise them at will.
     Count(Counter, u32),
+    /// A node reached this protocol state in this situation.
     State(State, Situation),
 }
 
+/// A scenario in the corpus.
 #[derive(Clone, Debug)]
 pub struct KeptScenario {
-    /// This scenario has the seed of the run.
+    /// The scenario, including the seed of its run.
     pub scenario: Arc<Scenario>,
+    /// The mark that its run was the first to reach.
     pub first_to: Mark,
-    /// This campaign has found the scenario, rather than an earlier campaign.
+    /// Whether the current campaign found the scenario, rather than an earlier one.
     pub is_new: bool,
 }
 
@@ -69,7 +72,7 @@ impl Mark {
             .chain(report.measurements.states.iter().map(|(state, situation)| Self::State(state, situation)))
     }
 
-    /// Returns the name of the file for the scenario that was the first to reach this mark.
+    /// Returns the file name for the scenario that first reached this mark.
     pub(crate) fn file_name(self) -> String {
         match self {
             Self::Count(counter, power) => format!("{}-{}.toml", counter.name(), 1_u64 << power),
@@ -81,8 +84,7 @@ impl Mark {
 }
 
 impl Corpus {
-    /// Loads the scenarios that an earlier campaign has kept in `dir`. Without this directory, the corpus is empty. Damaged
-    /// files are [skipped](Self::skipped).
+    /// Loads the scenarios that an earlier campaign saved in `dir`. If the directory does not exist, the corpus is empty. Damaged files are [skipped](Self::skipped).
     pub fn load(dir: &Path) -> Result<Self, String> {
         Self::load_with(dir, |file| {
             let scenario = Scenario::load(file).map_err(|error| error.to_string())?;
@@ -96,7 +98,7 @@ impl Corpus {
         })
     }
 
-    /// Works like [`Self::load`], and reads each file with `load`.
+    /// Like [`Self::load`], but reads each file with `load`.
     pub fn load_with(
         dir: &Path,
         mut load: impl FnMut(&Path) -> Result<Scenario, String>,
@@ -122,12 +124,12 @@ impl Corpus {
         Ok(corpus)
     }
 
-    /// Returns the name and the mistake of each file that could not be loaded.
+    /// Returns the name and the error of each file that could not be loaded.
     pub fn skipped(&self) -> &[String] {
         &self.skipped
     }
 
-    /// The scenarios are in the order in which they were found.
+    /// Returns the kept scenarios in the order in which they were found.
     pub fn kept(&self) -> &[KeptScenario] {
         &self.kept
     }
@@ -149,7 +151,7 @@ impl Corpus {
         let is_one_run = !base.visit.is_empty();
         let is_meant_to_exceed = fresh.name != swarm::NAME && !fresh.is_within_budget();
         let may_move_faults = base.is_within_budget() || is_meant_to_exceed;
-        // The swarm exceeds the budget only where the timing makes that safe, such as a loss after a join has ended.
+        // The swarm exceeds the fault budget only where the timing makes that safe, such as a loss after a join has finished.
         let is_safe_as_it_is = fresh.name == swarm::NAME && !is_one_run;
         let mut mutant = if may_move_faults && (base.nemesis.is_none() || stream.below(4) == 0) {
             let donor = &self.kept[stream.index(self.kept.len())].scenario;
@@ -159,7 +161,7 @@ impl Corpus {
         } else {
             return fresh;
         };
-        // Expected events and figures rest on the faults and settings of the original.
+        // Expected events and metrics depend on the original's faults and settings.
         mutant.expect = ExpectSpec {
             lost_writes_max: mutant
                 .expect
@@ -174,7 +176,7 @@ impl Corpus {
         mutant.into_variant().with_bug(fresh.bug())
     }
 
-    /// Ends a generation: keeps the scenarios whose runs reached something new. The runs must be in the order of their seeds.
+    /// Ends a generation by keeping the scenarios whose runs reached something new. The runs must be in seed order.
     pub fn learn(&mut self, runs: impl IntoIterator<Item = (Scenario, Report)>) {
         for (scenario, report) in runs {
             self.keep(scenario, report, true);
@@ -203,12 +205,12 @@ impl Corpus {
         self.weights = self.origins.iter().map(weight).collect();
     }
 
-    /// Skips the scenarios of earlier campaigns, and returns the number of files.
+    /// Writes the scenarios that this campaign found to `dir`, and returns the number of files.
     pub fn write_new(&self, dir: &Path) -> Result<usize, String> {
         for (kept, origin) in self.new_ones() {
             let text = kept.scenario.to_file_of(&origin.report);
             let path = dir.join(kept.first_to.file_name());
-            // If the process is killed, it must not leave half a scenario.
+            // Write and rename, so that a killed process leaves no partial scenario.
             let partial = path.with_extension("partial");
             let written = std::fs::create_dir_all(dir)
                 .and_then(|()| std::fs::write(&partial, text))
@@ -218,7 +220,7 @@ impl Corpus {
         Ok(self.new_ones().count())
     }
 
-    /// Reads the files of [`Self::write_new`] back, and [checks](Scenario::check_copy) one at each step.
+    /// Reads back the files from [`Self::write_new`], and [checks](Scenario::check_copy) one per iteration.
     pub fn check_new(&self, dir: &Path) -> impl Iterator<Item = (PathBuf, Result<(), String>)> {
         self.new_ones().map(move |(kept, origin)| {
             let path = dir.join(kept.first_to.file_name());

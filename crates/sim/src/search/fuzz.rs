@@ -1,4 +1,4 @@
-//! Runs many seeds on many threads.
+//! Fuzzing campaigns, which run many seeds in parallel.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -12,58 +12,65 @@ use super::corpus::{Corpus, GENERATION};
 use crate::explanation::report::Report;
 use crate::internal::{Counter, Scenario};
 
-/// The results of a campaign: the runs of many seeds.
+/// The combined results of a campaign's runs.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Campaign {
+    /// The number of seeds that were run.
     pub seeds: u64,
-    /// The sum over all runs.
+    /// The total simulated time of all runs, in nanoseconds.
     pub simulated_ns: u128,
+    /// The total number of events that the simulator executed.
     pub events: u64,
+    /// The total number of acknowledged writes.
     pub acked_writes: u64,
-    /// The sums of all counters of the reports.
+    /// The total of each counter over all runs.
     pub happened: BTreeMap<Counter, u64>,
-    /// The cases that the guarantees had in all runs, and the uses of the exemptions.
+    /// The checkers' verdicts and the applied exemptions, summed over all runs.
     pub judgement: Judgement,
-    /// The reports of failed runs, in which an expectation does not hold. They are ordered by seed.
+    /// The reports of the runs that failed an expectation, ordered by seed.
     pub failures: Vec<Report>,
-    /// The scenarios of failed runs that were mutants. A seed alone is not enough to repeat these runs.
+    /// The scenarios of the failing runs that were mutants, by seed. The seed alone is not enough to reproduce these runs.
     pub mutants: BTreeMap<u64, Scenario>,
 }
 
+/// What a campaign does when a seed fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailurePolicy {
-    /// All seeds before the first failing one are run, so the number of threads does not matter.
+    /// Stop, and report only the first failing seed. All seeds before it are run, so that seed does not depend on the number of threads.
     Stop,
-    /// The report of each failed run is kept.
+    /// Continue, and keep the report of every failing run.
     KeepGoing,
 }
 
-/// The part of the seeds that one of several machines runs: every `of`th seed, beginning with the `shard`th.
+/// The subset of seeds that one of several machines runs: every `of`th seed, starting with the `shard`th.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shard {
-    /// The number of this part, from 1.
+    /// The number of this shard, starting at 1.
     pub shard: u64,
-    /// The number of parts.
+    /// The total number of shards.
     pub of: u64,
 }
 
 impl Shard {
+    /// The single shard that contains all seeds.
     pub const WHOLE: Self = Self { shard: 1, of: 1 };
 
+    /// Returns the seeds in `all` that belong to this shard.
     pub fn seeds(self, all: Range<u64>) -> impl Iterator<Item = u64> + Clone + Send {
         all.skip(usize::try_from(self.shard - 1).unwrap_or(usize::MAX))
             .step_by(usize::try_from(self.of).unwrap_or(usize::MAX))
     }
 
+    /// Returns the number of seeds in `all` that belong to this shard.
     pub fn count(self, all: &Range<u64>) -> u64 {
         let from_first = all.end.saturating_sub(all.start).saturating_sub(self.shard - 1);
         from_first.div_ceil(self.of)
     }
 }
 
-/// Calls `run` for each of `seeds`, on `threads` threads. The campaign ends when that returns `None`, and such a seed does not count.
+/// Calls `run` for each of `seeds` on `threads` threads. If `run` returns `None`, the campaign stops and that seed does not count.
 ///
-/// `progress` gets the report of each run, and returns whether to continue. The number of threads does not matter.
+/// `progress` receives the report of each run and returns whether to continue. Which seeds fail does not depend on the number of threads.
 pub fn fuzz(
     seeds: impl Iterator<Item = u64> + Send,
     threads: usize,
@@ -99,16 +106,15 @@ pub fn fuzz(
     let mut campaign = campaign.into_inner().expect("no thread has panicked with the lock");
     campaign.failures.sort_by_key(|report| report.seed);
     if on_failure == FailurePolicy::Stop {
-        // All seeds below the first failing one were run. Later ones depend on the threads, so they are dropped.
+        // All seeds below the first failing one were run. Which later ones ran depends on thread timing, so drop them.
         campaign.failures.truncate(1);
     }
     campaign
 }
 
-/// Runs seeds like [`fuzz`], and learns from the runs.
+/// Like [`fuzz`], but guided by coverage.
 ///
-/// The seeds run in generations. For each seed, `corpus` provides a scenario: a new one from `fresh`, or a mutant of an
-/// earlier one. After each generation, the corpus keeps the scenarios that reached something new.
+/// The seeds run in generations. For each seed, `corpus` provides either a new scenario from `fresh` or a mutant of an earlier one. After each generation, the corpus keeps the scenarios that reached something new.
 pub fn fuzz_with_corpus(
     mut seeds: impl Iterator<Item = u64>,
     threads: usize,
@@ -157,11 +163,12 @@ pub fn fuzz_with_corpus(
 }
 
 impl Campaign {
+    /// Returns the counters whose event occurred in no run.
     pub fn never_happened(&self) -> impl Iterator<Item = Counter> {
         Counter::ALL.iter().copied().filter(|counter| !self.happened.contains_key(counter))
     }
 
-    /// Such a campaign says nothing, although no seed has failed: it had no seed, or its clients made no request.
+    /// Returns whether the campaign proves nothing even though no seed failed, because it ran no seeds or its clients made no requests.
     pub fn has_checked_nothing(&self) -> bool {
         self.failures.is_empty() && self.judgement.guarantees.values().all(|ruling| ruling.cases() == 0)
     }

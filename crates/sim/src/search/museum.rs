@@ -1,6 +1,4 @@
-//! Runs the museum: planted bugs, modelled on real bugs of similar systems. Each planted bug has a scenario that is
-//! green without the bug and red with it. The general swarm, which has no special scenario for any bug, must find it
-//! too.
+//! The museum: planted bugs, which only tests enable, modelled on real bugs in similar systems. Each has a scenario that passes without the bug and fails with it. The general swarm, which is not tuned to any bug, must find it too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -21,16 +19,18 @@ use crate::scenario::PlantedBug;
 /// A comparison of the oracles that must detect a planted bug with those that did.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlantedBugResult {
+    /// The name of the planted bug.
     pub flaw: String,
     /// The oracles that must detect the bug, according to the scenario file.
     pub oracles: BTreeSet<String>,
+    /// Whether the run without the bug met all expectations.
     pub green_without: bool,
     /// The oracles that reported a problem in the run with the bug.
     pub red_with: BTreeSet<String>,
 }
 
 impl PlantedBugResult {
-    /// Checks whether the run without the bug was green, and all expected oracles detected the bug.
+    /// Returns whether the run without the bug passed and all expected oracles detected the bug.
     pub fn is_as_expected(&self) -> bool {
         self.green_without && self.red_with.is_superset(&self.oracles)
     }
@@ -41,13 +41,12 @@ impl PlantedBugResult {
 pub struct SearchResult {
     /// The number of seeds that were run, from 0 up to and including the failing one.
     pub seeds: u64,
-    /// The sum over all these runs.
+    /// The total simulated time of those runs, in seconds.
     pub sim_seconds: f64,
 }
 
 impl Scenario {
-    /// Runs the scenario of a planted bug without the bug and with it. It returns `None` if the scenario names no
-    /// planted bug.
+    /// Runs a planted bug's scenario with and without the bug. Returns `None` if the scenario specifies no planted bug.
     pub fn show_planted_bug(&self) -> Option<PlantedBugResult> {
         let museum = self.museum.as_ref()?;
         let bug: PlantedBug = museum.flaw.parse().ok()?;
@@ -63,13 +62,12 @@ impl Scenario {
     }
 }
 
-/// Works like [`find_bug`].
+/// Searches for a bug planted in the protocol core. See [`find_bug`].
 pub fn find(flaw: Flaw, seeds_max: u64, threads: usize, progress: impl Fn() + Sync) -> Option<SearchResult> {
     find_bug(PlantedBug::Core(flaw), seeds_max, threads, progress)
 }
 
-/// Searches for the planted `bug` with the general swarm, with the seeds from 0 up to `seeds_max`. A failing seed
-/// only counts if it is green without the bug. The result does not depend on the number of threads.
+/// Searches for the planted `bug` with the general swarm, using the seeds `0..seeds_max`. A failing seed counts only if it passes without the bug. The result does not depend on the number of threads.
 pub fn find_bug(
     bug: PlantedBug,
     seeds_max: u64,

@@ -1,12 +1,11 @@
-//! Checks that a written scenario repeats the run for which it was written.
+//! A check that a saved scenario reproduces the run that it was saved from.
 
 use crate::Report;
 use crate::internal::Scenario;
 use crate::internal::shrink::Symptom;
 
 impl Scenario {
-    /// Reads and runs `text`, which was written for the run of this scenario that gave `report`. The run gets the planted bug
-    /// and the read policy of this scenario, which no file contains. An error says in words what differs.
+    /// Parses and runs `text`, which was saved from the run of this scenario that produced `report`. The run uses this scenario's planted bug and custom read policy, which files do not contain. The error describes what differs.
     pub fn check_copy(&self, text: &str, report: &Report) -> Result<(), String> {
         let mut copy = Self::parse("its text", text).map_err(|error| error.to_string())?.with_bug(self.bug());
         copy.custom_read_policy = self.custom_read_policy;
@@ -15,11 +14,11 @@ impl Scenario {
         }
         let again = copy.run(copy.seed.unwrap_or(report.seed));
         if again.trace_digest != report.trace_digest {
-            return Err(format!("its digest is {}, and not {}", again.trace_digest, report.trace_digest));
+            return Err(format!("its digest is {} instead of {}", again.trace_digest, report.trace_digest));
         }
         match [&again, report].map(Symptom::seen_by) {
             [found, wanted] if found == wanted => Ok(()),
-            [found, wanted] => Err(format!("it breaks {found:?}, and not {wanted:?}")),
+            [found, wanted] => Err(format!("it violates {found:?} instead of {wanted:?}")),
         }
     }
 }

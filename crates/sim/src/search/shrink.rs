@@ -1,15 +1,10 @@
-//! Turns a failing run into the smallest scenario that fails in the same way.
+//! Shrinking: reducing a failing run to the smallest scenario that fails in the same way.
 //!
-//! First, the run becomes an explicit scenario ([`Scenario::run_and_spell_out`]): all visits and faults are data. The remaining
-//! random numbers depend only on their event, so removing a visit does not change those of all others.
+//! First, the run is expanded into an explicit scenario ([`Scenario::run_and_spell_out`]) that lists all visits and faults. The remaining random numbers depend only on their own event, so removing one visit does not change those of the others.
 //!
-//! Then the steps of `shrink/steps.rs` try to remove or simplify everything, the largest parts first, until no step
-//! succeeds any more. A smaller candidate replaces the scenario only if it fails like the first run, has the same
-//! kind of cause, and stays within the fault budget. N, R and W never change. If the scenario has a planted bug, the candidate must also be green without the bug.
+//! Then the steps in `shrink/steps.rs` try to remove or simplify everything, largest parts first, until no step succeeds. A smaller candidate replaces the scenario only if it fails like the original run, has the same kind of cause, and stays within the fault budget. N, R and W never change. If the scenario has a planted bug, the candidate must also pass without the bug.
 //!
-//! Some failures depend on a coincidence that a change of the ring or of the times destroys. Such candidates are run
-//! with more and more seeds, as long as the scenario is too large for a person to read. The number of seeds is limited
-//! by simulated events, so small candidates get many, and the result does not depend on the machine.
+//! Some failures depend on a coincidence that any change to the ring or the timing destroys. Such candidates are run with more and more seeds while the scenario is still too large for a person to read. The number of seeds is limited by a budget of simulated events, so small candidates get many seeds and the result does not depend on the machine.
 
 mod aimed;
 pub mod application;
@@ -27,21 +22,22 @@ use crate::explanation::report::Report;
 use crate::internal::{ExpectSpec, Scenario};
 use crate::scenario::{Probability, Span};
 
-/// The smallest run that was found.
+/// The smallest failing run that shrinking found.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ShrunkRun {
-    /// It has its seed.
+    /// The shrunk scenario, including its seed.
     pub scenario: Scenario,
+    /// The report of the shrunk scenario's run.
     pub report: Report,
-    /// The failure that it shares with the first run.
+    /// The failure that it shares with the original run.
     pub failure: Failure,
+    /// The number of runs that shrinking took.
     pub runs: u64,
 }
 
 impl Scenario {
-    /// Shrinks the scenario, which fails with `seed`, until nothing more can be removed or `may_continue` returns false.
-    /// It returns the smallest scenario found so far, or `None` if the run has a leader or no [`Failure`].
+    /// Shrinks a scenario that fails with `seed`, until nothing more can be removed or `may_continue` returns `false`. Returns the smallest run found, or `None` if the run has no [`Failure`] or uses the leader-based design.
     pub fn shrink_failure(&self, seed: u64, may_continue: &dyn Fn() -> bool) -> Option<ShrunkRun> {
         if self.has_leader() {
             return None;
@@ -61,7 +57,7 @@ impl Scenario {
         };
         let (fails, explicit_report) = trial(&explicit, seed);
         if !fails {
-            // Only the scenario itself is known to fail.
+            // The explicit version does not reproduce the failure, so return the original.
             let scenario = Scenario { seed: Some(seed), ..self.clone() }.into_variant();
             return Some(ShrunkRun { scenario, report, failure, runs: 2 });
         }
@@ -81,7 +77,7 @@ impl Scenario {
     }
 }
 
-/// A smaller run need not reach the minimums, and one stale or failed request is enough to show why there are too many.
+/// Adapts the expectations for shrinking. A smaller run need not reach the minimums, and one stale or failed request is enough to show why there are too many.
 fn expectations_of_smaller_runs(expect: &ExpectSpec, failure: Failure) -> ExpectSpec {
     ExpectSpec {
         happened: BTreeMap::new(),
@@ -93,16 +89,16 @@ fn expectations_of_smaller_runs(expect: &ExpectSpec, failure: Failure) -> Expect
     }
 }
 
-/// Runs a candidate with a seed, and returns whether it fails like the first run.
+/// A function that runs a candidate with a seed, and returns whether it fails like the original run, along with its report.
 pub type Trial<'a> = &'a mut dyn FnMut(&Scenario, u64) -> (bool, Report);
 
-/// The number of events that the runs of one candidate may have before no further seed is tried, at the lowest effort.
+/// The event budget for the runs of one candidate at the lowest effort level. No more seeds are tried once it is used up.
 const EVENTS_MAX: u64 = 25_000;
 
-/// The number of seeds for one candidate, at the lowest effort.
+/// The maximum number of seeds for one candidate at the lowest effort level.
 const SEEDS_MAX: u64 = 20;
 
-/// Each level of effort multiplies the limits above by four.
+/// The highest effort level. Each level multiplies the limits above by four.
 const EFFORT_MAX: u32 = 6;
 
 /// The size of a scenario, as far as it matters to a reader.
@@ -130,27 +126,27 @@ impl Size {
 /// The smallest scenario so far, and the state of the search for a smaller one.
 struct Search<'a> {
     trial: Trial<'a>,
-    /// A scenario of this size needs no further effort.
+    /// The size at which the search stops increasing its effort.
     small: Size,
     best: Scenario,
     report: Report,
     seed: u64,
-    /// The first run stayed within the fault budget, so every candidate must do so too.
+    /// Whether the original run stayed within the fault budget, in which case every candidate must too.
     is_within_budget: bool,
-    /// The time that the first run had for converging.
+    /// The time that the original run had to converge.
     settle: Span,
     runs: u64,
-    /// Each level allows four times as many seeds for a candidate.
+    /// The effort level. Each level allows four times as many seeds per candidate.
     effort: u32,
     may_continue: &'a dyn Fn() -> bool,
 }
 
 impl<'a> Search<'a> {
-    /// `failing` lists its seed, its visits and its faults.
+    /// `failing` must list its visits and faults explicitly.
     fn new(failing: Scenario, report: Report, trial: Trial<'a>, may_continue: &'a dyn Fn() -> bool) -> Self {
         Self {
             trial,
-            // A failure may need a fallback or a new node beside the homes.
+            // A failure may need a fallback or a joining node in addition to the homes.
             small: Size { nodes: Size::SMALL.nodes.max(usize::from(failing.cluster.n) + 1), ..Size::SMALL },
             is_within_budget: failing.is_within_budget(),
             settle: failing.settle,
@@ -163,7 +159,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Repeats `round` while it helps, and with more effort while the scenario is too large.
+    /// Repeats `round` while it makes progress, and raises the effort while the scenario is too large.
     fn repeat(&mut self, round: fn(&mut Search<'_>)) {
         while (self.may_continue)() {
             let before = Size::of(&self.best);
@@ -179,27 +175,27 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Checks whether one part of the scenario's size is larger than a person can easily understand.
+    /// Returns whether one dimension of the scenario is larger than a person can easily understand.
     fn has_too_many(&self, of: fn(Size) -> usize) -> bool {
         of(Size::of(&self.best)) > of(self.small)
     }
 
-    /// Returns whether `candidate` fails in the same way, and so became the best scenario.
+    /// Returns whether `candidate` fails in the same way, in which case it becomes the best scenario.
     fn try_one_seed(&mut self, candidate: &Scenario) -> bool {
         self.try_seeds(candidate, 1, None)
     }
 
-    /// Use this for changes that keep most random numbers.
+    /// For changes that preserve most random numbers.
     fn try_two_seeds(&mut self, candidate: &Scenario) -> bool {
         self.try_seeds(candidate, 2, None)
     }
 
-    /// Use this for changes that change most random numbers.
+    /// For changes that alter most random numbers.
     fn try_some_seeds(&mut self, candidate: &Scenario) -> bool {
         self.try_seeds(candidate, 2, Some(0))
     }
 
-    /// Tries `candidate` with as many seeds as the effort allows if the change `is_important`, and otherwise two.
+    /// Tries `candidate` with as many seeds as the effort allows if `is_important`, otherwise with two.
     fn try_many_seeds(&mut self, candidate: &Scenario, is_important: bool) -> bool {
         self.try_seeds(candidate, 2, is_important.then_some(self.effort))
     }
@@ -209,8 +205,7 @@ impl<'a> Search<'a> {
         self.try_seeds(candidate, 2, Some(self.effort + 2))
     }
 
-    /// Tries `candidate` with at least `seeds_min` seeds. If there is an `effort`, the function tries more seeds within
-    /// its limits. If a run fails in the same way, `candidate` becomes the best scenario, and this returns true.
+    /// Tries `candidate` with at least `seeds_min` seeds, and with more up to the limits of `effort`, if given. If a run fails in the same way, makes `candidate` the best scenario and returns `true`.
     fn try_seeds(&mut self, candidate: &Scenario, seeds_min: u64, effort: Option<u32>) -> bool {
         let mut candidate = candidate.clone();
         candidate.forget_removed_visits();
@@ -239,8 +234,7 @@ impl<'a> Search<'a> {
         false
     }
 
-    /// Checks whether the run also fails if it has as much time for converging as the first run. Even a healthy cluster
-    /// needs some time.
+    /// Returns whether the run still fails when it has as much time to converge as the original run. Even a healthy cluster needs some time.
     fn fails_with_enough_time(&mut self, candidate: &Scenario, seed: u64) -> bool {
         if candidate.settle >= self.settle {
             return true;

@@ -1,8 +1,6 @@
-//! Draws the general swarm: each seed has its own cluster, network, workload and faults, so that rare combinations are
-//! tested too. This is *swarm testing*: random subsets of the faults find more bugs than all faults at once.
+//! The general swarm: a generator that gives each seed its own cluster, network, workload and faults, so that rare combinations get tested too. This is *swarm testing*: random subsets of the faults find more bugs than all faults together.
 //!
-//! Each module draws one subject. A new draw takes a stream of its own (`Streams::of_swarm_subject`), so that it
-//! changes the numbers of no other draw, wherever it stands.
+//! Each module generates one aspect of the scenario. A new generator must use its own random stream (`Streams::of_swarm_subject`), so that it does not change the numbers of any other, wherever it is called.
 
 mod buckets;
 mod cluster;
@@ -34,26 +32,24 @@ use crate::internal::Scenario;
 use crate::scenario::{Probability, TypeSpec};
 use crate::simulator::streams::{Component, Stream, Streams};
 
-/// The name of each scenario of the general swarm.
+/// The name of every scenario in the general swarm.
 pub(crate) const NAME: &str = "swarm";
 
 const DATA_TYPES: [TypeSpec; 3] = [TypeSpec::Counter, TypeSpec::Set, TypeSpec::Map];
 
-/// Returns the scenario of `seed`. Its faults stay within the budget, so every red verdict is a bug.
+/// Returns the scenario for `seed`. Its faults stay within the fault budget, so every failing run is a bug.
 pub fn scenario(seed: u64) -> Scenario {
     with_long_or_large_key(seed, draw(seed, None))
 }
 
-/// Returns the scenario of `seed` with a counter, sets or maps as its workload. The scenario has no deletes, and no
-/// buckets with a single value.
+/// Returns the scenario for `seed` with a workload of counters, sets or maps. It has no deletes and no single-value buckets.
 pub fn data_types(seed: u64) -> Scenario {
     let mut scenario = with_long_or_large_key(seed, draw(seed, Some(DATA_TYPES[(seed % 3) as usize])));
     scenario.name = "data-types-swarm".into();
     scenario
 }
 
-/// Returns the scenario of `seed` with sets or maps whose elements are so long that the values are
-/// [large](cartwheel_core::datatype::DataType::is_large).
+/// Returns the scenario for `seed` with sets or maps whose elements are long enough to make the values [large](cartwheel_core::datatype::DataType::is_large).
 pub fn large_data_types(seed: u64) -> Scenario {
     let mut scenario = draw(seed, Some(DATA_TYPES[1 + (seed % 2) as usize]));
     large_values::draw(&mut Streams::new(seed).of_swarm_subject(14), &mut scenario);
@@ -62,7 +58,7 @@ pub fn large_data_types(seed: u64) -> Scenario {
     scenario
 }
 
-/// If `data_type` is given, it is the workload.
+/// Generates a scenario, with `data_type` as its workload if given.
 fn draw(seed: u64, data_type: Option<TypeSpec>) -> Scenario {
     let streams = Streams::new(seed);
     let mut scenario = shared_stream::draw(streams, data_type);
@@ -70,16 +66,16 @@ fn draw(seed: u64, data_type: Option<TypeSpec>) -> Scenario {
     expiry::draw_renewals(&mut streams.of_swarm_subject(3), &mut scenario);
     expiry::draw_leases(&mut streams.of_swarm_subject(4), &mut scenario);
     resurrections::draw_retention(&mut streams.of_swarm_subject(5), &mut scenario);
-    plans::draw_habits(&mut streams.of_swarm_subject(6), &mut scenario);
+    plans::draw_operator_habits(&mut streams.of_swarm_subject(6), &mut scenario);
     service::draw_read_rule(&mut streams.of_swarm_subject(1), &mut scenario);
     service::draw(&mut streams.of_swarm_subject(2), &mut scenario);
     upheaval::draw(&mut streams.of_swarm_subject(12), &mut scenario);
-    plans::draw_way_out(&mut streams.of_swarm_subject(50), &mut scenario);
-    plans::draw_lone_founder(&mut streams.of_swarm_subject(8), &mut scenario);
+    plans::draw_interrupted_leave(&mut streams.of_swarm_subject(50), &mut scenario);
+    plans::draw_sole_founder(&mut streams.of_swarm_subject(8), &mut scenario);
     old_copies::draw_outgrown_copy(&mut streams.of_swarm_subject(40), &mut scenario);
     workload::draw_conditions(&mut streams.of_swarm_subject(7), &mut scenario);
     workload::draw_ledger(&mut streams.of_swarm_subject(9), &mut scenario);
-    old_copies::draw_further_faults(&mut streams.of_swarm_subject(10), &mut scenario);
+    old_copies::draw_extra_faults(&mut streams.of_swarm_subject(10), &mut scenario);
     cluster::draw_long_timeouts(&mut streams.of_swarm_subject(11), &mut scenario);
     load::draw(&mut streams.of_swarm_subject(13), &mut scenario);
     reaping::draw_limits(&mut streams.of_swarm_subject(16), &mut scenario);

@@ -1,4 +1,4 @@
-//! Tests that the cause of each planted bug, and of each scenario in `cause/`, tells its mechanism, and agrees with the trace.
+//! Tests that the cause of each planted bug, and of each scenario in `cause/`, describes the right mechanism and agrees with the trace.
 
 use std::path::Path;
 
@@ -11,26 +11,26 @@ use serde_json::Value;
 
 const EFFORT: Effort<'static> = Effort { seeds: None, threads: 2, may_continue: &|| true };
 
-/// Each planted bug, and words for what its nodes do wrong.
+/// Each planted bug, with a fragment that describes what its nodes do wrong.
 const MECHANISMS: [(&str, &str); 20] = [
-    ("actor-from-clock", "each counted under the same actor"),
-    ("amnesia-reuses-actor", "began to count again under its old actor"),
+    ("actor-from-clock", "both issued dots under the same actor"),
+    ("amnesia-reuses-actor", "restarted the counter of its old actor"),
     ("claim-ignores-wrap", "as a home twice"),
     ("errors-are-votes", "had replied with an error"),
     ("fallback-asleep-after-restart", "never tried to deliver the hint since"),
-    ("forward-raw-put", "the client's put itself"),
-    ("handoff-to-self", "handed it over to only"),
+    ("forward-raw-put", "the client's original put"),
+    ("handoff-to-self", "handoff confirmation from only"),
     ("hints-bound-to-node", "stored no hint for any of them"),
     ("incarnation-from-clock", "clock jumps 60 min back"),
-    ("metadata-tie-prefers-local", "neither node knew of the other change"),
-    ("prune-on-receive", "so it was cut when"),
-    ("reap-ignores-fallbacks", "agreed in spite of its copy"),
+    ("metadata-tie-prefers-local", "neither node knew of the other's change"),
+    ("prune-on-receive", "so it was truncated when"),
+    ("reap-ignores-fallbacks", "agreed despite its copy"),
     ("reap-on-quorum", "went ahead when only"),
     ("reap-with-home-down", "but not n3"),
-    ("receive-keeps-incarnation", "from the count in that copy"),
+    ("receive-keeps-incarnation", "from the value in that copy"),
     ("repair-treats-missing-as-stale", "before the reaping"),
-    ("retry-new-coordinator", "under another request id"),
-    ("tie-by-arrival", "each kept the one that it had already"),
+    ("retry-new-coordinator", "under a different request ID"),
+    ("tie-by-arrival", "each node kept the one it already had"),
     ("vectors-without-dots", "The client sent the context"),
     ("w-counts-partitions", "had only its own copy"),
 ];
@@ -42,7 +42,7 @@ fn planted(name: &str) -> Scenario {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn each_chain_tells_the_mechanism_and_names_events_of_the_trace() {
+fn each_chain_describes_the_mechanism_and_refers_to_trace_events() {
     for (name, mechanism) in MECHANISMS {
         let scenario = planted(name);
         let (report, recording) = scenario.run_recorded(scenario.seed.unwrap_or(1));
@@ -52,7 +52,7 @@ fn each_chain_tells_the_mechanism_and_names_events_of_the_trace() {
     }
 }
 
-/// Each sentence must have an event of the trace that is about its time, its node or its key.
+/// Checks that each sentence refers to a trace event that matches its time, its node or its key.
 fn check_events(name: &str, cause: &Cause, recording: &Recording) {
     let mut trace = Vec::new();
     recording.write(Format::JsonLines, &mut trace).unwrap();
@@ -71,11 +71,11 @@ fn check_events(name: &str, cause: &Cause, recording: &Recording) {
     }
 }
 
-/// Each scenario in `cause/`, what its cause must say, and words for the harmless faults that it must not name.
+/// Each scenario in `cause/`, with the fragments that its cause must contain and those of harmless faults that it must not.
 const FAILURES: [(&str, &[&str], &[&str]); 25] = [
     (
         "strict-put",
-        &["n1 stood still", "n2 got errors from the disk", "was `strict`"],
+        &["n1 remained paused", "n2 got disk errors", "was `strict`"],
         &["(n4 crashes)", "are slow"],
     ),
     ("refused-hints", &["(n3 is killed)", "no room for one (`hint_bytes_max`)"], &["are slow"]),
@@ -84,35 +84,35 @@ const FAILURES: [(&str, &[&str], &[&str]); 25] = [
     (
         "two-empty-founders",
         &[
-            "n2 had lost data too, through the fault at 3.000 s",
+            "n2 had also lost data due to the fault at 3.000 s",
             "n3 could not be reached during the fault at 2.000 s",
         ],
         &["at 0.300 s (", "clock"],
     ),
     (
         "full-disk-and-crash",
-        &["answered\" at 3.002 s: n2 got errors from the disk", "(n1 crashes)"],
+        &["answered\" at 3.002 s: n2 got disk errors", "(n1 crashes)"],
         &["at 0.300 s (", "clock"],
     ),
     ("slow-disks", &["a disk that is 100 times slower (`disk.slow`)"], &["the fault at"]),
     (
         "rare-anti-entropy",
-        &["(n3 cannot write its disk)", "every 1m (`anti_entropy_interval`)"],
+        &["(n3 cannot write to its disk)", "every 1m (`anti_entropy_interval`)"],
         &["(n1 crashes)", "clock"],
     ),
     (
         "fault-of-another-key",
         &[
-            "n1 lost it through the fault at 3.000 s (records of n1 rot)",
-            "n3 lost it through the fault at 3.000 s",
+            "n1 lost it due to the fault at 3.000 s (records on n1 are corrupted)",
+            "n3 lost it due to the fault at 3.000 s",
         ],
         &["at 2.000 s ("],
     ),
     (
         "repaired-loss",
         &[
-            "n1 lost it through the fault at 4.500 s",
-            "n3 had gone down through the fault at 1.000 s (n3 crashes)",
+            "n1 lost it due to the fault at 4.500 s",
+            "n3 had gone down due to the fault at 1.000 s (n3 crashes)",
         ],
         &["at 2.000 s ("],
     ),
@@ -124,22 +124,18 @@ const FAILURES: [(&str, &[&str], &[&str]); 25] = [
     (
         "lying-syncs",
         &[
-            "n2 had only pretended to sync it during the fault at 1.000 s (the disk of n2 skips syncs), and lost it through the fault at 2.500 s",
+            "n2 had only pretended to sync it during the fault at 1.000 s (the disk of n2 skips syncs), and lost it due to the fault at 2.500 s",
         ],
         &["are slow"],
     ),
     (
         "old-disks",
-        &["n1 lost it through the fault at 3.000 s (n1 gets an old disk)", "(n3 is cut off)"],
+        &["n1 lost it due to the fault at 3.000 s (n1 gets a stale disk)", "(n3 is cut off)"],
         &["is killed"],
     ),
     (
         "lowered-w",
-        &[
-            "(n1 is cut off)",
-            "(n1 loses its disk)",
-            "had `w = 1`, which had been set by the fault at 0.200 s",
-        ],
+        &["(n1 is cut off)", "(n1 loses its disk)", "had `w = 1`, as set by the fault at 0.200 s"],
         &[],
     ),
     (
@@ -156,8 +152,8 @@ const FAILURES: [(&str, &[&str], &[&str]); 25] = [
         &["the clock of n1 was 2.000 s behind", "came from the fault at 1.000 s (n1's clock jumps 2 s back)"],
         &["crashes"],
     ),
-    ("clock-offsets", &["The stamps have the wrong order", "`clock.offset_max`"], &["clock jumps"]),
-    ("clock-ticks", &["both are stamped", "steps of 1s (`clock.tick`)"], &["ahead"]),
+    ("clock-offsets", &["The timestamps are in the wrong order", "`clock.offset_max`"], &["clock jumps"]),
+    ("clock-ticks", &["both have the timestamp", "steps of 1s (`clock.tick`)"], &["ahead"]),
     (
         "lost-increment",
         &["to the counter, but in the end no node has it", "(n1 loses its disk)", "(n1 is cut off)"],
@@ -165,29 +161,29 @@ const FAILURES: [(&str, &[&str], &[&str]); 25] = [
     ),
     (
         "returning-element",
-        &["which removes e", "n2 lost it through the fault at 1.900 s", "(n2 is cut off)"],
+        &["which removes e", "n2 lost it due to the fault at 1.900 s", "(n2 is cut off)"],
         &[],
     ),
     ("stale-in-partition", &["stale read", "lost during the fault at 1.000 s", "(a sloppy quorum)"], &[]),
     (
         "stale-after-crash",
-        &["turns off `hints`", "n3 had gone down through the fault at 1.000 s", "R + W ≤ N"],
+        &["turns off `hints`", "n3 had gone down due to the fault at 1.000 s", "R + W ≤ N"],
         &[],
     ),
     (
         "two-homes-down",
-        &["n1 had gone down through the fault at 1.000 s", "n2 had gone down through the fault at 1.500 s"],
+        &["n1 had gone down due to the fault at 1.000 s", "n2 had gone down due to the fault at 1.500 s"],
         &["clock"],
     ),
-    ("failing-disks", &["(the disk of n1 is full)", "(n2 cannot write its disk)"], &[]),
+    ("failing-disks", &["(the disk of n1 is full)", "(n2 cannot write to its disk)"], &[]),
     (
         "no-time-to-settle",
-        &["n3 had gone down through the fault at 3.000 s", "(`settle`) was up 0.100 s later"],
+        &["n3 had gone down due to the fault at 3.000 s", "(`settle`) ran out 0.100 s later"],
         &[],
     ),
 ];
 
-/// Returns a scenario in `cause/`, and the report of its first seed that fails.
+/// Returns a scenario from `cause/` and the report of its first failing seed.
 pub fn failing(name: &str) -> (Scenario, Report) {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/sim/cause/{name}.toml"));
     let scenario = Scenario::load(&file).unwrap();
@@ -215,11 +211,13 @@ fn other_seeds_name_no_harmless_fault() {
     let (scenario, report) = failing("fault-of-another-key");
     let cause = scenario.explain(&report, &Effort { seeds: Some(6), ..EFFORT }).unwrap();
     let last = &cause.sentences.last().unwrap().text;
-    assert!(last.starts_with("It takes the fault at 3.000 s") && !last.contains("2.000 s"), "{last}");
+    let openings =
+        ["The failure requires the fault at 3.000 s", "Both faults are required: with the fault at 3.000 s"];
+    assert!(openings.iter().any(|opening| last.starts_with(opening)) && !last.contains("2.000 s"), "{last}");
 }
 
 #[test]
-fn a_violation_has_its_facts_and_json_has_none() {
+fn structured_violations_are_omitted_from_json_but_the_cause_is_the_same() {
     let (scenario, report) = failing("repaired-loss");
     let lost = report.judgement.violations_of("NoLostAck").next().unwrap();
     assert_eq!((lost.kind, lost.exemption), (ViolationKind::Lost, Some(Exemption::LastCopyDestroyed)));
@@ -234,14 +232,17 @@ fn a_violation_has_its_facts_and_json_has_none() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn other_seeds_decide_which_fault_it_takes() {
+fn other_seeds_decide_which_fault_is_required() {
     let last = |name| {
         let scenario = planted(name);
         let cause = scenario.explain(&scenario.run(1), &EFFORT).unwrap();
         cause.sentences.last().unwrap().text.clone()
     };
-    assert!(last("amnesia-reuses-actor").starts_with("It takes the fault at 4.000 s (n1 loses 1 record): "));
-    assert!(last("vectors-without-dots").starts_with("The run has no fault, and 20 of 20 seeds"));
+    assert!(
+        last("amnesia-reuses-actor")
+            .starts_with("The failure requires the fault at 4.000 s (n1 loses 1 record): ")
+    );
+    assert!(last("vectors-without-dots").starts_with("The run has no faults, and 20 of 20 seeds"));
 }
 
 #[test]
@@ -250,11 +251,11 @@ fn two_writes_with_one_dot_are_not_blamed_on_clocks() {
     scenario.visit.drain(1..3);
     let (report, recording) = scenario.run_recorded(1);
     let cause = Cause::of_recording(&report, &recording).unwrap().to_string();
-    assert!(cause.contains("names two writes") && !cause.contains("last-write-wins"), "{cause}");
+    assert!(cause.contains("assigned to two writes") && !cause.contains("last-write-wins"), "{cause}");
 }
 
 #[test]
-fn a_green_run_has_no_cause() {
+fn a_passing_run_has_no_cause() {
     let scenario = Scenario { flaw: None, ..planted("amnesia-reuses-actor") };
     assert!(scenario.explain(&scenario.run(1), &EFFORT).is_none());
 }

@@ -28,7 +28,7 @@ fn each_arrow_has_two_ends_and_both_are_in_slices() {
     let events = trace_run(3);
     let slices: BTreeMap<_, f64> =
         events_of(&events, "X").map(|event| (position_of(event), event["dur"].as_f64().unwrap())).collect();
-    assert_eq!(slices.len(), events_of(&events, "X").count(), "one slice to a place and moment");
+    assert_eq!(slices.len(), events_of(&events, "X").count(), "at most one slice per thread and time");
     let ends =
         |phase| events_of(&events, phase).map(|event| (event["id"].as_u64().unwrap(), event)).collect();
     let starts: BTreeMap<u64, &Value> = ends("s");
@@ -41,7 +41,7 @@ fn each_arrow_has_two_ends_and_both_are_in_slices() {
             "{start} {finish}"
         );
         for end in [start, finish] {
-            assert!(slices.contains_key(&position_of(end)), "in no slice: {end}");
+            assert!(slices.contains_key(&position_of(end)), "not in any slice: {end}");
         }
     }
 }
@@ -69,7 +69,7 @@ fn spans_end_and_faults_are_instants() {
         match event["ph"].as_str().unwrap() {
             "b" => stack.push(event),
             "e" => {
-                let begun = stack.pop().unwrap_or_else(|| panic!("never begun: {event}"));
+                let begun = stack.pop().unwrap_or_else(|| panic!("never started: {event}"));
                 assert!(
                     begun["name"] == event["name"] && position_of(begun).2 <= position_of(event).2,
                     "{begun} {event}"

@@ -1,6 +1,6 @@
 use cartwheel_sim::internal::{Counter, Fault, Scenario, Situation, State};
 
-/// The first node returns on an old copy of its disk at 3.1 s. No other fault has a time or a weight.
+/// Returns a scenario in which the first node restarts on a stale disk at 3.1 s. No other fault has a time or a weight.
 fn old_copy(coincide: f64) -> Scenario {
     let text = format!(
         "name = 'old-copy'\nabout = ''\nduration = '4s'\nsettle = '60s'
@@ -13,10 +13,16 @@ fn old_copy(coincide: f64) -> Scenario {
 }
 
 #[test]
-fn faults_strike_just_when_a_node_finds_its_old_copy_and_the_run_can_be_written_down() {
+fn faults_coincide_with_noticing_a_stale_disk_and_the_run_can_be_saved() {
     let (report, explicit) = old_copy(1.0).run_and_spell_out(1);
     assert!(report.expectations_hold, "{report}");
-    assert!(report.measurements.states().iter().any(|it| it == (State::OldCopyNoticed, Situation::Yielding)));
+    assert!(
+        report
+            .measurements
+            .states()
+            .iter()
+            .any(|reached| reached == (State::OldCopyNoticed, Situation::Yielding))
+    );
     assert_eq!(report.count_of(Counter::CoincidingFaults), explicit.fault.len() as u64 - 1);
     let times = explicit.fault.iter().map(Fault::at);
     assert!(

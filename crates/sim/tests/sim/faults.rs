@@ -1,10 +1,10 @@
-//! Checks that faults count only if they have struck, and that the budget follows the healing of the cluster.
+//! Tests that faults are counted only if they were injected, and that the fault budget takes healing into account.
 
 use cartwheel_sim::Report;
 use cartwheel_sim::internal::nemesis::Budget;
 use cartwheel_sim::internal::{Counter, Scenario};
 
-/// `rest` continues the section `[cluster]`.
+/// `rest` continues the `[cluster]` section.
 fn scenario(rest: &str) -> Scenario {
     let workload = "workload.cart = { clients = 1, carts = 2, think.fixed.value = '100ms' }";
     let text = format!(
@@ -35,7 +35,7 @@ fn careful_operators_commit_nothing_while_a_member_is_down() {
 }
 
 #[test]
-fn a_fault_that_cannot_strike_is_named_and_not_counted() {
+fn a_fault_that_cannot_be_injected_is_reported_and_not_counted() {
     let crash = "{ crash = { at = '0s', lasts = '1s', node = 1 } }";
     let aimed = format!("after = {{ at = '1s', event = 'reported_ring', then = [{crash}] }}");
     for (fault, counter, reason) in [
@@ -68,7 +68,7 @@ fn of_two_equal_changes_only_the_first_counts() {
 }
 
 #[test]
-fn a_kind_of_the_nemesis_that_the_budget_forbids_is_named() {
+fn a_nemesis_fault_kind_that_the_budget_forbids_is_reported() {
     let report =
         scenario("nodes = 3\nw = 1\n[nemesis]\nevery = '50ms'\nlasts = '10ms'\nwipe_disk = 1\ncrash = 1")
             .run(1);

@@ -1,4 +1,4 @@
-//! Tests that a report counts the requests, latencies and lost writes of clients correctly.
+//! Tests that a report gets client requests, latencies and lost writes right.
 
 use cartwheel_sim::Report;
 use cartwheel_sim::internal::{Counter, Scenario};
@@ -20,7 +20,7 @@ const THINK: &str = "think = { exponential = { mean = \"20ms\" } }";
 
 #[test]
 #[ignore = "second tier: slow"]
-fn clients_give_up_requests_to_a_paused_node() {
+fn requests_to_a_paused_node_time_out() {
     for fault in ["pause", "suspend"] {
         let with_retries = |retries| {
             let tables = format!(
@@ -33,7 +33,7 @@ fn clients_give_up_requests_to_a_paused_node() {
         assert!(failing.gets.failed.timeout + failing.puts.failed.timeout > 0, "{fault}:\n{failing}");
         let retrying = with_retries(2);
         assert_eq!(retrying.gets.failed.total() + retrying.puts.failed.total(), 0, "{fault}:\n{retrying}");
-        // An attempt lasts for `request_timeout`, which is a second, and the next node responds soon.
+        // An attempt times out after `request_timeout`, which is one second, and the next node responds quickly.
         assert!(retrying.gets.latency.max_us.max(retrying.puts.latency.max_us) < 2_000_000, "{retrying}");
         for report in [failing, retrying] {
             assert_eq!(report.verdict, "green", "{fault}: {:?}", report.explanations());
@@ -41,7 +41,7 @@ fn clients_give_up_requests_to_a_paused_node() {
     }
 }
 
-/// The clients only write. Without anti-entropy, the simulator then reads the keys, so that read repair mends them.
+/// The clients only write. Without anti-entropy, the simulator then reads the keys itself to trigger read repair.
 #[test]
 fn reads_of_the_simulator_are_not_counted() {
     let tables = format!(

@@ -1,4 +1,4 @@
-//! Tests the check for linearizability, and the histories for Jepsen.
+//! Tests the linearizability checker and the histories exported for Jepsen.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ fn scenario(rest: &str) -> Scenario {
     format!("name = 'a'\nabout = ''\nduration = '1s'\nsettle = '30s'\n{rest}").parse().unwrap()
 }
 
-/// Only n1 gets the put for a while. The first get hears n1, and the second one does not.
+/// For a while, only n1 has the put. The first get includes n1's reply, and the second does not.
 const UNFINISHED_PUT: &str = "
     cluster = { nodes = 3, last_write_wins = true, replica_timeout = '500ms', read_repair = false }
     network = { latency.fixed.value = '1ms', write.fixed.value = '200ms' }
@@ -61,7 +61,7 @@ struct Line {
     is_final: bool,
 }
 
-/// Also checks that each process has one operation at a time, and none after an unknown outcome.
+/// Runs the scenario and parses its history. Also checks that each process has one operation at a time, and none after an unknown outcome.
 fn history(scenario: &Scenario) -> (Report, Vec<Line>) {
     let mut edn = Vec::new();
     let mut write = |transcript: &Transcript| _ = transcript.write_jepsen(&mut edn).unwrap();

@@ -43,7 +43,7 @@ fn each_line_is_an_event_and_messages_are_sent_before_they_are_received() {
                 let sent = sent.get(&message).unwrap_or_else(|| panic!("never sent: {line}"));
                 assert!(sent.get("lost").is_none() && sent["says"] == line["says"], "{sent} {line}");
             }
-            other => panic!("{other} is no message"),
+            other => panic!("{other} is not a message event"),
         }
     }
     assert!(received > 1_000, "{received}");

@@ -1,4 +1,4 @@
-//! Tests zones, read policies, the rows of operations, and the measurements of a run.
+//! Tests zones, read policies, operation rows, and the measurements of a run.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use cartwheel_sim::scenario::Span;
 use cartwheel_sim::trace::{Format, Recording, TraceWriter};
 use cartwheel_sim::{OperationRow, Report};
 
-/// `rest` continues the section `[cluster]`.
+/// `rest` continues the `[cluster]` section.
 fn scenario(seconds: u32, rest: &str) -> Scenario {
     let text = format!("name = 'a'\nabout = ''\nduration = '{seconds}s'\nsettle = '60s'\n[cluster]\n{rest}");
     text.parse().unwrap_or_else(|error| panic!("{error}"))
@@ -32,11 +32,11 @@ const NO_DISKS: &str = "[disk]\nread.fixed.value = '0s'\nwrite.fixed.value = '0s
 
 #[test]
 #[ignore = "second tier: slow"]
-fn rows_give_the_figures_of_the_report() {
+fn rows_agree_with_the_metrics_of_the_report() {
     let faults = "[[fault]]\ncrash = { at = '1s', lasts = '1s', node = 2 }";
     let scenario = scenario(3, &format!("nodes = 5\nr = 1\nw = 1\n{CARTS}retries = 0\n{faults}"));
     let (report, rows) = with_rows(&scenario, |row| {
-        let is_stale = row.staleness.is_some_and(|it| it.versions > 0);
+        let is_stale = row.staleness.is_some_and(|staleness| staleness.versions > 0);
         (row.kind == "get", row.outcome == "ok", row.end_us - row.start_us, is_stale)
     });
     assert_eq!(report.trace_digest, scenario.run(1).trace_digest);
@@ -91,7 +91,7 @@ fn the_first_ring_has_the_listed_homes() {
     assert_eq!(report.count_of(Counter::RingChanges), 0);
 }
 
-/// The policy asks one home, and puts the others off for ever.
+/// A read policy that asks one home and postpones the others forever.
 fn stingy(get: &ReadChoice<'_>) -> Vec<PlannedRead> {
     let after = |rank| if rank == 0 { Duration::ZERO } else { Duration::MAX };
     get.homes
@@ -142,7 +142,7 @@ fn a_run_measures_bytes_detection_and_removals() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn forgetting_old_writes_changes_no_ruling() {
+fn forgetting_old_writes_changes_no_verdict() {
     let faults = "[nemesis]\nevery = '2s'\nlasts = '500ms'\ncrash = 1\npartition = 1";
     for setting in ["", "last_write_wins = true"] {
         let whole = scenario(16, &format!("nodes = 4\n{setting}\n{CARTS}delete = 0.05\n{faults}"));
@@ -153,7 +153,8 @@ fn forgetting_old_writes_changes_no_ruling() {
             "{often}"
         );
         let essence = |report: &Report| {
-            let rulings: Vec<_> = report.judgement.guarantees.values().map(|it| it.violations()).collect();
+            let rulings: Vec<_> =
+                report.judgement.guarantees.values().map(|ruling| ruling.violations()).collect();
             let counts =
                 [Counter::StaleReads, Counter::RemovalsUndone].map(|counter| report.count_of(counter));
             (report.trace_digest.clone(), report.acked_writes, report.lost_writes, rulings, counts)

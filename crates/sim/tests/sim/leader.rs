@@ -1,4 +1,4 @@
-//! Tests the design with a leader: its histories, its costs, and what it refuses.
+//! Tests the leader-based design: its histories, its costs, and the settings it rejects.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use cartwheel_sim::{OperationRow, Report};
 
 const CARTS: &str = "[workload.cart]\nclients = 6\ncarts = 2\nthink = { exponential = { mean = '20ms' } }\n";
 
-/// `rest` begins with further keys of `[cluster]`.
+/// `rest` continues the `[cluster]` section.
 fn text(rest: &str) -> String {
     format!(
         "name = 'a'\nabout = ''\nduration = '4s'\nsettle = '30s'\n[cluster]\nnodes = 3\nreplication = 'leader'\n{rest}"
@@ -54,7 +54,7 @@ fn histories_under_random_faults_are_linearizable_and_digests_repeat() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn puts_without_a_read_take_effect_once_although_they_are_repeated() {
+fn blind_puts_take_effect_once_although_they_are_retried() {
     for workload in ["registers]\nread = 0.5\ndelete = 0.1", "ycsb]\nmix = 'a'", "counters]"] {
         let workload =
             scenario(&format!("[workload.{workload}\nclients = 30\nkeys = 2\nrate = 100")).workload;

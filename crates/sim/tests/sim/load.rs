@@ -1,4 +1,4 @@
-//! Tests the figures that clients feel, and the keys that shape the load.
+//! Tests the metrics that clients experience, and the scenario keys that shape the load.
 
 use cartwheel_sim::internal::{Counter, Observers, Scenario};
 use cartwheel_sim::report::Traffic;
@@ -151,7 +151,7 @@ fn a_backoff_outlasts_an_outage_that_quick_retries_do_not() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn sizes_a_changing_rate_and_a_slow_disk_show_in_the_figures() {
+fn sizes_a_changing_rate_and_a_slow_disk_show_in_the_metrics() {
     let run = |keys: &str| {
         let workload = "[workload.registers]\nclients = 50\nkeys = 900\nread = 0\nrate = 100";
         rows(&scenario(2, &format!("w = 3\n{keys}\n{workload}")), |row| {

@@ -1,5 +1,4 @@
-//! The tests are one program, because each further one would compile and link the same generic code again. Every test that
-//! runs a simulation belongs here: as a unit test, it would make the compiler optimize the whole simulator a second time.
+//! The tests form one binary, because each additional one would compile and link the same generic code again. Every test that runs a simulation belongs here: as a unit test, it would make the compiler optimize the whole simulator a second time.
 
 mod cause;
 mod chrome;

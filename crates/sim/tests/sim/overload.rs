@@ -1,4 +1,4 @@
-//! Tests that a cluster on slow disks serves what it can, and that an overload ends with its cause.
+//! Tests that a cluster on slow disks serves what it can, and that an overload ends when its cause does.
 
 use std::ops::Range;
 
@@ -9,10 +9,10 @@ use crate::lab::with_rows;
 
 const STALL: &str = include_str!("../../../../sim-scenarios/faults/stall-under-load.toml");
 
-/// Five disks that take 4 ms for each of the three accesses of a request cannot serve more in a second.
+/// The most requests per second that five disks can serve at 4 ms for each of a request's three accesses.
 const CAPACITY: usize = 416;
 
-/// Returns the outcome and the latency of each request that has ended within `seconds`.
+/// Returns the outcome and latency of each request that ended within `seconds`.
 fn outcomes(scenario: &Scenario, seconds: &Range<u64>) -> Vec<(&'static str, u64)> {
     let (_, rows) = with_rows(scenario, |row| {
         seconds.contains(&(row.end_us / 1_000_000)).then_some((row.outcome, row.latency_us))

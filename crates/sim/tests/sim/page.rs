@@ -2,7 +2,7 @@ use cartwheel_sim::internal::cause::Cause;
 use cartwheel_sim::internal::{Scenario, swarm};
 use cartwheel_sim::report::page::write_run;
 
-/// Text from a scenario may neither end an HTML element nor begin one.
+/// Text from a scenario must not be able to open or close an HTML element.
 #[test]
 fn text_from_a_scenario_is_escaped() {
     let hostile = "</script><!-- <script>alert(1)</script> {{DATA}}";
@@ -12,12 +12,12 @@ fn text_from_a_scenario_is_escaped() {
     write_run(&scenario, &report, Cause::of_recording(&report, &recording).as_ref(), &recording, &mut page)
         .unwrap();
     let page = String::from_utf8(page).unwrap();
-    assert_eq!(page.matches("</script>").count(), 3, "those of the texts, the events and the script");
+    assert_eq!(page.matches("</script>").count(), 3, "one each for the data, the events and the script");
     let data = page.split("id=\"data\">").nth(1).unwrap().split("</script>").next().unwrap();
     let data: serde_json::Value = serde_json::from_str(data).unwrap();
     assert_eq!(data["about"], hostile);
     assert!(!page.contains("<!--") && page.ends_with("</html>\n"));
     for address in ["src=", "href=", "url(", "import(", "https:"] {
-        assert!(!page.contains(address), "the page asks the network: {address}");
+        assert!(!page.contains(address), "the page accesses the network: {address}");
     }
 }

@@ -1,4 +1,4 @@
-//! Tests read policies with state, and the chance of read repair.
+//! Tests stateful read policies and `read_repair_chance`.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -57,7 +57,7 @@ impl Drop for Bookkeeper {
 }
 
 #[test]
-fn a_policy_hears_the_end_of_each_read_with_the_queue_of_its_replica() {
+fn a_policy_gets_the_outcome_of_each_read_with_the_replica_queue() {
     register_read_policy::<Bookkeeper>("bookkeeper");
     let scenario = scenario(
         "read_policy = 'bookkeeper', digest_reply_bytes_min = 1",

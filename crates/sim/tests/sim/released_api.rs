@@ -1,4 +1,4 @@
-//! Tests the released API, which converts to and from the types that the project uses.
+//! Tests the released API, which converts to and from the internal types.
 
 use cartwheel_sim::corpus::Corpus;
 use cartwheel_sim::fuzz::{FailurePolicy, fuzz_files_with_corpus};
@@ -20,7 +20,7 @@ const CRASH: &str = r#"
 "#;
 
 #[test]
-fn a_file_holds_all_that_the_swarm_draws() {
+fn a_file_holds_everything_that_the_swarm_generates() {
     for seed in 0..60 {
         let drawn = internal::swarm::scenario(seed);
         let file = swarm::file(seed);

@@ -95,7 +95,7 @@ fn the_state_shows_siblings_hints_suspicions_and_messages() {
             assert!(situation.to_string().contains(&key));
         }
     }
-    assert_eq!(found, [true; 6], "siblings, tombstone, hint, down, doubt, message");
+    assert_eq!(found, [true; 6], "siblings, tombstone, hint, down, suspicion, message");
 }
 
 #[test]

@@ -30,12 +30,13 @@ fn files(directory: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn every_file_is_valid_and_the_short_ones_hold_what_they_expect() {
+fn every_file_is_valid_and_the_short_ones_meet_their_expectations() {
     let mut runs = 0;
     for file in files(&directory()) {
         let scenario = load_file(&file);
         // These folders have short runs under a heavy load.
-        let is_busy = ["claims", "large", "sweeps"].iter().any(|it| file.starts_with(directory().join(it)));
+        let is_busy =
+            ["claims", "large", "sweeps"].iter().any(|name| file.starts_with(directory().join(name)));
         if scenario.duration.ns() <= 5_000_000_000 && !is_busy {
             let report = scenario.run(scenario.seed.unwrap_or(1));
             assert!(report.expectations_hold, "{}:\n{report}", file.display());
@@ -55,7 +56,7 @@ fn the_cart_of_the_readme_loses_no_write() {
 #[ignore = "second tier: slow"]
 fn every_file_holds_what_it_expects() {
     let files = files(&directory());
-    assert!(files.len() >= 2, "the scenarios are where they should be: {files:?}");
+    assert!(files.len() >= 2, "too few scenario files: {files:?}");
     for file in files {
         let scenario = load_file(&file);
         // `ci/fuzz.sh` runs more seeds. The large ones take minutes, even in a release build, so developers run them by hand.
@@ -76,7 +77,7 @@ fn data_types_have_the_result_of_all_operations() {
     }
 }
 
-/// With the planted bug, a second coordinator counts an increment again if a client repeats it there.
+/// With the planted bug, a second coordinator counts an increment again when a client retries it there.
 #[test]
 #[ignore = "second tier: slow"]
 fn an_increment_that_is_counted_twice_is_found() {
@@ -111,7 +112,7 @@ fn the_scenario_and_the_swarm_find_a_coordinator_that_reuses_dots() {
     let flaw = Some(Flaw::AmnesiaReusesActor);
     let scenario = Scenario { flaw, ..load("shopping-cart.toml") };
     let found = fuzz(0..100, 2, FailurePolicy::Stop, |seed| Some(scenario.run(seed)), |_| true);
-    assert!(!found.failures.is_empty(), "the cart scenario does not see the flaw");
+    assert!(!found.failures.is_empty(), "the cart scenario does not detect the flaw");
     let is_explained = |report: &Report| {
         !report.expectations_hold
             && report.lost.first().is_some_and(|lost| lost.contains("whose writer had never been shown it"))
@@ -123,11 +124,10 @@ fn the_scenario_and_the_swarm_find_a_coordinator_that_reuses_dots() {
         |seed| Some(swarm::scenario(seed).with_flaw(flaw).run(seed)),
         |report| !is_explained(report),
     );
-    assert!(swarm.failures.iter().any(is_explained), "the swarm does not see the flaw lose a write");
+    assert!(swarm.failures.iter().any(is_explained), "the swarm finds no write lost to the flaw");
 }
 
-/// Both the scenario and the swarm must find the bug. The swarm expects lost writes in buckets that return only one
-/// value, so the explanation must not name one of these.
+/// Both the scenario and the swarm must find the bug. The swarm expects lost writes in single-value buckets, so the explanation must not be about one of those.
 #[test]
 #[ignore = "second tier: slow"]
 fn a_late_forward_that_undoes_a_later_write_is_found_and_explained() {
@@ -142,14 +142,13 @@ fn a_late_forward_that_undoes_a_later_write_is_found_and_explained() {
         |seed| Some(swarm::scenario(seed).with_flaw(flaw).run(seed)),
         |_| true,
     );
-    let report = found.failures.first().expect("the swarm does not see the flaw");
-    let symptom = Symptom::of(report).expect("it is red");
+    let report = found.failures.first().expect("the swarm does not detect the flaw");
+    let symptom = Symptom::of(report).expect("the run fails");
     let cause = symptom.cause(report);
     assert!(cause.starts_with("One write of a client was stored as two (OncePerRequest): n"), "{cause}");
 }
 
-/// Each of these scenarios shows the purpose of an oracle, a switch or a fault of the simulator. It must be green
-/// without its planted bug, and the oracle must report the bug.
+/// Each of these scenarios shows why the simulator has a particular oracle, switch or fault. It must pass without its planted bug, and the oracle must report the bug.
 #[test]
 #[ignore = "second tier: slow"]
 fn the_expected_oracles_detect_the_bugs_of_their_studies() {
@@ -164,7 +163,7 @@ fn the_expected_oracles_detect_the_bugs_of_their_studies() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn regression_scenarios_are_red_without_their_mends() {
+fn regression_scenarios_fail_without_their_fixes() {
     let pieces =
         files(&directory().join("regressions")).into_iter().map(|file| load_file(&file).show_planted_bug());
     let pieces: Vec<_> = pieces.flatten().collect();

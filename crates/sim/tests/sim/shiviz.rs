@@ -5,7 +5,7 @@ use cartwheel_sim::trace::{Format, SHIVIZ_PARSER};
 use regex::Regex;
 use serde_json::Value;
 
-/// Parses a file as ShiViz does. It returns the host, the clock and the time and text of each event.
+/// Parses a file as ShiViz does. Returns each event's host, its clock, and its time and text.
 fn parse_events(text: &str) -> Vec<(String, BTreeMap<String, u64>, String)> {
     let parser = Regex::new(SHIVIZ_PARSER).unwrap();
     let found: Vec<_> = parser
@@ -20,7 +20,7 @@ fn parse_events(text: &str) -> Vec<(String, BTreeMap<String, u64>, String)> {
     found
 }
 
-/// Returns how the event for a line of the JSON trace begins.
+/// Returns the expected prefix of the ShiViz event for a line of the JSON trace.
 fn beginning(step: &Value) -> String {
     let ns = step["time_ns"].as_u64().unwrap();
     let text = |name: &str| step[name].as_str().unwrap();
@@ -59,13 +59,17 @@ fn shiviz_reads_valid_vector_clocks() {
         let count = |clock: &BTreeMap<String, u64>, host: &str| clock.get(host).copied().unwrap_or(0);
         let own_before = before.map_or(0, |before| count(before, host));
         assert_eq!(clock[host], own_before + 1, "{host} {event}");
-        let covers = |other: &BTreeMap<String, u64>| other.iter().all(|(host, at)| count(clock, host) >= *at);
-        assert!(before.is_none_or(covers), "{host} forgets: {event}");
+        let covers =
+            |other: &BTreeMap<String, u64>| other.iter().all(|(host, seen)| count(clock, host) >= *seen);
+        assert!(before.is_none_or(covers), "the clock of {host} goes backwards: {event}");
         match (kind, step["message"].as_u64()) {
             ("send", Some(message)) => drop(sends.insert(message, clock)),
             ("receive", Some(message)) => {
                 receives += 1;
-                assert!(covers(sends[&message]), "{host} does not dominate what it hears: {event}");
+                assert!(
+                    covers(sends[&message]),
+                    "the clock of {host} does not cover the message's clock: {event}"
+                );
             }
             _ => {}
         }

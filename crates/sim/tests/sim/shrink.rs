@@ -7,8 +7,7 @@ use cartwheel_sim::internal::{Scenario, swarm};
 
 use crate::cause::failing;
 
-/// Plants the bug `flaw` in a scenario, and shrinks the failing run. The result must be small enough for a
-/// person to understand. It must fail in the same way, but not without the bug.
+/// Plants `flaw` in a scenario and shrinks the failing run. The result must be small enough for a person to understand, must fail in the same way, and must pass without the bug.
 fn check_shrinking(flaw: Flaw, scenario: Scenario, seed: u64, runs_max: u64) {
     let flaw = Some(flaw);
     let scenario = Scenario { flaw, ..scenario };
@@ -28,21 +27,20 @@ fn check_shrinking(flaw: Flaw, scenario: Scenario, seed: u64, runs_max: u64) {
     let again = Scenario { flaw, ..read.clone() }.run(seed);
     assert_eq!(again.trace_digest, shrunk.report.trace_digest);
     assert!(shrunk.failure.is_in(&again));
-    assert_eq!(Symptom::of(&read.run(seed)), None, "green without the flaw");
+    assert_eq!(Symptom::of(&read.run(seed)), None, "must pass without the flaw");
 }
 
 #[test]
 #[ignore = "second tier: slow"]
 fn a_failing_seed_shrinks_to_a_small_file_that_needs_the_planted_bug() {
     let mut scenario = swarm::scenario(2);
-    // This seed fails in the wanted way only without killed processes and further keys.
+    // This seed fails in the intended way only without kills and without the `further` keys.
     scenario.further = Default::default();
     scenario.nemesis.get_or_insert_default().kill = 0;
     check_shrinking(Flaw::AmnesiaReusesActor, scenario, 2, 600);
 }
 
-/// The failure needs the coincidence of a lost record, a read, a delete and a late message. Many faults and visits
-/// that have nothing to do with it follow.
+/// The failure requires a lost record, a read, a delete and a late message to coincide. Many unrelated faults and visits follow.
 #[test]
 #[ignore = "second tier: slow"]
 fn shrinking_keeps_a_rare_coincidence() {
@@ -64,7 +62,7 @@ fn shrinking_keeps_a_rare_coincidence() {
     check_shrinking(Flaw::RepairTreatsMissingAsStale, text.parse().expect("a scenario"), 1, 1_500);
 }
 
-/// The failure needs a cluster in which all members are homes and one more node joins. So no member can go.
+/// The failure requires a cluster in which all members are homes and one more node joins, so no member can be removed.
 #[test]
 #[ignore = "second tier: slow"]
 fn a_cluster_without_fallbacks_keeps_its_homes() {
@@ -72,18 +70,18 @@ fn a_cluster_without_fallbacks_keeps_its_homes() {
 }
 
 #[test]
-fn a_green_run_is_not_shrunk() {
+fn a_passing_run_is_not_shrunk() {
     assert!(swarm::scenario(1).shrink_failure(1, &|| true).is_none());
 }
 
-/// Each of these has a smaller relative that fails for another reason, such as the only node that loses its disk.
+/// Each of these has a smaller variant that fails for a different reason, such as a single node that loses its disk.
 #[test]
 #[ignore = "second tier: slow"]
 fn a_shrunk_run_keeps_its_quorums_and_its_kind_of_cause() {
     for (name, says) in [
         ("lost-fallbacks", ["loses its disk", "cut off"]),
         ("lying-syncs", ["pretended to sync", "all nodes crash"]),
-        ("clock-ahead", ["In truth", "clock jumps 3 s ahead"]),
+        ("clock-ahead", ["In real time", "clock jumps 3 s ahead"]),
         ("stale-in-partition", ["a sloppy quorum", "cut off"]),
         ("two-homes-down", ["crashes", "is killed"]),
     ] {

@@ -1,8 +1,6 @@
-//! Tests the whole protocol in a few seconds, with a few short seeds of the swarm and the scripted scenarios. All
-//! oracles must be satisfied, and the important mechanisms must have been used.
+//! Tests the whole protocol in a few seconds, with a few short swarm seeds and the scripted scenarios. No oracle may find a violation, and the important mechanisms must be exercised.
 //!
-//! `just mutants` runs this test against each mutant of the core that the core's own tests did not detect. The test
-//! compares no digests, because a change that breaks no promise is not a failure.
+//! `just mutants` runs these tests against each mutant of the core that the core's own tests did not detect. They compare no digests, because a change that violates no invariant is not a failure.
 
 use std::path::{Path, PathBuf};
 
@@ -62,8 +60,7 @@ fn scenarios_of_planted_bugs_are_red_only_with_the_bug() {
     assert_eq!(shown, all, "each planted bug has a scenario");
 }
 
-/// The counters that the seeds below must reach together. A green run without any hints, for example, proves nothing
-/// about hints.
+/// The counters that the seeds below must reach between them. A passing run without any hints, for example, proves nothing about hints.
 const COUNTERS_REQUIRED: [Counter; 13] = [
     Counter::HintsStored,
     Counter::HintsRefused,

@@ -12,7 +12,7 @@ fn scenario(times: &str, tables: &str) -> Scenario {
     text.parse().unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// Two clients that fill carts all the time.
+/// Two clients that continuously fill carts.
 const CARTS: &str = "
 [workload.cart]
 clients = 2
@@ -103,7 +103,7 @@ fn a_replay_can_stop_in_the_phase_of_rest() {
     assert!(!situation.is_over);
 }
 
-/// An operator activates a type that nobody creates. A run with too little time would also fail, but for another reason.
+/// An operator activates a bucket type that nobody creates. A run with too little time would also fail, but for a different reason.
 #[test]
 #[ignore = "second tier: slow"]
 fn a_shrunk_run_fails_although_it_has_enough_time() {
@@ -150,7 +150,7 @@ fn replicas_that_nothing_repairs_are_reported_as_different() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn a_run_does_not_end_while_a_write_is_under_way() {
+fn a_run_does_not_end_while_a_write_is_in_flight() {
     let late = "[[fault]]\nlate_link = { at = \"0s\", lasts = \"1s\", from = [1], to = [2], percent = 100, by = \"1h\" }";
     let report = scenario("duration = \"1s\"\nsettle = \"5s\"", &format!("{CARTS}{late}")).run(1);
     assert!(report.expectations_hold && report.simulated_ns > 1_800_000_000_000, "{report}");

@@ -1,4 +1,4 @@
-//! Tests that a figure means what the manual says, and the same in both designs.
+//! Tests that each metric means what the manual says, and means the same in both designs.
 
 use cartwheel_sim::Report;
 use cartwheel_sim::internal::{Counter, Scenario};
@@ -35,7 +35,7 @@ fn no_put_succeeds_while_all_syncs_fail() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn a_collapse_after_a_spike_of_load_is_judged() {
+fn a_collapse_after_a_load_spike_is_detected() {
     let recovers = |wait_max| {
         let text = format!(
             "cluster = {{ nodes = 5, storage_wait_max = '{wait_max}' }}
@@ -54,7 +54,7 @@ fn a_collapse_after_a_spike_of_load_is_judged() {
 }
 
 #[test]
-fn a_leader_takes_the_faults_of_links() {
+fn the_leader_design_supports_link_faults() {
     let report = run(
         "2s",
         "cluster = { nodes = 3, replication = 'leader' }
@@ -139,7 +139,7 @@ fn only_the_suspicion_of_a_reachable_node_is_false() {
 }
 
 #[test]
-fn a_seed_decides_which_keys_a_fault_strikes_if_homes_are_shuffled() {
+fn a_seed_decides_which_keys_a_fault_hits_if_homes_are_shuffled() {
     let copies_of_n1 = |shuffles, seed| {
         let text = format!(
             "name = 'a'\nabout = ''\nduration = '100ms'\nsettle = '60s'

@@ -1,6 +1,6 @@
-//! Finds out why the stamps of two writes have the wrong order, and why a value expired at the wrong time.
+//! Rules for timestamps that are in the wrong order, and for values that expire at the wrong time.
 //!
-//! The node that a client asks stamps a write with its wall clock, or just after the latest version that the client has read.
+//! The node that receives a write from a client timestamps it with its wall clock, or just after the latest version that the client has read if that is later.
 
 use std::cmp::Reverse;
 
@@ -8,19 +8,19 @@ use cartwheel_check::{Violation, WriteId};
 use cartwheel_core::time::WallTime;
 
 use super::Cause;
-use super::trail::{Event, Trail, lane, strikes};
+use super::trail::{Event, Trail, hits, lane};
 use crate::explanation::trace::recording::Arrival;
 use crate::explanation::trace::{Lane, MessageKind};
 use crate::explanation::words::{and, seconds};
 use crate::internal::Fault;
 use crate::scenario::Span;
 
-/// A stamp is this much later than the latest version that the client has read, if the clock is not later.
+/// How far a timestamp is set after the latest version that the client has read, if the node's clock is not already later.
 const AFTER_CONTEXT_US: u64 = 2;
 
 type Stamp = (WriteId, WallTime);
 
-/// The arrival of a write at the node that stamped it.
+/// The arrival of a write at the node that timestamped it.
 #[derive(Clone, Copy)]
 struct Stamping<'a> {
     write: WriteId,
@@ -28,7 +28,7 @@ struct Stamping<'a> {
     clock: &'a Arrival,
 }
 
-/// Explains that `kept` has the later stamp although it came first. It adds nothing if it did not.
+/// Explains why `kept` has the later timestamp although it was written first. Adds nothing if it was not written first.
 pub fn wrong_order(trail: &Trail, kept: Stamp, lost: Stamp, cause: &mut Cause) -> Option<()> {
     let early = stamping(trail, kept)?;
     let late = stamping(trail, lost)?;
@@ -40,11 +40,13 @@ pub fn wrong_order(trail: &Trail, kept: Stamp, lost: Stamp, cause: &mut Cause) -
     if early.event.at_ns >= late.event.at_ns || !(is_skewed || is_within_tick) {
         return None;
     }
-    let place = |it: Stamping<'_>| format!("{} reached {} at {}", it.write, it.event.lane, it.event.at());
+    let place = |stamping: Stamping<'_>| {
+        format!("{} reached {} at {}", stamping.write, stamping.event.lane, stamping.event.at())
+    };
     let gap = duration((late.event.at_ns - early.event.at_ns) / 1_000);
     cause.tell(
         late.event,
-        format!("In truth {} was later by {gap}: {}, and {}", late.write, place(early), place(late)),
+        format!("In real time, {} came {gap} later: {}, and {}", late.write, place(early), place(late)),
     );
     if !is_skewed {
         let tick = Span::from_ns(late.clock.tick_us * 1_000);
@@ -52,23 +54,31 @@ pub fn wrong_order(trail: &Trail, kept: Stamp, lost: Stamp, cause: &mut Cause) -
         cause.tell(late.event, format!("The clocks advance only in steps of {tick} (`clock.tick`), which is too coarse to tell the two apart"));
         return Some(());
     }
-    let reading = |it: Stamping<'_>| {
-        format!("the clock of {} was {} when {} reached it", it.event.lane, lead(it.clock.lead_us), it.write)
+    let reading = |stamping: Stamping<'_>| {
+        format!(
+            "the clock of {} was {} when {} reached it",
+            stamping.event.lane,
+            lead(stamping.clock.lead_us),
+            stamping.write
+        )
     };
     let inherited = if origin.write == early.write {
-        "The stamps have the wrong order because".into()
+        "The timestamps are in the wrong order because".into()
     } else {
-        format!("{} took its stamp from {}, which its client had seen, and", early.write, origin.write)
+        format!(
+            "{} inherited its timestamp from {}, which its client had seen, and",
+            early.write, origin.write
+        )
     };
     cause.tell(origin.event, format!("{inherited} {}, while {}", reading(origin), reading(late)));
     match &decisive_jumps(trail, origin, late, skew_us, gap_us)[..] {
         [] => {
             cause.note("offset or drift");
-            cause.tell(origin.event, "It takes no jump for that: the scenario lets the clocks differ (`clock.offset_max`, `clock.drift_max_ppm`)");
+            cause.tell(origin.event, "No clock jump is required for that: the scenario lets the clocks differ (`clock.offset_max`, `clock.drift_max_ppm`)");
         }
         jumps => {
-            let names = and(jumps.iter().map(|it| cause.blame(it)).collect::<Vec<_>>());
-            cause.tell(jumps[0], format!("That difference of the clocks came from {names}"));
+            let names = and(jumps.iter().map(|jump| cause.blame(jump)).collect::<Vec<_>>());
+            cause.tell(jumps[0], format!("That clock skew came from {names}"));
         }
     }
     Some(())
@@ -76,20 +86,22 @@ pub fn wrong_order(trail: &Trail, kept: Stamp, lost: Stamp, cause: &mut Cause) -
 
 fn stamping(trail: &Trail, (write, stamp): Stamp) -> Option<Stamping<'_>> {
     let ((stored, _), _) =
-        trail.coordinations().find(|(_, it)| it.write == write && it.written_at == stamp)?;
+        trail.coordinations().find(|(_, issued)| issued.write == write && issued.written_at == stamp)?;
     let arrivals = || {
-        let arrivals =
-            trail.before(stored).filter(|it| it.receives(MessageKind::Put) && it.write() == Some(write));
+        let arrivals = trail
+            .before(stored)
+            .filter(|event| event.receives(MessageKind::Put) && event.write() == Some(write));
         arrivals.filter_map(|event| Some(Stamping { write, event, clock: event.arrival()? }))
     };
-    arrivals().find(|it| it.clock.wall == stamp).or_else(|| arrivals().next())
+    arrivals().find(|arrival| arrival.clock.wall == stamp).or_else(|| arrivals().next())
 }
 
-/// Follows a stamp back through the versions that clients have read, to the clock that has made it.
+/// Traces a timestamp back through the versions that clients read, to the clock that produced it.
 fn origin(trail: &Trail, mut stamp: Stamp) -> Option<Stamping<'_>> {
     loop {
         let own = stamping(trail, stamp)?;
-        let read = trail.coordinations().find(|(_, it)| it.written_at.0 + AFTER_CONTEXT_US == stamp.1.0);
+        let read =
+            trail.coordinations().find(|(_, issued)| issued.written_at.0 + AFTER_CONTEXT_US == stamp.1.0);
         match read.filter(|_| own.clock.wall < stamp.1) {
             Some((_, read)) => stamp = (read.write, read.written_at),
             None => return Some(own),
@@ -97,7 +109,7 @@ fn origin(trail: &Trail, mut stamp: Stamp) -> Option<Stamping<'_>> {
     }
 }
 
-/// Returns the fewest jumps that make the first clock lead the second one by `gap_us`. It leads by `skew_us` in all.
+/// Returns the fewest jumps that put the first clock `gap_us` ahead of the second. Its total lead is `skew_us`.
 fn decisive_jumps<'a>(
     trail: &'a Trail,
     early: Stamping<'_>,
@@ -124,16 +136,16 @@ fn decisive_jumps<'a>(
     shares.into_iter().map(|(jump, _)| jump).collect()
 }
 
-/// Returns the jumps of the clock of `node` before `now`, in microseconds, in order.
+/// Returns the jumps of `node`'s clock before `now` in order, each with its size in microseconds.
 fn all_jumps<'a>(trail: &'a Trail, node: Lane, now: &Event) -> Vec<(&'a Event, i64)> {
     let jump = |event: &'a Event| match event.fault()? {
-        fault @ Fault::ClockJump { by_ms, .. } if strikes(fault, node) => Some((event, by_ms * 1_000)),
+        fault @ Fault::ClockJump { by_ms, .. } if hits(fault, node) => Some((event, by_ms * 1_000)),
         _ => None,
     };
     trail.events[..now.index].iter().filter_map(jump).collect()
 }
 
-/// Leaves out the first jumps if they have undone each other.
+/// Like [`all_jumps`], but omits leading jumps that cancel each other out.
 fn jumps<'a>(trail: &'a Trail, node: Lane, now: &Event) -> Vec<(&'a Event, i64)> {
     let mut jumps = all_jumps(trail, node, now);
     let undone = (0..=jumps.len()).rfind(|count| jumps[..*count].iter().map(|(_, us)| us).sum::<i64>() == 0);
@@ -149,26 +161,29 @@ pub fn wrong_expiry(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
     );
     let stamped = trail
         .coordination(violation.write?)
-        .and_then(|(_, it)| stamping(trail, (it.write, it.written_at)))?;
+        .and_then(|(_, issued)| stamping(trail, (issued.write, issued.written_at)))?;
     let name = stamped.write;
     let first = stamped.event.lane;
     let at = stamped.event.at();
     cause.tell(
         stamped.event,
-        format!("{name} had reached {first} at {at}, whose clock was {} then", lead(stamped.clock.lead_us)),
+        format!(
+            "{name} had reached {first} at {at}, when that node's clock was {}",
+            lead(stamped.clock.lead_us)
+        ),
     );
     let mut jumps = [jumps(trail, first, stamped.event), jumps(trail, node, now)].concat();
     jumps.sort_by_key(|(jump, _)| jump.index);
     jumps.dedup_by_key(|(jump, _)| jump.index);
     let last = jumps.last()?.0;
-    let names = and(jumps.iter().map(|(it, _)| cause.blame(it)).collect::<Vec<_>>());
-    cause.tell(last, format!("The clocks that set and checked its expiry had met {names}"));
+    let names = and(jumps.iter().map(|(jump, _)| cause.blame(jump)).collect::<Vec<_>>());
+    cause.tell(last, format!("The clocks that set and checked its expiry had been hit by {names}"));
     Some(())
 }
 
 fn lead(us: i64) -> String {
     match us {
-        0 => "right".into(),
+        0 => "correct".into(),
         1.. => format!("{} ahead", duration(us.unsigned_abs())),
         _ => format!("{} behind", duration(us.unsigned_abs())),
     }

@@ -1,4 +1,4 @@
-//! Finds out why a node gave up a copy too early.
+//! The rule for a node that dropped a copy too early.
 
 use cartwheel_check::Violation;
 
@@ -30,17 +30,22 @@ pub fn dropped(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Optio
         (false, false) => format!("a {HINT} for its copy"),
     };
     cause.tell(event, format!("{node} deleted {what} of {key} ({state}) at {at}, but {problem}"));
-    let changed = trail.stores_before(event, node).find(|(_, it)| !it.before.is_same(&it.after))?.0;
-    let since = || trail.during(changed.at_ns..=event.at_ns).filter(|it| it.lane == node);
-    let is_handover = |it: &Event| matches!(it.purpose(), Some(Traffic::Handoff | Traffic::Hints));
-    let ops: Vec<_> =
-        since().filter(|it| it.what == StepKind::Send && is_handover(it)).map(|it| it.op()).collect();
-    let is_confirmation =
-        |it: &&Event| it.receives(MessageKind::WriteReply) && it.error().is_none() && ops.contains(&it.op());
+    let changed =
+        trail.stores_before(event, node).find(|(_, update)| !update.before.is_same(&update.after))?.0;
+    let since = || trail.during(changed.at_ns..=event.at_ns).filter(|step| step.lane == node);
+    let is_handover = |step: &Event| matches!(step.purpose(), Some(Traffic::Handoff | Traffic::Hints));
+    let ops: Vec<_> = since()
+        .filter(|sent| sent.what == StepKind::Send && is_handover(sent))
+        .map(|sent| sent.op())
+        .collect();
+    let is_confirmation = |step: &&Event| {
+        step.receives(MessageKind::WriteReply) && step.error().is_none() && ops.contains(&step.op())
+    };
     let mut confirmed: Vec<Lane> = since().filter(is_confirmation).filter_map(Event::peer).collect();
     confirmed.sort();
     confirmed.dedup();
-    let confirmed = if confirmed.is_empty() { "none".into() } else { format!("only {}", and(&confirmed)) };
+    let confirmed =
+        if confirmed.is_empty() { "none of them".into() } else { format!("only {}", and(&confirmed)) };
     let hints = if event.update() == Some(UpdateKind::Drop) || !change.hints.is_empty() {
         ""
     } else {
@@ -49,15 +54,15 @@ pub fn dropped(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Optio
     cause.tell(
         changed,
         format!(
-            "By its own ring, the homes (the nodes that must keep the key) were {}; since it stored this state at {}, it had \
-             handed it over to {confirmed} of them with a confirmation{hints}",
+            "According to its ring, the homes (the nodes that must keep the key) were {}; since it stored this state at {}, it had \
+             received a handoff confirmation from {confirmed}{hints}",
             and(&change.homes),
             changed.at()
         ),
     );
     if let Some(fault) = trail.fault(..event.at_ns, changes_members) {
         let name = cause.blame(fault);
-        cause.tell(fault, format!("The last change of the members before that was {name}"));
+        cause.tell(fault, format!("The last membership change before that was {name}"));
     }
     Some(())
 }

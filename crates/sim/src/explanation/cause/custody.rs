@@ -1,6 +1,6 @@
-//! Follows the copies of one write: which disks held it, and which event took it from each.
+//! The copies of one write: which disks held it, and which event removed it from each.
 //!
-//! A disk *holds* a write as long as it has the write's version, or a later one that contains it.
+//! A disk *holds* a write as long as it has the write's version, or a later version that contains it.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Dot;
 
 use super::Cause;
-use super::trail::{Event, Trail, strikes};
+use super::trail::{Event, Trail, hits};
 use crate::explanation::trace::fields::UpdateKind;
 use crate::explanation::trace::record_change::{DiskChange, Occasion, State};
 use crate::explanation::trace::{Lane, MessageKind, request_name};
@@ -17,17 +17,17 @@ use crate::explanation::words::{and, join};
 use crate::internal::Fault;
 use crate::simulator::ledger::entries::{self, Entries};
 
-/// A plain write, a change of a data type, or an entry of the ledger.
+/// The write that a chain follows: a plain write, a data type update, or a ledger entry.
 pub struct Subject<'a> {
-    /// This is a name such as `w4` or `c1.7`.
+    /// A name such as `w4` or `c1.7`.
     pub name: String,
     pub write: Option<WriteId>,
     /// The update in which a coordinator first stored it.
     pub coordination: &'a Event,
-    /// The index of a plain write among those of its key.
+    /// For a plain write, its index among the writes to its key.
     place: Option<usize>,
     dots: Vec<Dot>,
-    /// An entry of the ledger has these bits.
+    /// For a ledger entry, its bits.
     entry: Entries,
 }
 
@@ -50,8 +50,11 @@ impl<'a> Subject<'a> {
     }
 
     pub fn of_change(trail: &'a Trail, request: RequestId) -> Option<Self> {
-        let stores =
-            || trail.stores().filter(move |(it, change)| it.request == Some(request) && change.dot.is_some());
+        let stores = || {
+            trail
+                .stores()
+                .filter(move |(event, change)| event.request == Some(request) && change.dot.is_some())
+        };
         let coordination = stores().next()?.0;
         let dots = stores().filter_map(|(_, change)| change.dot).collect();
         Some(Self { name: request_name(request), write: None, coordination, place: None, dots, entry: 0 })
@@ -77,10 +80,12 @@ impl<'a> Subject<'a> {
             || (self.entry != 0 && state.entries() & self.entry != 0)
     }
 
-    /// Returns the event in which its client was told that it had succeeded.
+    /// Returns the event in which the client received the acknowledgement.
     pub fn acknowledgement(&self, trail: &'a Trail) -> Option<&'a Event> {
         let request = self.write.and_then(|write| trail.put(write)).unwrap_or(self.coordination).request;
-        trail.after(self.coordination).find(|it| it.receives(MessageKind::Answer) && it.request == request)
+        trail
+            .after(self.coordination)
+            .find(|event| event.receives(MessageKind::Answer) && event.request == request)
     }
 
     pub fn holders(&self, trail: &'a Trail, now: &Event) -> Vec<Lane> {
@@ -91,12 +96,12 @@ impl<'a> Subject<'a> {
             .collect()
     }
 
-    /// Returns the last copy on each node that has held the write before `end`.
+    /// Returns the most recent copy on each node that held the write before `end`.
     pub fn copies(&self, trail: &'a Trail, end: &Event) -> BTreeMap<Lane, Custody<'a>> {
         let mut copies = BTreeMap::<Lane, Custody<'a>>::new();
         for event in &trail.events[..end.index] {
             let Some(state) = event.state() else { continue };
-            match (copies.get_mut(&event.lane).filter(|it| it.removal.is_none()), self.is_in(state)) {
+            match (copies.get_mut(&event.lane).filter(|copy| copy.removal.is_none()), self.is_in(state)) {
                 (Some(copy), false) => copy.removal = Some(event),
                 (None, true) => _ = copies.insert(event.lane, Custody { arrival: event, removal: None }),
                 _ => {}
@@ -106,7 +111,7 @@ impl<'a> Subject<'a> {
     }
 }
 
-/// The time in which one disk holds a write without a break.
+/// An uninterrupted period in which one disk holds a write.
 #[derive(Clone, Copy)]
 pub struct Custody<'a> {
     pub arrival: &'a Event,
@@ -114,7 +119,7 @@ pub struct Custody<'a> {
 }
 
 impl Custody<'_> {
-    /// Returns what has ended the custody, as the predicate of a sentence about its node, such as `lost it through the fault …`.
+    /// Describes how the copy was lost, as the predicate of a sentence about its node, such as `lost it due to the fault …`.
     pub fn end(&self, trail: &Trail, subject: &Subject<'_>, cause: &mut Cause) -> Option<String> {
         let event = self.removal?;
         if let Some(change) = event.disk_change() {
@@ -122,13 +127,13 @@ impl Custody<'_> {
         }
         let (_, change) = event.store()?;
         let at = event.at();
-        let (kind, how) = match event.update() {
+        let (kind, predicate) = match event.update() {
             Some(UpdateKind::Expire) => ("expiry", format!("deleted it at {at} because it had expired")),
             Some(UpdateKind::DeleteHint) => {
                 ("delivery", format!("deleted it at {at} together with the last hint"))
             }
             Some(UpdateKind::Drop) if change.before.is_deleted() => {
-                ("reaping", format!("reaped the tombstone that stood for it at {at}"))
+                ("reaping", format!("reaped the tombstone that represented it at {at}"))
             }
             Some(UpdateKind::Drop) => ("handoff", format!("dropped it at {at} in a handoff to the homes")),
             _ => {
@@ -136,7 +141,7 @@ impl Custody<'_> {
             }
         };
         cause.note(kind);
-        Some(how)
+        Some(predicate)
     }
 
     fn loss(&self, trail: &Trail, event: &Event, change: &DiskChange, cause: &mut Cause) -> String {
@@ -145,7 +150,7 @@ impl Custody<'_> {
         let last = |is_wanted: fn(&Fault) -> bool| {
             trail
                 .before(event)
-                .find(|it| it.fault().is_some_and(|fault| is_wanted(fault) && strikes(fault, node)))
+                .find(|step| step.fault().is_some_and(|fault| is_wanted(fault) && hits(fault, node)))
         };
         let Some(fault) = trail.fault_behind(event) else {
             return match change.occasion {
@@ -156,8 +161,10 @@ impl Custody<'_> {
                     )
                 }
                 Occasion::Stop { .. } => {
-                    let fault = last(|it| matches!(it, Fault::SyncErrors { .. } | Fault::DiskFull { .. }));
-                    let during = cause.blame_with(" during", fault.filter(|it| it.lasts_at(event.at_ns)));
+                    let fault =
+                        last(|fault| matches!(fault, Fault::SyncErrors { .. } | Fault::DiskFull { .. }));
+                    let during =
+                        cause.blame_with(" during", fault.filter(|fault| fault.lasts_at(event.at_ns)));
                     format!("had not synced it yet, and stopped at {at}{during}")
                 }
                 Occasion::Destruction => {
@@ -174,24 +181,24 @@ impl Custody<'_> {
             Some(Fault::Crash { .. } | Fault::PowerCut { .. } | Fault::Kill { .. } | Fault::Restart { .. })
         );
         let name = cause.blame(fault);
-        let during_custody = |it: &&Event| it.ends_ns() > self.arrival.at_ns;
+        let during_custody = |step: &&Event| step.ends_ns() > self.arrival.at_ns;
         match change.occasion {
             Occasion::Stop { was_synced } if is_plain_stop => {
-                let lie = last(|it| matches!(it, Fault::LyingSync { .. })).filter(during_custody);
+                let lie = last(|fault| matches!(fault, Fault::LyingSync { .. })).filter(during_custody);
                 if let Some(lie) = lie.filter(|_| was_synced) {
                     return format!(
-                        "had only pretended to sync it during {}, and lost it through {name}",
+                        "had only pretended to sync it during {}, and lost it due to {name}",
                         cause.blame(lie)
                     );
                 }
-                let stall =
-                    last(|it| matches!(it, Fault::DiskStall { .. })).filter(|it| it.lasts_at(event.at_ns));
+                let stall = last(|fault| matches!(fault, Fault::DiskStall { .. }))
+                    .filter(|stall| stall.lasts_at(event.at_ns));
                 format!(
-                    "had not synced it yet{}, and lost it through {name}",
+                    "had not synced it yet{}, and lost it due to {name}",
                     cause.blame_with(" because of", stall)
                 )
             }
-            _ => format!("lost it through {name}"),
+            _ => format!("lost it due to {name}"),
         }
     }
 }
@@ -212,7 +219,7 @@ pub fn destroys(fault: &Fault) -> bool {
     matches!(fault, Fault::Remove { .. } | Fault::Replace { .. } | Fault::Cancel { .. })
 }
 
-/// Joins the nodes that share a predicate: `n1 and n2 lost it; n3 dropped it`. So a predicate must fit one node and several.
+/// Groups the nodes that share a predicate: `n1 and n2 lost it; n3 dropped it`. Every predicate must therefore work with both a singular and a plural subject.
 pub fn clauses(predicates: impl IntoIterator<Item = (Lane, String)>) -> String {
     let mut groups: Vec<(Vec<Lane>, String)> = Vec::new();
     for (node, predicate) in predicates {

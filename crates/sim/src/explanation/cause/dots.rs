@@ -1,4 +1,4 @@
-//! Finds out how one dot came to name two writes.
+//! Rules for a dot that was assigned to two writes.
 
 use cartwheel_check::Violation;
 use cartwheel_core::version::Dot;
@@ -8,7 +8,7 @@ use super::trail::{Event, Store, Trail};
 use crate::explanation::trace::recording::StepKind;
 use crate::explanation::words::seconds;
 
-pub const DOT: &str = "dot (the name of a write: an actor and its count)";
+pub const DOT: &str = "dot (a write's ID: an actor and a counter)";
 pub const VECTOR_CLOCK: &str = "vector clock (the dots that its writer had read)";
 
 pub fn issued_twice(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
@@ -31,7 +31,7 @@ pub fn miscounted(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Op
     forgotten_count(trail, trail.stores_before(store.0, node).last()?.0, store, cause)
 }
 
-/// It adds nothing if `dot` names only one write.
+/// Explains how `dot` was assigned to two writes. Adds nothing if it was assigned to only one.
 pub fn reused_dot(trail: &Trail, dot: Dot, subject: &str, cause: &mut Cause) -> Option<()> {
     let mut uses = trail.coordinations().filter(|(_, issued)| issued.dot == dot);
     let ((first, _), one) = uses.next()?;
@@ -41,7 +41,7 @@ pub fn reused_dot(trail: &Trail, dot: Dot, subject: &str, cause: &mut Cause) -> 
     cause.tell(
         second.0,
         format!(
-            "{subject} names two writes: {} gave {dot} to {} at {}, and {node} gave it to {} at {at}",
+            "{subject} was assigned to two writes: {} gave {dot} to {} at {}, and {node} gave it to {} at {at}",
             first.lane,
             one.write,
             first.at(),
@@ -50,14 +50,14 @@ pub fn reused_dot(trail: &Trail, dot: Dot, subject: &str, cause: &mut Cause) -> 
     );
     if first.lane == node {
         let result = forgotten_count(trail, first, second, cause);
-        cause.go_on(result);
-    } else if let [Some(one), Some(other)] = [first, second.0].map(|it| last_start(trail, it)) {
+        cause.follow_up(result);
+    } else if let [Some(one), Some(other)] = [first, second.0].map(|event| last_start(trail, event)) {
         let [one_at, other_at] = [one, other].map(|start| seconds(start.at_ns));
         cause.tell(
             first,
             format!(
-                "An actor must belong to one store alone, but {} (started at {one_at}) and {node} (started at {other_at}) each \
-                 counted under the same actor",
+                "An actor must belong to a single store, but {} (started at {one_at}) and {node} (started at {other_at}) both \
+                 issued dots under the same actor",
                 first.lane
             ),
         );
@@ -66,10 +66,10 @@ pub fn reused_dot(trail: &Trail, dot: Dot, subject: &str, cause: &mut Cause) -> 
 }
 
 fn last_start<'a>(trail: &'a Trail, event: &Event) -> Option<&'a Event> {
-    trail.before(event).find(|it| it.lane == event.lane && it.what == StepKind::Up)
+    trail.before(event).find(|step| step.lane == event.lane && step.what == StepKind::Up)
 }
 
-/// Looks for a gap between two updates of the node, in which its record was gone or changed by itself.
+/// Looks for a gap between two of the node's updates, during which its record disappeared or changed without an update.
 fn forgotten_count(trail: &Trail, first: &Event, second: Store<'_>, cause: &mut Cause) -> Option<()> {
     let node = first.lane;
     let earlier = trail.stores_before(second.0, node).take_while(|(event, _)| event.seq >= first.seq);
@@ -78,35 +78,36 @@ fn forgotten_count(trail: &Trail, first: &Event, second: Store<'_>, cause: &mut 
         |pair: &&[Store<'_>]| !pair[0].1.before.is_same(&pair[1].1.after) || pair[1].1.after.is_empty();
     let gap = stores.windows(2).find(is_gap)?;
     let [(next, found), (previous, left)] = [gap[0], gap[1]];
-    let how = match trail.source(gap[0]) {
+    let predicate = match trail.source(gap[0]) {
         _ if next.seq == second.0.seq && found.before.is_empty() => {
-            "had no record of the key, and began to count again under its old actor instead of a new one"
+            "had no record of the key, and restarted the counter of its old actor instead of using a new actor"
                 .into()
         }
         Some((_, message)) if found.before.is_empty() => format!(
-            "had no record of the key until it received {} from {} at {}, and then counted on under its old actor from the \
-             count in that copy",
+            "had no record of the key until it received {} from {} at {}, and then continued the counter of its old actor from the \
+             value in that copy",
             found.incoming.names(),
             message.from,
             next.at()
         ),
         _ => format!(
-            "found {} in its record at {}, and counted on under its old actor",
+            "found {} in its record at {}, and continued the counter of its old actor",
             found.before.names(),
             next.at()
         ),
     };
-    cause.tell(next, format!("{node} {how}"));
+    cause.tell(next, format!("{node} {predicate}"));
     if left.after.is_empty() {
         cause.tell(
             previous,
-            format!("It had deleted its record itself at {}, and with it the count", previous.at()),
+            format!("It had itself deleted the record at {}, and the counter with it", previous.at()),
         );
         return Some(());
     }
-    let loss = trail.between(previous, next).find(|it| it.lane == node && it.disk_change().is_some())?;
+    let loss =
+        trail.between(previous, next).find(|step| step.lane == node && step.disk_change().is_some())?;
     let fault = trail.fault_behind(loss)?;
     let name = cause.blame(fault);
-    cause.tell(fault, format!("Its record had held {} and its count, until {name}", left.after.names()));
+    cause.tell(fault, format!("Its record had held {} and the counter until {name}", left.after.names()));
     Some(())
 }

@@ -1,11 +1,11 @@
-//! Finds out why a request has failed: for each attempt, which nodes it needed, and what kept them from answering.
+//! The rule for a failed request: which nodes each attempt needed, and what kept them from answering.
 
 use cartwheel_check::{Service, Violation};
 use cartwheel_core::ClientError;
 
 use super::custody::clauses;
 use super::obstacles::{self, Kind, Obstacle};
-use super::trail::{Event, Trail, strikes};
+use super::trail::{Event, Trail, hits};
 use super::{Cause, members, requests, settings};
 use crate::explanation::report::{Traffic, percent};
 use crate::explanation::trace::fields::Error;
@@ -14,19 +14,20 @@ use crate::explanation::trace::{Lane, MessageKind};
 use crate::explanation::words::{counted, seconds};
 use crate::internal::Counter;
 
-/// Of more attempts, the last ones are told.
+/// If a request has more attempts than this, only the last ones are described.
 const ATTEMPTS_MAX: usize = 3;
 
 type Obstacles<'a> = Vec<(Lane, Obstacle<'a>)>;
 
 pub fn failed(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let is_of_client =
-        |it: &&Event| violation.client.is_none_or(|client| it.lane == Lane::Client(client - 1));
-    let end = trail.at(violation.at_ns?).filter(is_of_client).find(|it| ends_attempt(it))?;
-    let is_attempt =
-        |it: &&Event| it.lane == end.lane && it.what == StepKind::Send && it.request == end.request;
+        |event: &&Event| violation.client.is_none_or(|client| event.lane == Lane::Client(client - 1));
+    let end = trail.at(violation.at_ns?).filter(is_of_client).find(|event| ends_attempt(event))?;
+    let is_attempt = |event: &&Event| {
+        event.lane == end.lane && event.what == StepKind::Send && event.request == end.request
+    };
     let mut attempts: Vec<&Event> = trail.before(end).filter(is_attempt).collect();
-    // A judge rules on one attempt, and the availability counts whole requests.
+    // A checker's violation is about one attempt, whereas availability counts whole requests.
     let is_whole = violation.request.is_some();
     attempts.truncate(if is_whole { ATTEMPTS_MAX } else { 1 });
     cause.tell(end, if is_whole { availability(trail, violation) } else { trail.summary.clone() });
@@ -35,22 +36,27 @@ pub fn failed(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option
     let mut met = Vec::new();
     let first = *attempts.last()?;
     for sent in attempts.into_iter().rev() {
-        let end = trail.after(sent).find(|it| it.lane == sent.lane && ends_attempt(it))?;
-        let result = match end.message.as_ref().map(|it| it.kind) {
+        let end = trail.after(sent).find(|event| event.lane == sent.lane && ends_attempt(event))?;
+        let result = match end.message.as_ref().map(|message| message.kind) {
             Some(MessageKind::Answer) => "succeeded".into(),
             Some(_) => format!("got the error \"{}\"", end.text),
             None => "the attempt ended without a response".into(),
         };
         let mut found = obstacles_of(trail, sent, end);
-        found.retain(|(_, it)| {
-            !end.receives(MessageKind::Answer) || it.fault.is_some() || matches!(it.kind, Kind::SlowDisk(_))
+        found.retain(|(_, obstacle)| {
+            !end.receives(MessageKind::Answer)
+                || obstacle.fault.is_some()
+                || matches!(obstacle.kind, Kind::SlowDisk(_))
         });
-        met.extend(found.iter().filter(|(_, it)| it.fault.is_none()).map(|(_, it)| it.kind));
-        let reasons =
-            match clauses(found.iter().map(|(node, it)| (*node, it.predicate(cause))).collect::<Vec<_>>()) {
-                reasons if reasons.is_empty() => "; the recording shows no fault in its way".into(),
-                reasons => format!(": {reasons}"),
-            };
+        met.extend(
+            found.iter().filter(|(_, obstacle)| obstacle.fault.is_none()).map(|(_, obstacle)| obstacle.kind),
+        );
+        let reasons = match clauses(
+            found.iter().map(|(node, obstacle)| (*node, obstacle.predicate(cause))).collect::<Vec<_>>(),
+        ) {
+            reasons if reasons.is_empty() => "; the recording shows no fault that affected it".into(),
+            reasons => format!(": {reasons}"),
+        };
         let client = sent.lane;
         let node = sent.peer()?;
         cause.tell(
@@ -64,26 +70,29 @@ pub fn failed(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option
         );
     }
     name_setting(trail, first, end, &met, cause);
-    settings::quorums(trail, Some(end).filter(|it| it.receives(MessageKind::Refusal)), cause);
+    settings::quorums(trail, Some(end).filter(|event| event.receives(MessageKind::Refusal)), cause);
     if violation.check == Service::Recovers.to_string() {
         overload(trail, end, cause);
     }
     Some(())
 }
 
-/// Names the setting behind a request that began with `first`, and has `met` these obstacles without a fault.
+/// Points to the setting responsible for a request whose first attempt is `first`. `met` lists the obstacles it encountered that no fault explains.
 fn name_setting(trail: &Trail, first: &Event, end: &Event, met: &[Kind<'_>], cause: &mut Cause) {
     let is_overloaded = met
         .iter()
-        .any(|it| *it == Kind::Overloaded || matches!(it, Kind::Error(error) if error.is_overload()));
+        .any(|kind| *kind == Kind::Overloaded || matches!(kind, Kind::Error(error) if error.is_overload()));
     let has_queued =
-        met.iter().any(|it| matches!(it, Kind::Busy | Kind::SlowDisk(_) | Kind::FullSlowDisk(_)));
+        met.iter().any(|kind| matches!(kind, Kind::Busy | Kind::SlowDisk(_) | Kind::FullSlowDisk(_)));
     if end.receives(MessageKind::Answer) {
-        let way = way_of_client(trail, first, end).map(|ns| {
-            format!("{} of it passed between the client and its node (`network.client`), and a", seconds(ns))
+        let way = client_transit_ns(trail, first, end).map(|ns| {
+            format!(
+                "{} of that time was spent between the client and its node (`network.client`), and a",
+                seconds(ns)
+            )
         });
         let opening = way.unwrap_or_else(|| "A".into());
-        cause.tell(end, format!("{opening} client makes one request at a time, so its further visits had to wait (`clients`, `rate`)"));
+        cause.tell(end, format!("{opening} client makes one request at a time, so its later visits had to wait (`clients`, `rate`)"));
     } else if trail.has_device && (has_queued || is_overloaded) {
         cause.note("queue");
         cause.tell(end, "Each disk serves one request at a time (`disk.device`), so its queue grows with the load (`rate`, `clients`)");
@@ -91,25 +100,26 @@ fn name_setting(trail: &Trail, first: &Event, end: &Event, met: &[Kind<'_>], cau
         cause.note("strict");
         cause.tell(first, "The request was `strict`, so no fallback could stand in for a home");
     } else if is_overloaded {
-        cause.tell(end, "A node refuses work that would wait too long for its disk (`storage_wait_max`), which depends on the load and on `[disk]`");
+        cause.tell(end, "A node rejects work that would wait too long for its disk (`storage_wait_max`), which depends on the load and on `[disk]`");
     } else if let Some(cluster) = trail.cluster.as_ref().filter(|_| {
         cause.faults.is_empty() && matches!(end.error(), Some(Error::Client(ClientError::Timeout { .. })))
     }) {
         cause.tell(
             end,
             format!(
-                "An attempt without a timeout of its own may take {} (`request_timeout`)",
+                "An attempt without an explicit timeout may take up to {} (`request_timeout`)",
                 cluster.request_timeout
             ),
         );
     }
 }
 
-/// Returns the time that the request `sent` and its response were under way, if that is most of its duration.
-fn way_of_client(trail: &Trail, sent: &Event, end: &Event) -> Option<u64> {
-    let response = trail.before(end).find(|it| it.what == StepKind::Send && it.peer() == Some(sent.lane))?;
-    let way_ns = (trail.arrival(sent, end)?.at_ns - sent.at_ns) + (end.at_ns - response.at_ns);
-    (2 * way_ns > end.at_ns - sent.at_ns).then_some(way_ns)
+/// Returns how long the request `sent` and its response were in flight, if that accounts for most of the latency.
+fn client_transit_ns(trail: &Trail, sent: &Event, end: &Event) -> Option<u64> {
+    let response =
+        trail.before(end).find(|event| event.what == StepKind::Send && event.peer() == Some(sent.lane))?;
+    let transit_ns = (trail.arrival(sent, end)?.at_ns - sent.at_ns) + (end.at_ns - response.at_ns);
+    (2 * transit_ns > end.at_ns - sent.at_ns).then_some(transit_ns)
 }
 
 fn ends_attempt(event: &Event) -> bool {
@@ -122,31 +132,35 @@ fn availability(trail: &Trail, Violation { sentence, detail, .. }: &Violation) -
     let failed = report.gets.failed.total() + report.puts.failed.total();
     let missed = match report.count_of(Counter::MissedVisits) {
         0 => String::new(),
-        missed => format!(" and {} never began because clients were busy", counted(missed as usize, "visit")),
+        missed => {
+            format!(" and {} never started because clients were busy", counted(missed as usize, "visit"))
+        }
     };
     let reason = if detail.is_empty() { String::new() } else { format!(" ({detail})") };
     format!(
-        "The availability was {share}, as {} failed{reason}{missed}; for example, {sentence}",
+        "The availability was {share}, because {} failed{reason}{missed}; for example, {sentence}",
         counted(failed as usize, "request")
     )
 }
 
-/// The failures have outlasted their fault.
+/// Explains failures that continued after the last fault ended.
 fn overload(trail: &Trail, end: &Event, cause: &mut Cause) {
-    let Some(fault) =
-        trail.events[..end.index].iter().filter(|it| it.fault().is_some()).max_by_key(|it| it.ends_ns())
+    let Some(fault) = trail.events[..end.index]
+        .iter()
+        .filter(|event| event.fault().is_some())
+        .max_by_key(|event| event.ends_ns())
     else {
         return;
     };
     let name = cause.blame(fault);
     let over = seconds(fault.ends_ns());
-    cause.tell(fault, format!("The last fault to end was {name}, at {over}, so only the load of clients and repairs kept the nodes busy then"));
+    cause.tell(fault, format!("The last fault to end was {name}, at {over}, so after that only client load and repairs kept the nodes busy"));
 }
 
-/// `sent` and `end` are the events of the client.
+/// Returns the obstacles of one attempt. `sent` and `end` are the client's events.
 fn obstacles_of<'a>(trail: &'a Trail, sent: &'a Event, end: &'a Event) -> Obstacles<'a> {
     let Some(node) = sent.peer() else { return Vec::new() };
-    let only = |obstacle: Option<Obstacle<'a>>| Vec::from_iter(obstacle.map(|it| (node, it)));
+    let only = |obstacle: Option<Obstacle<'a>>| Vec::from_iter(obstacle.map(|obstacle| (node, obstacle)));
     if sent.is_lost() {
         return only(Some(Obstacle {
             kind: Kind::CutOff,
@@ -155,14 +169,15 @@ fn obstacles_of<'a>(trail: &'a Trail, sent: &'a Event, end: &'a Event) -> Obstac
         }));
     }
     let arrival = trail.arrival(sent, end);
-    let Some(arrival) = arrival.filter(|it| it.what == StepKind::Receive) else {
-        let under_way = Obstacle { kind: Kind::UnderWay, event: sent, fault: None };
-        return only(obstacles::standstill(trail, node, arrival.unwrap_or(end)).or(Some(under_way)));
+    let Some(arrival) = arrival.filter(|event| event.what == StepKind::Receive) else {
+        let in_flight = Obstacle { kind: Kind::InFlight, event: sent, fault: None };
+        return only(obstacles::down_or_paused(trail, node, arrival.unwrap_or(end)).or(Some(in_flight)));
     };
-    let is_response =
-        |it: &&Event| it.lane == node && it.what == StepKind::Send && it.peer() == Some(sent.lane);
+    let is_response = |event: &&Event| {
+        event.lane == node && event.what == StepKind::Send && event.peer() == Some(sent.lane)
+    };
     let response = trail.between(arrival, end).find(is_response);
-    if let Some(event) = response.filter(|it| it.is_lost()) {
+    if let Some(event) = response.filter(|step| step.is_lost()) {
         return only(Some(Obstacle {
             kind: Kind::ReplyLost,
             event,
@@ -177,21 +192,23 @@ fn obstacles_of<'a>(trail: &'a Trail, sent: &'a Event, end: &'a Event) -> Obstac
         Some((_, reads)) => of_peers(trail, arrival, end, &reads),
         None => of_put(trail, sent, arrival, end),
     };
-    found.extend(of_own(trail, sent, arrival, end).map(|it| (node, it)));
+    found.extend(of_own(trail, sent, arrival, end).map(|obstacle| (node, obstacle)));
     found.sort_by_key(|(node, _)| *node);
     found.dedup_by_key(|(node, _)| *node);
     found
 }
 
-/// Returns the obstacles of the homes, and of the other nodes that got one of the messages `sent`.
+/// Returns the obstacles of the homes, and of any other recipients of the messages in `sent`.
 fn of_peers<'a>(trail: &'a Trail, start: &'a Event, end: &'a Event, sent: &[&'a Event]) -> Obstacles<'a> {
-    let mut peers: Vec<Lane> = sent.iter().filter_map(|it| it.peer()).chain(start.homes()).collect();
+    let mut peers: Vec<Lane> = sent.iter().filter_map(|event| event.peer()).chain(start.homes()).collect();
     peers.retain(|peer| *peer != start.lane);
     let obstacle = |peer: Lane| {
-        let tries =
-            sent.iter().filter(|it| it.peer() == Some(peer)).map(|it| obstacles::of_message(trail, it, end));
+        let tries = sent
+            .iter()
+            .filter(|event| event.peer() == Some(peer))
+            .map(|event| obstacles::of_message(trail, event, end));
         let tries: Vec<Obstacle<'_>> = tries.collect::<Option<_>>()?;
-        let tried = tries.iter().find(|it| it.fault.is_some()).or(tries.first()).copied();
+        let tried = tries.iter().find(|obstacle| obstacle.fault.is_some()).or(tries.first()).copied();
         Some((peer, tried.or_else(|| obstacles::between_nodes(trail, (start.lane, peer), start))?))
     };
     peers.into_iter().filter_map(obstacle).collect()
@@ -199,59 +216,64 @@ fn of_peers<'a>(trail: &'a Trail, start: &'a Event, end: &'a Event, sent: &[&'a 
 
 fn of_put<'a>(trail: &'a Trail, sent: &'a Event, arrival: &'a Event, end: &'a Event) -> Obstacles<'a> {
     let node = arrival.lane;
-    let offers = trail
-        .between(arrival, end)
-        .filter(|it| it.lane == node && it.sends(MessageKind::Forward) && it.request == sent.request);
+    let offers = trail.between(arrival, end).filter(|event| {
+        event.lane == node && event.sends(MessageKind::Forward) && event.request == sent.request
+    });
     let offers: Vec<&Event> = offers.collect();
-    let is_candidate = |lane| lane == node || offers.iter().any(|it| it.peer() == Some(lane));
+    let is_candidate = |lane| lane == node || offers.iter().any(|event| event.peer() == Some(lane));
     let stored = trail
         .before(end)
-        .find(|it| it.store().is_some() && it.request == sent.request && is_candidate(it.lane));
+        .find(|event| event.store().is_some() && event.request == sent.request && is_candidate(event.lane));
     let Some(stored) = stored else {
         let mut found = of_peers(trail, arrival, end, &offers);
-        // A node that has given up by itself has not missed its peers, unless it could have asked none of them.
+        // If the node gave up for a local reason, its peers are not to blame, unless it could reach none of them.
         let others = arrival.homes().into_iter().filter(|home| *home != node).count();
         if offers.is_empty() && found.len() < others && of_own(trail, sent, arrival, end).is_some() {
             return Vec::new();
         }
-        found.extend(offers.iter().filter_map(|it| Some((it.peer()?, of_coordinator(trail, it, end)?))));
+        found.extend(
+            offers.iter().filter_map(|offer| Some((offer.peer()?, of_coordinator(trail, offer, end)?))),
+        );
         return found;
     };
-    let is_write = |it: &&Event| {
-        it.lane == stored.lane && it.sends(MessageKind::Write) && it.purpose() == Some(Traffic::Puts)
+    let is_write = |event: &&Event| {
+        event.lane == stored.lane && event.sends(MessageKind::Write) && event.purpose() == Some(Traffic::Puts)
     };
     let writes = || trail.between(stored, end).filter(is_write);
-    let first = writes().find(|it| it.dots() == stored.dots());
+    let first = writes().find(|event| event.dots() == stored.dots());
     let writes: Vec<&Event> =
-        writes().filter(|it| first.is_some_and(|first| it.op() == first.op())).collect();
-    let offer = offers.iter().find(|it| it.peer() == Some(stored.lane));
+        writes().filter(|event| first.is_some_and(|first| event.op() == first.op())).collect();
+    let offer = offers.iter().find(|event| event.peer() == Some(stored.lane));
     match offer.and_then(|offer| of_coordinator(trail, offer, end)) {
         Some(obstacle) if obstacle.kind != Kind::Busy => vec![(stored.lane, obstacle)],
-        own => {
-            of_peers(trail, stored, end, &writes).into_iter().chain(own.map(|it| (stored.lane, it))).collect()
-        }
+        own => of_peers(trail, stored, end, &writes)
+            .into_iter()
+            .chain(own.map(|obstacle| (stored.lane, obstacle)))
+            .collect(),
     }
 }
 
-/// Returns what has hindered a node after it got `offer`, the offer to coordinate a put.
+/// Returns the obstacle that a node hit after receiving `offer`, which asks it to coordinate a put.
 fn of_coordinator<'a>(trail: &'a Trail, offer: &'a Event, end: &'a Event) -> Option<Obstacle<'a>> {
     let node = offer.lane;
     let peer = offer.peer()?;
-    let arrival = trail.arrival(offer, end).filter(|it| it.what == StepKind::Receive)?;
-    let of_offer =
-        || trail.between(arrival, end).filter(|it| it.what == StepKind::Send && it.op() == offer.op());
-    let lost = of_offer()
-        .rfind(|it| it.is_lost() && [(node, Some(peer)), (peer, Some(node))].contains(&(it.lane, it.peer())));
+    let arrival = trail.arrival(offer, end).filter(|event| event.what == StepKind::Receive)?;
+    let of_offer = || {
+        trail.between(arrival, end).filter(|event| event.what == StepKind::Send && event.op() == offer.op())
+    };
+    let lost = of_offer().rfind(|event| {
+        event.is_lost() && [(node, Some(peer)), (peer, Some(node))].contains(&(event.lane, event.peer()))
+    });
     let lost = lost.map(|event| {
         let (kind, ends) =
             if event.lane == node { (Kind::Lost, (node, peer)) } else { (Kind::ReplyLost, (peer, node)) };
         Obstacle { kind, event, fault: obstacles::cut(trail, event, |link| link == ends) }
     });
     let declined = of_offer()
-        .find(|it| it.lane == peer && it.sends(MessageKind::ForwardDeclined))
+        .find(|step| step.lane == peer && step.sends(MessageKind::ForwardDeclined))
         .and_then(|event| Some(obstacles::of_error(trail, event.error()?, offer, event)));
-    let failed =
-        of_offer().find(|it| it.lane == peer && it.sends(MessageKind::ForwardReply) && it.error().is_some());
+    let failed = of_offer()
+        .find(|step| step.lane == peer && step.sends(MessageKind::ForwardReply) && step.error().is_some());
     let failed = failed.and_then(|event| {
         Some(Obstacle {
             kind: Kind::DiskErrors,
@@ -269,14 +291,14 @@ fn of_coordinator<'a>(trail: &'a Trail, offer: &'a Event, end: &'a Event) -> Opt
     declined.or(failed).or_else(|| obstacles::interruption(trail, peer, arrival, end)).or(lost).or_else(busy)
 }
 
-/// Returns what has hindered the node that the client has asked.
+/// Returns the obstacle at the node that the client contacted.
 fn of_own<'a>(trail: &'a Trail, sent: &Event, arrival: &'a Event, end: &'a Event) -> Option<Obstacle<'a>> {
     let node = arrival.lane;
     let error = end.error();
     let found = |kind, fault| Some(Obstacle { kind, event: end, fault });
     if error == Some(&Error::Client(ClientError::NotAMember)) {
         let change =
-            || trail.fault(..end.at_ns, |fault| members::changes_members(fault) && strikes(fault, node));
+            || trail.fault(..end.at_ns, |fault| members::changes_members(fault) && hits(fault, node));
         return found(
             Kind::NotServing,
             obstacles::behind_start(trail, node, end)
@@ -284,12 +306,13 @@ fn of_own<'a>(trail: &'a Trail, sent: &Event, arrival: &'a Event, end: &'a Event
                 .or_else(|| obstacles::behind_recovery(trail, node, end)),
         );
     }
-    let is_own = |it: &Event| it.lane == node && it.store().is_some() && it.request == sent.request;
+    let is_own =
+        |event: &Event| event.lane == node && event.store().is_some() && event.request == sent.request;
     let is_stored = trail.before(end).any(is_own);
     let uses_disk = is_stored || arrival.homes().contains(&node) || error.is_some_and(Error::is_of_storage);
     let of_error = obstacles::disk_error(trail, node, sent, end).filter(|_| uses_disk && !is_stored);
     let busy = Some(obstacles::busy(trail, sent, arrival, end))
-        .filter(|it| uses_disk && (it.fault.is_some() || it.kind != Kind::Busy));
+        .filter(|obstacle| uses_disk && (obstacle.fault.is_some() || obstacle.kind != Kind::Busy));
     match (of_error, busy) {
         (Some(_), _) => found(Kind::DiskErrors, of_error),
         (_, Some(_)) => busy,
@@ -298,10 +321,14 @@ fn of_own<'a>(trail: &'a Trail, sent: &Event, arrival: &'a Event, end: &'a Event
             start => found(Kind::NotServing, start),
         },
         _ if sent.sends(MessageKind::Get) && uses_disk => {
-            let last = trail.before(end).find(|it| it.lane == node && it.state().is_some())?;
+            let last = trail.before(end).find(|event| event.lane == node && event.state().is_some())?;
             found(
                 Kind::CopyLost,
-                Some(trail.fault_behind(last).filter(|_| last.state().is_some_and(|it| it.is_empty()))?),
+                Some(
+                    trail
+                        .fault_behind(last)
+                        .filter(|_| last.state().is_some_and(|state| state.is_empty()))?,
+                ),
             )
         }
         _ => None,

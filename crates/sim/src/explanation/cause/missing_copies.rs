@@ -1,4 +1,4 @@
-//! Finds out why nodes lack a write: all its copies are gone, or some homes are without it.
+//! Rules for a missing write: either all of its copies are gone, or some homes do not have it.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use super::{Cause, deletes, obstacles, replacements, requests, settings, settlin
 use crate::explanation::trace::Lane;
 use crate::explanation::words::{and, join};
 
-const HEIRS: &str = " or a later version that contains it";
+const OR_SUCCESSOR: &str = " or a later version that contains it";
 
 pub fn lost(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let subject = Subject::of(trail, violation)?;
@@ -23,12 +23,13 @@ pub fn lost(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<(
     let is_delete = version.is_some_and(|version| version.value == Value::Tombstone);
     let what = match subject.write {
         None => format!("change {name} of {key}, which {}", violation.detail),
-        Some(_) => format!("{} {name} of {key}", if is_delete { "delete" } else { "write" }),
+        Some(_) if is_delete => format!("delete {name} of {key}"),
+        Some(_) => format!("write {name} to {key}"),
     };
     let is_held = !subject.holders(trail, end).is_empty();
     let result = match (is_held, is_delete) {
         (true, _) => "no home has it",
-        (false, true) => "it is undone",
+        (false, true) => "it has been undone",
         (false, false) => "no node has it",
     };
     let client = answer.lane;
@@ -48,16 +49,16 @@ pub fn lost(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<(
     fate(trail, &subject, end, cause)
 }
 
-/// Tells why no home holds the write at `end`.
+/// Explains why no home holds the write at `end`.
 pub fn fate<'a>(trail: &'a Trail, subject: &Subject<'a>, end: &'a Event, cause: &mut Cause) -> Option<()> {
     let copies = subject.copies(trail, end);
     let holders = subject.holders(trail, end);
     if !holders.is_empty() {
         let lacks_version = |node: &Lane| {
-            let state = trail.before(end).filter(|it| it.lane == *node).find_map(Event::state);
+            let state = trail.before(end).filter(|event| event.lane == *node).find_map(Event::state);
             subject.write.zip(state).is_some_and(|(write, state)| !state.has(write))
         };
-        let heirs = if holders.iter().any(lacks_version) { HEIRS } else { "" };
+        let heirs = if holders.iter().any(lacks_version) { OR_SUCCESSOR } else { "" };
         cause.tell(
             copies[&holders[0]].arrival,
             format!("At {}, {}{heirs} is only on {}", end.at(), subject.name, and(&holders)),
@@ -65,35 +66,36 @@ pub fn fate<'a>(trail: &'a Trail, subject: &Subject<'a>, end: &'a Event, cause: 
         lacking(trail, subject, &trail.homes_at(end), end, cause);
         return settling::out_of_time(trail, cause);
     }
-    let Some(last) = copies.values().filter_map(|copy| copy.removal).max_by_key(|it| it.index) else {
+    let Some(last) = copies.values().filter_map(|copy| copy.removal).max_by_key(|event| event.index) else {
         return replacements::replaced(trail, subject.write?, cause);
     };
     if let Some((_, change)) = last.store() {
-        let returned = trail.violation(|it| it.kind == ViolationKind::Returned && it.successor.is_none());
+        let returned =
+            trail.violation(|found| found.kind == ViolationKind::Returned && found.successor.is_none());
         match returned.filter(|_| change.before.is_deleted() && change.after.is_empty()) {
             Some(returned) => return deletes::returned(trail, returned, cause),
-            None if change.replacements.iter().any(|it| !it.is_justified) => {
+            None if change.replacements.iter().any(|drop| !drop.is_justified) => {
                 return replacements::replaced(trail, subject.write?, cause);
             }
             None => {}
         }
     }
     let mut in_order = Vec::from_iter(&copies);
-    in_order.sort_by_key(|(_, copy)| copy.removal.map(|it| it.index));
+    in_order.sort_by_key(|(_, copy)| copy.removal.map(|event| event.index));
     let ends: Vec<_> = in_order
         .into_iter()
         .filter_map(|(node, copy)| Some((*node, copy.end(trail, subject, cause)?)))
         .collect();
     let is_inherited = subject.write.is_some_and(|write| {
-        copies.values().any(|it| it.arrival.state().is_some_and(|state| !state.has(write)))
+        copies.values().any(|copy| copy.arrival.state().is_some_and(|state| !state.has(write)))
     });
-    let heirs = if is_inherited { HEIRS } else { "" };
+    let heirs = if is_inherited { OR_SUCCESSOR } else { "" };
     cause.tell(
         last,
         format!("Only {} ever stored {}{heirs}: {}", and(copies.keys()), subject.name, clauses(ends)),
     );
     let is_of_write =
-        |it: &Violation| it.kind == ViolationKind::ShortWriteQuorum && it.write == subject.write;
+        |found: &Violation| found.kind == ViolationKind::ShortWriteQuorum && found.write == subject.write;
     if let Some(short) = trail.violation(is_of_write) {
         return requests::short_quorum(trail, short, cause);
     }
@@ -102,25 +104,26 @@ pub fn fate<'a>(trail: &'a Trail, subject: &Subject<'a>, end: &'a Event, cause: 
     lacking(trail, subject, &others, last, cause);
     let hindered = copies.iter().filter_map(|(node, copy)| {
         let removal =
-            copy.removal.filter(|it| it.at_ns < last.at_ns && trail.homes_at(last).contains(node))?;
+            copy.removal.filter(|event| event.at_ns < last.at_ns && trail.homes_at(last).contains(node))?;
         let obstacle = obstacles::against_repair(trail, subject, *node, last)?;
-        let is_new = obstacle.fault.map(|it| it.index) != trail.fault_behind(removal).map(|it| it.index);
+        let is_new =
+            obstacle.fault.map(|event| event.index) != trail.fault_behind(removal).map(|event| event.index);
         is_new.then_some((*node, obstacle))
     });
     if let hindered @ [(_, first), ..] = &Vec::from_iter(hindered)[..] {
         let reasons =
-            clauses(hindered.iter().map(|(node, it)| (*node, it.predicate(cause))).collect::<Vec<_>>());
+            clauses(hindered.iter().map(|(node, why)| (*node, why.predicate(cause))).collect::<Vec<_>>());
         cause.note("earlier loss");
         cause.tell(
             first.event,
-            format!("Just before the last loss, no repair could make up for an earlier one: {reasons}"),
+            format!("Just before the last loss, no repair could restore a copy lost earlier: {reasons}"),
         );
     }
     settings::quorums(trail, subject.acknowledgement(trail), cause);
     Some(())
 }
 
-/// Tells why `nodes` lack the write at `end`. It adds nothing if there are none.
+/// Explains why `nodes` do not have the write at `end`. Adds nothing if `nodes` is empty.
 pub fn lacking<'a>(
     trail: &'a Trail,
     subject: &Subject<'a>,
@@ -138,7 +141,7 @@ pub fn lacking<'a>(
         let found = obstacles::of_write(trail, subject, *node, end);
         cause.note(if found[0].fault.is_some() { "hindered home" } else { "home that is behind" });
         events.push(found[0].event);
-        Some((*node, join(found.iter().map(|it| it.predicate(cause)), ", and later ")))
+        Some((*node, join(found.iter().map(|obstacle| obstacle.predicate(cause)), ", and later ")))
     };
     let reasons: Vec<(Lane, String)> =
         BTreeSet::from_iter(nodes).into_iter().filter_map(&mut reason).collect();

@@ -1,22 +1,22 @@
-//! Finds out why a node still refuses the request of an operator.
+//! The rule for a node that keeps refusing an operator's request.
 
 use cartwheel_core::AdminOp;
 use cartwheel_core::membership::PlanError;
 
 use super::custody::destroys;
-use super::trail::{Event, Trail, strikes};
+use super::trail::{Event, Trail, hits};
 use super::{Cause, members, obstacles};
 use crate::explanation::trace::Lane;
 use crate::explanation::trace::recording::StepKind;
 use crate::internal::Fault;
 
-/// Adds nothing unless the last request of an operator after `faults_end` was refused.
+/// Explains the refusal of the last operator request after `faults_end`. Adds nothing if that request was not refused.
 pub fn refusal(trail: &Trail, faults_end: &Event, cause: &mut Cause) -> Option<()> {
-    let reply = trail.after(faults_end).rfind(|it| it.what == StepKind::Operator)?;
+    let reply = trail.after(faults_end).rfind(|event| event.what == StepKind::Operator)?;
     let error = reply.refusal()?;
-    let command = trail.before(reply).filter(|it| it.lane == reply.lane).find_map(Event::command)?;
+    let command = trail.before(reply).filter(|event| event.lane == reply.lane).find_map(Event::command)?;
     let mut faults =
-        trail.events.iter().filter(|it| it.fault().is_some_and(|fault| asks_for(fault, command)));
+        trail.events.iter().filter(|event| event.fault().is_some_and(|fault| asks_for(fault, command)));
     let only = faults.next().filter(|_| faults.next().is_none());
     let action = match command {
         AdminOp::Stage { node, .. } => format!("stage a change of {node}"),
@@ -31,7 +31,7 @@ pub fn refusal(trail: &Trail, faults_end: &Event, cause: &mut Cause) -> Option<(
     cause.tell(
         reply,
         format!(
-            "At {}, {} still refused to {action}, as an operator kept asking{purpose}: {error}",
+            "At {}, {} still refused to {action}, which an operator kept requesting{purpose}: {error}",
             reply.at(),
             reply.lane
         ),
@@ -40,21 +40,21 @@ pub fn refusal(trail: &Trail, faults_end: &Event, cause: &mut Cause) -> Option<(
     let unknown = Lane::of(*unknown);
     let last = trail.before(faults_end).next()?;
     if let Some(end) = trail
-        .fault(.., |fault| destroys(fault) && strikes(fault, unknown))
+        .fault(.., |fault| destroys(fault) && hits(fault, unknown))
         .filter(|_| trail.down_at(reply, unknown).is_some())
     {
         let name = cause.blame(end);
-        cause.tell(end, format!("{unknown} had ceased to exist through {name}"));
+        cause.tell(end, format!("{unknown} had ceased to exist due to {name}"));
     } else if let Some(obstacle) = obstacles::between_nodes(trail, (reply.lane, unknown), last) {
         let predicate = obstacle.predicate(cause);
         cause.tell(obstacle.event, format!("Before the faults ended, {unknown} {predicate}"));
-    } else if !trail.events.iter().any(|it| it.lane == unknown && it.what == StepKind::Up) {
+    } else if !trail.events.iter().any(|event| event.lane == unknown && event.what == StepKind::Up) {
         cause.say(format!("No join or replacement had started {unknown}"));
     }
     Some(())
 }
 
-/// Returns whether an operator who has the task of `fault` may send `command`.
+/// Returns whether an operator who is carrying out `fault` might send `command`.
 fn asks_for(fault: &Fault, command: &AdminOp) -> bool {
     match command {
         AdminOp::Stage { node, .. } => {

@@ -1,4 +1,4 @@
-//! Names the settings of the cluster and of the key's bucket that have allowed a failure.
+//! Sentences about the cluster and bucket settings that allowed a failure.
 
 use super::Cause;
 use super::trail::{Event, Trail};
@@ -6,16 +6,18 @@ use crate::explanation::trace::MessageKind;
 use crate::explanation::words::and;
 use crate::internal::Fault;
 
-/// Returns the last change of the bucket before `now` that `is_wanted`, unless its properties were reset since.
+/// Returns the last change to the bucket before `now` that satisfies `is_wanted`, unless its properties have been reset since.
 fn last_change<'a>(trail: &'a Trail, now: &Event, is_wanted: impl Fn(&Fault) -> bool) -> Option<&'a Event> {
     let is_reset = |fault: &Fault| matches!(fault, Fault::ResetProps { .. });
-    let is_it = |it: &&Event| {
-        it.fault().is_some_and(|fault| trail.changes_bucket(fault) && (is_wanted(fault) || is_reset(fault)))
+    let is_match = |event: &&Event| {
+        event
+            .fault()
+            .is_some_and(|fault| trail.changes_bucket(fault) && (is_wanted(fault) || is_reset(fault)))
     };
-    trail.before(now).find(is_it).filter(|it| !it.fault().is_some_and(is_reset))
+    trail.before(now).find(is_match).filter(|event| !event.fault().is_some_and(is_reset))
 }
 
-/// Returns the last fault before `now` that has made the bucket keep one value. Nodes may still go by it after it was taken back.
+/// Returns the last fault before `now` that made the bucket keep only one value. Nodes may still apply that setting after it is reverted.
 pub fn one_value<'a>(trail: &'a Trail, now: &Event) -> Option<&'a Event> {
     trail.fault(..=now.at_ns, |fault| match fault {
         Fault::SetBucketProps { allow_mult, last_write_wins, .. }
@@ -26,10 +28,11 @@ pub fn one_value<'a>(trail: &'a Trail, now: &Event) -> Option<&'a Event> {
     })
 }
 
-/// Tells of the faults that have set the quorums for the response `answer`, if any have.
+/// Describes the faults, if any, that set the quorums for the response `answer`.
 pub fn quorums(trail: &Trail, answer: Option<&Event>, cause: &mut Cause) {
     let Some(answer) = answer else { return };
-    let is_get = trail.before(answer).any(|it| it.sends(MessageKind::Get) && it.request == answer.request);
+    let is_get =
+        trail.before(answer).any(|event| event.sends(MessageKind::Get) && event.request == answer.request);
     let is_success = answer.receives(MessageKind::Answer);
     let of_quorums = last_change(trail, answer, |fault| match fault {
         Fault::SetQuorums { r, pr, .. } if is_get => r.is_some() || (!is_success && pr.is_some()),
@@ -43,24 +46,24 @@ pub fn quorums(trail: &Trail, answer: Option<&Event>, cause: &mut Cause) {
     );
     let changes: Vec<&Event> = of_quorums.into_iter().chain(of_homes).collect();
     if let Some(first) = changes.first() {
-        let names = and(changes.iter().map(|it| cause.blame(it)).collect::<Vec<_>>());
+        let names = and(changes.iter().map(|event| cause.blame(event)).collect::<Vec<_>>());
         let values =
-            and(changes.iter().filter_map(|it| it.fault()).flat_map(quorum_values).collect::<Vec<_>>());
-        cause.tell(first, format!("The bucket had {values}, which had been set by {names}"));
+            and(changes.iter().filter_map(|event| event.fault()).flat_map(quorum_values).collect::<Vec<_>>());
+        cause.tell(first, format!("The bucket had {values}, as set by {names}"));
     }
 }
 
-/// Returns the properties about numbers of nodes that `fault` sets, such as `n_val = 1`.
+/// Returns the replica counts and quorums that `fault` sets, such as `n_val = 1`.
 fn quorum_values(fault: &Fault) -> Vec<String> {
     let tagged = serde_json::to_value(fault).unwrap_or_default();
     let value = |name| {
-        let value = tagged.as_object()?.values().next()?.get(name).filter(|it| !it.is_null())?;
+        let value = tagged.as_object()?.values().next()?.get(name).filter(|value| !value.is_null())?;
         Some(format!("`{name} = {value}`"))
     };
     ["n_val", "r", "w", "pr", "pw", "dw", "node_confirms"].into_iter().filter_map(value).collect()
 }
 
-/// Returns a remark such as ` (hints are off)`, or nothing if all repairs are on.
+/// Returns a remark that lists the disabled repair mechanisms, or an empty string if all are enabled.
 pub fn repairs_off(trail: &Trail) -> String {
     let Some(cluster) = &trail.cluster else { return String::new() };
     let repairs = [

@@ -1,4 +1,4 @@
-//! Finds out why a get missed an acknowledged write: why those that answered lacked it, and why those that had it were not heard.
+//! Rules for a get that missed an acknowledged write: why the nodes that answered did not have it, and why the nodes that had it were not part of the quorum.
 
 use cartwheel_check::Violation;
 
@@ -14,19 +14,19 @@ use crate::internal::Counter;
 pub fn stale(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let subject = Subject::of(trail, violation)?;
     let node = lane(violation.node?);
-    let is_it = |it: &&Event| match violation.client {
-        Some(client) => it.lane == Lane::Client(client - 1) && it.receives(MessageKind::Answer),
-        None => it.lane == node && it.sends(MessageKind::Answer) && it.dot().is_none(),
+    let is_match = |event: &&Event| match violation.client {
+        Some(client) => event.lane == Lane::Client(client - 1) && event.receives(MessageKind::Answer),
+        None => event.lane == node && event.sends(MessageKind::Answer) && event.dot().is_none(),
     };
-    let answer = trail.at(violation.at_ns?).find(is_it)?;
+    let answer = trail.at(violation.at_ns?).find(is_match)?;
     let name = &subject.name;
     let key = trail.key();
     let at = answer.at();
     let by = and(answer.by());
-    let earlier = match subject.acknowledgement(trail).filter(|it| it.index < answer.index) {
-        Some(it) => {
-            cause.note(format!("W = {}", it.by().len()));
-            format!("{} had been told at {} that {} had stored it", it.lane, it.at(), and(it.by()))
+    let earlier = match subject.acknowledgement(trail).filter(|event| event.index < answer.index) {
+        Some(ack) => {
+            cause.note(format!("W = {}", ack.by().len()));
+            format!("{} had been told at {} that {} had stored it", ack.lane, ack.at(), and(ack.by()))
         }
         None => "homes had acknowledged it before".into(),
     };
@@ -37,17 +37,17 @@ pub fn stale(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<
     let client = if answer.lane == node { answer.peer()? } else { answer.lane };
     cause.tell(
         answer,
-        format!("{opening}{client} got {key} from {by} at {at} without {name}, although {earlier}"),
+        format!("{opening}{client} read {key} from {by} at {at} without seeing {name}, although {earlier}"),
     );
     why_missed(trail, &subject, answer, cause)
 }
 
-/// Explains a get that has returned an older value than an earlier request had seen.
+/// Explains a get that returned an older value than an earlier request had seen.
 pub fn not_linearizable(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
-    let is_it = |it: &&Event| {
-        it.receives(MessageKind::Answer) && it.request.map(|request| request.0) == violation.request
+    let is_match = |event: &&Event| {
+        event.receives(MessageKind::Answer) && event.request.map(|request| request.0) == violation.request
     };
-    let answer = trail.during(..=violation.at_ns.unwrap_or(u64::MAX)).rfind(is_it);
+    let answer = trail.during(..=violation.at_ns.unwrap_or(u64::MAX)).rfind(is_match);
     cause.add(answer.or_else(|| trail.nearest(violation)), &violation.sentence);
     let Some(write) = violation.write else {
         answer?.dots().filter(|dots| dots.len() > 1)?;
@@ -60,7 +60,7 @@ pub fn not_linearizable(trail: &Trail, violation: &Violation, cause: &mut Cause)
     let Some(answer) = answer else { return replacements::replaced(trail, write, cause) };
     why_missed(trail, &subject, answer, cause)?;
     let (began, _) = requests::reads(trail, answer)?;
-    let is_partial = subject.acknowledgement(trail).is_none_or(|it| it.index > began.index);
+    let is_partial = subject.acknowledgement(trail).is_none_or(|event| event.index > began.index);
     if is_partial && !cause.has_step(LAST_WRITE_WINS) {
         cause.note("unfinished put");
         cause.tell(
@@ -91,7 +91,7 @@ fn why_missed<'a>(
     }
 }
 
-/// Tells why the response `answer` to a get lacks the write.
+/// Explains why the response `answer` to a get does not contain the write.
 pub fn missed<'a>(
     trail: &'a Trail,
     subject: &Subject<'a>,
@@ -100,7 +100,7 @@ pub fn missed<'a>(
 ) -> Option<()> {
     let sent = trail.events[..=answer.index]
         .iter()
-        .rfind(|it| it.sends(MessageKind::Answer) && it.request == answer.request)?;
+        .rfind(|event| event.sends(MessageKind::Answer) && event.request == answer.request)?;
     let (began, reads) = requests::reads(trail, sent)?;
     let by = sent.by();
     let homes = began.homes();
@@ -113,7 +113,7 @@ pub fn missed<'a>(
     missing_copies::lacking(trail, subject, &asked_homes, began, cause);
     let unheard = |node: &Lane| {
         let own = Obstacle { kind: Kind::Busy, event: began, fault: None };
-        let obstacle = match reads.iter().find(|it| it.peer() == Some(*node)) {
+        let obstacle = match reads.iter().find(|event| event.peer() == Some(*node)) {
             Some(read) => obstacles::of_message(trail, read, sent)?,
             None if *node == sent.lane && homes.contains(node) => {
                 match obstacles::disk_error(trail, *node, began, sent) {
@@ -121,7 +121,7 @@ pub fn missed<'a>(
                     None => obstacles::busy(trail, began, began, sent),
                 }
             }
-            None if homes.contains(node) || !holders.iter().any(|it| homes.contains(it)) => {
+            None if homes.contains(node) || !holders.iter().any(|holder| homes.contains(holder)) => {
                 Obstacle { kind: Kind::NotAsked, ..own }
             }
             None => return None,
@@ -130,13 +130,14 @@ pub fn missed<'a>(
     };
     let unheard: Vec<_> = holders.iter().filter_map(unheard).collect();
     if let Some((_, first)) = unheard.first() {
-        let reasons =
-            clauses(unheard.iter().map(|(node, it)| (*node, it.predicate(cause))).collect::<Vec<_>>());
+        let reasons = clauses(
+            unheard.iter().map(|(node, obstacle)| (*node, obstacle.predicate(cause))).collect::<Vec<_>>(),
+        );
         let nodes = and(unheard.iter().map(|(node, _)| node));
         cause.tell(
             first.event,
             format!(
-                "{nodes} had {}, but did not count for the get at {}: {reasons}",
+                "{nodes} had {}, but did not count toward the quorum of the get at {}: {reasons}",
                 subject.name, sent.lane
             ),
         );
@@ -147,7 +148,7 @@ pub fn missed<'a>(
     Some(())
 }
 
-/// Tells why the quorums of the put and the get need not have a node in common, if that is so.
+/// Explains why the put and get quorums need not overlap, if that is the case.
 fn overlap(
     trail: &Trail,
     subject: &Subject<'_>,
@@ -156,7 +157,7 @@ fn overlap(
     homes: &[Lane],
     cause: &mut Cause,
 ) {
-    let Some(writers) = subject.acknowledgement(trail).map(|it| it.by()) else { return };
+    let Some(writers) = subject.acknowledgement(trail).map(|event| event.by()) else { return };
     let r = answer.by().len();
     let w = writers.len();
     let n = homes.len();
@@ -169,13 +170,13 @@ fn overlap(
         cause.tell(
             answer,
             format!(
-                "The get counted {r} and the put {w} of N = {n} nodes, so they need not have one in common (R + W ≤ N)"
+                "The get counted {r} and the put {w} of N = {n} nodes, so their quorums need not overlap (R + W ≤ N)"
             ),
         );
     } else if !roles.is_empty() {
         cause.note("sloppy quorum");
         let homes = and(homes);
         let roles = roles.join(", and ");
-        cause.tell(answer, format!("The two quorums did not meet, because fallbacks may stand in for the homes {homes} (a sloppy quorum): {roles}"));
+        cause.tell(answer, format!("The two quorums did not overlap, because fallbacks may stand in for the homes {homes} (a sloppy quorum): {roles}"));
     }
 }

@@ -1,8 +1,6 @@
-//! Finds the faults that a failure needs, by running again without each of them.
+//! The search for the faults that a failure requires, by rerunning the scenario without each of them.
 //!
-//! Without a fault, everything after it happens a little differently, so one run can pass by chance. Other seeds therefore decide.
-//! A fault that the chain does not name has not touched this failure, so it takes more of them to name it.
-//! The number of runs depends only on the events of the failing run, so every machine gives the same answer.
+//! Removing a fault slightly changes everything after it, so a single run can pass by chance. The conclusion therefore rests on several seeds. A fault that the chain does not mention did not affect this particular failure, so it takes more failing seeds to blame it. The number of runs depends only on the event count of the failing run, so every machine gives the same answer.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,32 +10,38 @@ use crate::explanation::words::{and, plural, seconds};
 use crate::internal::{Fault, Scenario, fault_name};
 use crate::scenario::Span;
 
-/// All runs together have about this many events, unless the user chooses the number of seeds.
+/// The approximate event budget for all runs together, unless the user sets the number of seeds.
 const EVENTS_MAX: u64 = 8_000_000;
 const SEEDS_MAX: u64 = 60;
-/// Seeds are asked in rounds of this size, until [`FAILURES_ENOUGH`] of them have failed.
+/// Seeds run in rounds of this size until [`FAILURES_ENOUGH`] of them have failed.
 const ROUND: u64 = 20;
 const FAILURES_ENOUGH: u64 = 10;
-/// If five seeds fail with a fault and none without, chance explains that about once in 30 times.
+/// If five seeds fail with a fault and none without it, the probability that this is chance is about 1 in 30.
 const FAILURES_MIN: u64 = 5;
 const SUSPECTS_MAX: usize = 3;
 
+/// Limits on the additional runs that look for the required faults.
 #[derive(Clone, Copy)]
 pub struct Effort<'a> {
-    /// The number of seeds for each suspect. With 0, nothing is run again.
+    /// The number of seeds for each suspect, or `None` to derive it from the length of the run. 0 disables the additional runs.
     pub seeds: Option<u64>,
+    /// The number of threads to run seeds on.
     pub threads: usize,
-    /// This is called before each run. Once it returns false, the cause gets no sentence about faults.
+    /// Called before each run. Once it returns `false`, the search stops and the cause gets no sentence about faults.
     pub may_continue: &'a (dyn Fn() -> bool + Sync),
 }
 
+/// The search for the faults that a failure requires.
 pub struct Suspects<'a> {
-    /// It lists its seed and all its faults.
+    /// The failing scenario, with its seed and all of its faults listed explicitly.
     pub scenario: &'a Scenario,
-    /// The events of the failing run.
+    /// The number of events in the failing run.
     pub events: u64,
+    /// Runs a scenario with a seed, and returns whether it fails in the same way.
     pub fails: &'a (dyn Fn(&Scenario, u64) -> bool + Sync),
+    /// Whether the failure is a lost write. This affects only the wording.
     pub loses_write: bool,
+    /// The limits of the search.
     pub effort: &'a Effort<'a>,
 }
 
@@ -46,6 +50,7 @@ pub(super) fn name(fault: &Fault) -> String {
 }
 
 impl Suspects<'_> {
+    /// Runs the search and appends its conclusion to `cause`.
     pub fn ask(&self, cause: &mut Cause) {
         if let Some(text) =
             self.sentence(&cause.faults, if cause.has_slow_disks { " besides `disk.slow`" } else { "" })
@@ -54,7 +59,7 @@ impl Suspects<'_> {
         }
     }
 
-    /// `besides` names what remains of the faults in all runs.
+    /// Returns the conclusion. `besides` mentions the faults that remain in every run.
     fn sentence(&self, named: &[Fault], besides: &str) -> Option<String> {
         let faults = &self.scenario.fault;
         let runs = EVENTS_MAX / self.events.max(1);
@@ -63,8 +68,8 @@ impl Suspects<'_> {
         };
         if faults.is_empty() {
             let (seeds, failures) =
-                self.ask_seeds(std::slice::from_ref(self.scenario), seeds_for(1, runs))?;
-            return Some(format!("The run has no fault{besides}, and {}", self.share(failures[0], seeds)));
+                self.run_seeds(std::slice::from_ref(self.scenario), seeds_for(1, runs))?;
+            return Some(format!("The run has no faults{besides}, and {}", self.share(failures[0], seeds)));
         }
         let calm = Scenario { fault: Vec::new(), ..self.scenario.clone() };
         let needs_fault = self.failures(std::slice::from_ref(&calm), 0..1)? == [0];
@@ -73,20 +78,20 @@ impl Suspects<'_> {
         if !suspects.is_empty() {
             let variants: Vec<Scenario> = [self.scenario.clone()]
                 .into_iter()
-                .chain(suspects.iter().map(|it| self.without(*it)))
+                .chain(suspects.iter().map(|index| self.without(*index)))
                 .collect();
-            let (seeds, failures) = self.ask_seeds(&variants, seeds_for(variants.len(), runs))?;
+            let (seeds, failures) = self.run_seeds(&variants, seeds_for(variants.len(), runs))?;
             if let Some(sentence) = self.verdict(named, &suspects, seeds, &failures) {
                 return Some(sentence);
             }
         }
-        let (seeds, failures) = self.ask_seeds(&[self.scenario.clone(), calm], seeds_for(2, runs))?;
+        let (seeds, failures) = self.run_seeds(&[self.scenario.clone(), calm], seeds_for(2, runs))?;
         let finding = match (needs_fault, named) {
             (true, _) if suspects.is_empty() => self
                 .redundant_faults(runs)
-                .unwrap_or_else(|| "No single fault was found that it needs".into()),
-            (true, _) => "Other seeds do not show which fault it needs".into(),
-            (false, []) => format!("It needs no fault{besides}"),
+                .unwrap_or_else(|| "No single fault was found to be required".into()),
+            (true, _) => "Other seeds do not show which fault is required".into(),
+            (false, []) => format!("No fault{besides} is required"),
             (false, _) => format!("This seed also fails without any fault{besides}"),
         };
         Some(format!(
@@ -96,7 +101,7 @@ impl Suspects<'_> {
         ))
     }
 
-    /// `failures` has the failures with all faults, and then without each suspect. It returns `None` if chance explains them.
+    /// Returns the conclusion about `suspects`, or `None` if chance could explain the results. `failures` holds the number of failing seeds with all faults, followed by the number without each suspect.
     fn verdict(&self, named: &[Fault], suspects: &[usize], seeds: u64, failures: &[u64]) -> Option<String> {
         let faults = &self.scenario.fault;
         let all = failures[0];
@@ -110,25 +115,29 @@ impl Suspects<'_> {
         let share = self.share(all, seeds);
         let left = results.iter().map(|(_, left)| *left).min()?;
         let names: Vec<String> =
-            results.iter().filter(|it| it.1 == left).map(|(fault, _)| name(fault)).collect();
+            results.iter().filter(|result| result.1 == left).map(|(fault, _)| name(fault)).collect();
         let without = match names.len() {
-            1 => "that fault",
-            2 => "either of them",
-            _ => "any one of them",
+            1 => "without that fault",
+            2 => "with either one removed",
+            _ => "with any one of them removed",
         };
+        let is_pair = names.len() == 2;
         let finding = match (and(&names), left) {
-            (names, 0) if all >= FAILURES_MIN => format!("It takes {names}"),
-            (names, left) if left < all => format!("It may have been helped by {names}"),
-            (names, _) => format!("Other seeds do not need {names}"),
+            (names, 0) if all >= FAILURES_MIN && is_pair => {
+                format!("Both faults are required: with {names},")
+            }
+            (names, 0) if all >= FAILURES_MIN => format!("The failure requires {names}:"),
+            (names, left) if left < all => format!("The failure may be more likely with {names}:"),
+            (names, _) => format!("Other seeds do not require {names}:"),
         };
-        Some(format!("{finding}: {share}; without {without}, {}", count(left)))
+        Some(format!("{finding} {share}; {without}, {}", count(left)))
     }
 
-    /// Returns the faults without which this seed passes, and the number of runs that are left. Those of the chain come first.
+    /// Returns the faults without which this seed passes, and the remaining run budget. Faults in the chain are tried first.
     fn suspects(&self, named: &[Fault], runs: u64) -> Option<(Vec<usize>, u64)> {
         let faults = &self.scenario.fault;
         let (mut order, others): (Vec<usize>, Vec<usize>) =
-            (0..faults.len()).rev().partition(|at| is_named(&faults[*at], named));
+            (0..faults.len()).rev().partition(|index| is_named(&faults[*index], named));
         let is_tight = runs < (SUSPECTS_MAX as u64 + 1) * SEEDS_MAX / 2 && self.effort.seeds.is_none();
         if order.is_empty() || !is_tight {
             order.extend(others);
@@ -144,7 +153,7 @@ impl Suspects<'_> {
         Some((needed, runs.saturating_sub(order.len() as u64)))
     }
 
-    /// Looks for two different sets of faults, each of which lets this seed fail by itself.
+    /// Looks for two different sets of faults, each of which is enough to make this seed fail.
     fn redundant_faults(&self, runs: u64) -> Option<String> {
         let all = &self.scenario.fault;
         if 3 * all.len() as u64 > runs.min(2 * SEEDS_MAX) {
@@ -156,11 +165,11 @@ impl Suspects<'_> {
         })?;
         let [first, second] = [first, second].map(|faults| and(faults.iter().map(name)));
         Some(format!(
-            "No single fault is needed, because this seed fails with only {first}, and also with only {second}"
+            "No single fault is required, because this seed fails with only {first}, and also with only {second}"
         ))
     }
 
-    /// Takes faults away as long as this seed fails. Returns `None` if it does not fail with all of `faults`.
+    /// Removes faults as long as this seed keeps failing. Returns `None` if it does not fail with all of `faults`.
     fn sufficient_part(&self, mut faults: Vec<Fault>) -> Option<Vec<Fault>> {
         let fails = |faults: &[Fault]| {
             let variant = Scenario { fault: faults.to_vec(), ..self.scenario.clone() };
@@ -184,8 +193,8 @@ impl Suspects<'_> {
         scenario
     }
 
-    /// Returns the number of seeds that were asked, and the failures of each variant.
-    fn ask_seeds(&self, variants: &[Scenario], seeds_max: u64) -> Option<(u64, Vec<u64>)> {
+    /// Returns the number of seeds that were run, and the number of failures of each variant.
+    fn run_seeds(&self, variants: &[Scenario], seeds_max: u64) -> Option<(u64, Vec<u64>)> {
         let mut seeds = 0;
         let mut sums = vec![0; variants.len()];
         while seeds < seeds_max && (sums[0] < FAILURES_ENOUGH || self.effort.seeds.is_some()) {
@@ -196,7 +205,7 @@ impl Suspects<'_> {
         Some((seeds, sums))
     }
 
-    /// The seeds count from that of the failing run. A variant that is no valid scenario counts as failing, so it blames nothing.
+    /// Counts the failures of each variant. `seeds` are offsets from the failing run's seed. An invalid variant counts as failing, so that the fault it lacks is not blamed.
     fn failures(&self, variants: &[Scenario], seeds: std::ops::Range<u64>) -> Option<Vec<u64>> {
         let jobs = Mutex::new(seeds.flat_map(|seed| (0..variants.len()).map(move |variant| (seed, variant))));
         let sums: Vec<AtomicU64> = variants.iter().map(|_| AtomicU64::new(0)).collect();
@@ -227,7 +236,7 @@ impl Suspects<'_> {
     }
 }
 
-/// The chain names the single crashes, cuts and restarts of a fault that consists of several.
+/// Returns whether the chain mentions `listed`. For a compound fault, it mentions the individual crashes, partitions and restarts.
 fn is_named(listed: &Fault, named: &[Fault]) -> bool {
     named.iter().any(|part| {
         let is_within =
@@ -239,7 +248,7 @@ fn is_named(listed: &Fault, named: &[Fault]) -> bool {
             }
             (Fault::RollingRestart { at, .. }, Fault::Restart { .. }) => *at <= part.at(),
             (Fault::After { at, then, .. }, _) => {
-                *at <= part.at() && then.iter().any(|it| it.clone().struck_at(part.at()) == *part)
+                *at <= part.at() && then.iter().any(|fault| fault.clone().struck_at(part.at()) == *part)
             }
             _ => listed == part,
         }
@@ -247,5 +256,5 @@ fn is_named(listed: &Fault, named: &[Fault]) -> bool {
 }
 
 fn count(failures: u64) -> String {
-    if failures == 0 { "none".into() } else { failures.to_string() }
+    if failures == 0 { "none do".into() } else { plural(failures, "does", "do") }
 }

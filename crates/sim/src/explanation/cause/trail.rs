@@ -1,4 +1,4 @@
-//! Keeps the part of a recording that a chain can need: the events of one key, and those of whole nodes.
+//! The part of a recording that a chain may need: the events of one key, and those that affect whole nodes.
 
 mod event;
 
@@ -19,10 +19,10 @@ use crate::internal::shrink::Failure;
 use crate::scenario::{ClusterSpec, SlowDisk};
 
 pub struct Trail {
-    /// The last event stands for the end of the run.
+    /// The events in order. The last one is a sentinel for the end of the run.
     pub events: Vec<Event>,
     pub report: Report,
-    /// The chain explains this violation. Unfinished work has none.
+    /// The violation that the chain explains. For unfinished work, this is the default value.
     pub violation: Violation,
     /// The failure in one sentence.
     pub summary: String,
@@ -41,7 +41,7 @@ pub struct Trail {
 pub type Store<'a> = (&'a Event, &'a RecordChange);
 
 impl Trail {
-    /// `run` passes on the parts of the recording.
+    /// Builds the trail from `run`, which must pass on each part of the recording.
     pub fn new(report: &Report, failure: Failure, run: impl FnOnce(&mut dyn FnMut(&Recording))) -> Self {
         let mut trail = Self {
             events: Vec::new(),
@@ -77,7 +77,7 @@ impl Trail {
         }
         let mut changes = part.disk_changes.iter().peekable();
         for (count, step) in (1..).zip(&part.steps) {
-            while let Some(change) = changes.next_if(|it| it.steps_before < count) {
+            while let Some(change) = changes.next_if(|change| change.steps_before < count) {
                 self.add_disk_change(change);
             }
             self.steps += 1;
@@ -100,17 +100,17 @@ impl Trail {
                 event.text = part.text(step).into();
                 event.has_key = has_key;
                 event.message = message.cloned();
-                event.number = step.message.map(|it| part.message_number(it));
+                event.number = step.message.map(|index| part.message_number(index));
             }
         }
         changes.for_each(|change| self.add_disk_change(change));
     }
 
-    /// A violation without a key is about that of its write.
+    /// Returns whether the violation is about `key`. A violation without a key is about the key of its write.
     fn is_named(&self, key: &Key, message: Option<&MessageTrace>) -> bool {
         let has_write = |write: WriteId| {
-            message.is_some_and(|it| {
-                it.fields.iter().any(|field| matches!(field, Field::Write(own) if *own == write))
+            message.is_some_and(|message| {
+                message.fields.iter().any(|field| matches!(field, Field::Write(own) if *own == write))
             })
         };
         match &self.violation.key {
@@ -145,10 +145,10 @@ impl Trail {
         })
     }
 
-    /// Returns what `tell` makes of the trail without one fault. If that is something, the trail stays so.
+    /// Calls `tell` on the trail with `fault` removed. The fault is restored if `tell` returns `None`.
     pub fn without_fault<T>(&mut self, fault: &Fault, tell: impl FnOnce(&Self) -> Option<T>) -> Option<T> {
-        let is_it = |event: &Event| event.at_ns == fault.at().ns() && event.fault() == Some(fault);
-        let index = self.events.iter().position(is_it)?;
+        let is_match = |event: &Event| event.at_ns == fault.at().ns() && event.fault() == Some(fault);
+        let index = self.events.iter().position(is_match)?;
         let fields = std::mem::take(&mut self.events[index].fields);
         let told = tell(self);
         if told.is_none() {
@@ -184,18 +184,23 @@ impl Trail {
             .is_some_and(|(key, name)| key.bucket() == name.as_bytes())
     }
 
-    /// Returns the first violation of any check that is about the key and `is_wanted`.
+    /// Returns the first violation, from any check, that is about the key and satisfies `is_wanted`.
     pub fn violation(&self, is_wanted: impl Fn(&Violation) -> bool) -> Option<&Violation> {
-        self.report.judgement.violations.iter().find(|it| it.key == self.key_name() && is_wanted(it))
+        self.report
+            .judgement
+            .violations
+            .iter()
+            .find(|violation| violation.key == self.key_name() && is_wanted(violation))
     }
 
-    /// Returns the first event after `violation` has shown.
+    /// Returns the first event after `violation` was detected.
     pub fn moment(&self, violation: &Violation) -> &Event {
-        let later = self.events.partition_point(|it| violation.at_ns.is_none_or(|at_ns| it.at_ns <= at_ns));
+        let later =
+            self.events.partition_point(|event| violation.at_ns.is_none_or(|at_ns| event.at_ns <= at_ns));
         &self.events[later.min(self.events.len() - 1)]
     }
 
-    /// Returns the last event of the key until `violation` has shown.
+    /// Returns the key's last event up to the time `violation` was detected.
     pub fn nearest(&self, violation: &Violation) -> Option<&Event> {
         self.before(self.moment(violation)).find(|event| event.has_key || self.key.is_none())
     }
@@ -208,7 +213,7 @@ impl Trail {
         self.events.iter().filter(move |event| time.contains(&event.at_ns))
     }
 
-    /// Returns the events before `event`, the latest one first.
+    /// Returns the events before `event`, latest first.
     pub fn before(&self, event: &Event) -> std::iter::Rev<std::slice::Iter<'_, Event>> {
         self.events[..event.index].iter().rev()
     }
@@ -217,17 +222,17 @@ impl Trail {
         self.events[event.index + 1..].iter()
     }
 
-    /// Neither `start` nor `end` is included.
+    /// Returns the events strictly between `start` and `end`.
     pub fn between(&self, start: &Event, end: &Event) -> std::slice::Iter<'_, Event> {
         self.events.get(start.index + 1..end.index).unwrap_or_default().iter()
     }
 
     /// Returns the event before `end` in which the message `sent` arrived, or found its receiver down.
     pub fn arrival(&self, sent: &Event, end: &Event) -> Option<&Event> {
-        self.between(sent, end).find(|it| it.number == sent.number)
+        self.between(sent, end).find(|event| event.number == sent.number)
     }
 
-    /// Returns the homes of the key as the last node knew them that used the key before `now`.
+    /// Returns the key's homes according to the last node that used the key before `now`.
     pub fn homes_at(&self, now: &Event) -> Vec<Lane> {
         self.before(now).map(Event::homes).find(|homes| !homes.is_empty()).unwrap_or_default()
     }
@@ -236,16 +241,16 @@ impl Trail {
         self.events.iter().filter_map(Event::store)
     }
 
-    /// Returns the updates of the key on `node` before `event`, the latest one first.
+    /// Returns the updates of the key on `node` before `event`, latest first.
     pub fn stores_before(&self, event: &Event, node: Lane) -> impl Iterator<Item = Store<'_>> + use<'_> {
-        self.before(event).filter(move |it| it.lane == node).filter_map(Event::store)
+        self.before(event).filter(move |step| step.lane == node).filter_map(Event::store)
     }
 
     /// Returns the updates at the node and the time of `violation`.
     pub fn stores_of(&self, violation: &Violation) -> impl DoubleEndedIterator<Item = Store<'_>> + use<'_> {
         let node = violation.node.map(lane);
         self.at(violation.at_ns.unwrap_or(u64::MAX))
-            .filter(move |it| Some(it.lane) == node)
+            .filter(move |event| Some(event.lane) == node)
             .filter_map(Event::store)
     }
 
@@ -259,49 +264,51 @@ impl Trail {
 
     /// Returns the event in which a client first sent `write`.
     pub fn put(&self, write: WriteId) -> Option<&Event> {
-        self.events.iter().find(|it| it.sends(MessageKind::Put) && it.write() == Some(write))
+        self.events.iter().find(|event| event.sends(MessageKind::Put) && event.write() == Some(write))
     }
 
-    /// Returns the arrival of the message whose state an update has merged.
+    /// Returns the arrival of the message whose state an update merged.
     pub fn source(&self, (event, change): Store<'_>) -> Option<(&Event, &MessageTrace)> {
         let dots = change.incoming.dots();
-        let has_state = |it: &&Event| it.receives(MessageKind::Write) || it.receives(MessageKind::ReadReply);
-        let mut arrivals = self.before(event).filter(|it| it.lane == event.lane).filter(has_state);
-        let arrival = arrivals.find(|it| it.dots() == Some(&dots))?;
+        let has_state =
+            |step: &&Event| step.receives(MessageKind::Write) || step.receives(MessageKind::ReadReply);
+        let mut arrivals = self.before(event).filter(|step| step.lane == event.lane).filter(has_state);
+        let arrival = arrivals.find(|step| step.dots() == Some(&dots))?;
         Some((arrival, arrival.message.as_ref()?))
     }
 
-    /// Returns the last fault during `time` that `is_wanted`.
+    /// Returns the last fault during `time` that satisfies `is_wanted`.
     pub fn fault(&self, time: impl RangeBounds<u64>, is_wanted: impl Fn(&Fault) -> bool) -> Option<&Event> {
         self.during(time).rev().find(|event| event.fault().is_some_and(&is_wanted))
     }
 
-    /// Returns the last fault that `is_wanted` and still lasts at `now`.
+    /// Returns the last fault that satisfies `is_wanted` and is still in effect at `now`.
     pub fn lasting_fault(&self, now: &Event, is_wanted: impl Fn(&Fault) -> bool) -> Option<&Event> {
-        let mut earlier = self.before(now).take_while(|it| it.what != StepKind::FaultsEnd);
-        earlier.find(|it| it.fault().is_some_and(&is_wanted) && it.lasts_at(now.at_ns))
+        let mut earlier = self.before(now).take_while(|event| event.what != StepKind::FaultsEnd);
+        earlier.find(|event| event.fault().is_some_and(&is_wanted) && event.lasts_at(now.at_ns))
     }
 
-    /// Returns the fault that has changed a disk in `event`, if one has.
+    /// Returns the fault, if any, that caused the disk change in `event`.
     pub fn fault_behind(&self, event: &Event) -> Option<&Event> {
-        event.disk_change().filter(|it| it.is_in_fault)?;
-        self.before(event).find(|it| it.what == StepKind::Fault).filter(|it| it.fault().is_some())
+        event.disk_change().filter(|change| change.is_in_fault)?;
+        self.before(event).find(|step| step.what == StepKind::Fault).filter(|step| step.fault().is_some())
     }
 
     /// Returns the event in which `node` went down, if it is still down at `event`.
     pub fn down_at(&self, event: &Event, node: Lane) -> Option<&Event> {
-        let is_change = |it: &&Event| it.lane == node && matches!(it.what, StepKind::Up | StepKind::Down);
-        self.before(event).find(is_change).filter(|it| it.what == StepKind::Down)
+        let is_change =
+            |step: &&Event| step.lane == node && matches!(step.what, StepKind::Up | StepKind::Down);
+        self.before(event).find(is_change).filter(|step| step.what == StepKind::Down)
     }
 }
 
-/// Returns whether a fault names `node`, or strikes all nodes.
-pub fn strikes(fault: &Fault, node: Lane) -> bool {
+/// Returns whether a fault targets `node` or all nodes.
+pub fn hits(fault: &Fault, node: Lane) -> bool {
     let nodes = fault.nodes();
     nodes.is_empty() || nodes.into_iter().any(|number| lane(number) == node)
 }
 
-/// Scenarios and violations count nodes from 1.
+/// Converts a 1-based node number, as used in scenarios and violations, to its lane.
 pub fn lane(number: u32) -> Lane {
     Lane::Node(number - 1)
 }

@@ -1,4 +1,4 @@
-//! Finds out why a replaced version stays, and why the copies of a key never become equal.
+//! Rules for a replaced version that survives, and for copies of a key that never converge.
 
 use cartwheel_check::{Violation, WriteId};
 use cartwheel_core::version::VersionVector;
@@ -10,8 +10,8 @@ use crate::explanation::trace::record_change::State;
 use crate::explanation::words::{counted, join};
 use crate::simulator::since_epoch;
 
-/// It adds nothing if no node has held both versions.
-pub fn kept_beside(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
+/// Explains why a node kept a version alongside its successor. Adds nothing if no node held both.
+pub fn kept_alongside(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let old = violation.write?;
     let new = violation.successor?;
     let (event, change) =
@@ -21,7 +21,7 @@ pub fn kept_beside(trail: &Trail, violation: &Violation, cause: &mut Cause) -> O
     let key = trail.key();
     cause.tell(
         event,
-        format!("{node} kept {old} of {key} beside {new} at {at}, although the writer of {new} had read {old} and so replaced it"),
+        format!("{node} kept {old} of {key} alongside {new} at {at}, although the writer of {new} had read {old} and so replaced it"),
     );
     let dot = change.after.version(old)?.dot;
     let stored = &change.after.version(new)?.past;
@@ -38,7 +38,7 @@ pub fn kept_beside(trail: &Trail, violation: &Violation, cause: &mut Cause) -> O
         cause.tell(
             coordinator,
             format!(
-                "The coordinator {from} had made {new} at {} with a vector clock of {}, that dot included",
+                "The coordinator {from} had created {new} at {} with a vector clock of {}, that dot included",
                 coordinator.at(),
                 sizes[0]
             ),
@@ -56,14 +56,14 @@ pub fn kept_beside(trail: &Trail, violation: &Violation, cause: &mut Cause) -> O
     let given = entries(original);
     cause.tell(
         coordinator,
-        format!("The client sent the context {sent}, but {node} gave {new} at {at} the {VECTOR_CLOCK} {given}, which {lack}"),
+        format!("The client sent the context {sent}, but at {at}, {node} gave {new} the {VECTOR_CLOCK} {given}, which {lack}"),
     );
     let (unseen, _) = made.before.versions().find(|(_, version)| !issued.context.contains(version.dot))?;
     let ((other, _), _) = trail.coordination(unseen)?;
     cause.tell(
         other,
         format!(
-            "{node} also held {unseen} then, a concurrent write of {} that this client had not read",
+            "{node} also held {unseen} at the time, a concurrent write from {} that this client had not read",
             other.at()
         ),
     );
@@ -76,7 +76,8 @@ fn entries(clock: &VersionVector) -> String {
 
 fn shortened_on_arrival(trail: &Trail, store: Store<'_>, write: WriteId, cause: &mut Cause) -> Option<()> {
     let (arrival, message) = trail.source(store)?;
-    let (_, held) = trail.stores_before(arrival, message.from).find(|(it, _)| it.at_ns <= message.sent_ns)?;
+    let (_, held) =
+        trail.stores_before(arrival, message.from).find(|(event, _)| event.at_ns <= message.sent_ns)?;
     let entries = |state: &State| Some(state.version(write)?.past.entries().len());
     if entries(&held.after)? <= entries(&store.1.incoming)? {
         return None;
@@ -84,11 +85,11 @@ fn shortened_on_arrival(trail: &Trail, store: Store<'_>, write: WriteId, cause: 
     let from = message.from;
     let node = arrival.lane;
     let at = arrival.at();
-    cause.tell(arrival, format!("{from} still had the longer vector clock when it sent {write}, so it was cut when {node} received it at {at}"));
+    cause.tell(arrival, format!("{from} still had the longer vector clock when it sent {write}, so it was truncated when {node} received it at {at}"));
     Some(())
 }
 
-/// Tells of two nodes that have each kept their version against that of the other one. It adds nothing if there are none.
+/// Describes two nodes that each kept their own version over the other's. Adds nothing if there is no such pair.
 pub fn refusals(trail: &Trail, cause: &mut Cause) -> Option<()> {
     let refusals = trail.stores().filter_map(|store| {
         let kept = store.1.before.versions().next()?;
@@ -105,8 +106,8 @@ pub fn refusals(trail: &Trail, cause: &mut Cause) -> Option<()> {
     cause.tell(
         event,
         format!(
-            "Repairs brought nodes the other version {times}, but each kept the one that it had already: {} kept {} against \
-             {}, and {} kept {} against {}",
+            "Repairs delivered the other version {times}, but each node kept the one it already had: {} kept {} over \
+             {}, and {} kept {} over {}",
             event.lane, kept.0, refused.0, other.lane, refused.0, kept.0
         ),
     );
@@ -118,7 +119,7 @@ pub fn refusals(trail: &Trail, cause: &mut Cause) -> Option<()> {
     let stamp = since_epoch(kept.1.written_at);
     cause.tell(
         first,
-        format!("The bucket keeps only the version with the later time (last-write-wins), and both are stamped {stamp}"),
+        format!("The bucket keeps only the version with the later timestamp (last-write-wins), and both have the timestamp {stamp}"),
     );
     Some(())
 }

@@ -1,11 +1,11 @@
-//! Formats a [`Situation`] for the terminal.
+//! Terminal output for a [`Situation`].
 
 use std::fmt;
 
 use super::{HomeHints, MemberView, NodeState, PendingMessage, RecordState, Situation, VersionState, View};
 use crate::explanation::words::{join, seconds};
 
-/// Longer lists are cut; `--json` prints them in full.
+/// Longer lists are truncated; `--json` prints them in full.
 const LINES_MAX: usize = 40;
 
 impl fmt::Display for Situation {
@@ -14,8 +14,8 @@ impl fmt::Display for Situation {
         writeln!(f, "scenario      {}, seed {}{flaw}", self.scenario, self.seed)?;
         let phase = match (self.is_over, self.faults_strike) {
             (true, _) => "the run is over",
-            (false, true) => "faults strike, clients work",
-            (false, false) => "faults have ceased",
+            (false, true) => "faults and clients are active",
+            (false, false) => "faults have ended",
         };
         writeln!(f, "time          {}: {phase}", precise_seconds(self.at_ns))?;
         writeln!(f, "ring          {}", self.ring)?;
@@ -45,7 +45,7 @@ impl Situation {
             return Ok(());
         }
         if self.keys.is_empty() {
-            writeln!(f, "keys          nothing is written yet")?;
+            writeln!(f, "keys          nothing has been written yet")?;
         }
         for (number, copies) in self.keys.iter().take(LINES_MAX).enumerate() {
             let label = if number == 0 { "keys" } else { "" };
@@ -83,7 +83,7 @@ fn precise_seconds(ns: u64) -> String {
 
 fn cut(f: &mut fmt::Formatter<'_>, lines: usize) -> fmt::Result {
     if lines > LINES_MAX {
-        writeln!(f, "              ... and {} more (--json names all)", lines - LINES_MAX)?;
+        writeln!(f, "              ... and {} more (--json lists all)", lines - LINES_MAX)?;
     }
     Ok(())
 }
@@ -95,7 +95,7 @@ impl fmt::Display for NodeState {
         let since = seconds(*since_ns);
         let state = match (exists, is_up, *boot) {
             (false, _, 0) => "not started yet".to_owned(),
-            (false, ..) => format!("gone for good since {since}"),
+            (false, ..) => format!("permanently gone since {since}"),
             (true, true, boot) => format!("up since {since}, boot {boot}"),
             (true, false, boot) => format!("DOWN since {since}; its disk, boot {boot}:"),
         };
@@ -105,7 +105,7 @@ impl fmt::Display for NodeState {
         }
         for HomeHints { home, keys, bytes } in hints {
             let noun = if *keys == 1 { "key" } else { "keys" };
-            writeln!(f, "    hints     {keys} {noun}, {bytes} bytes for {home} in all")?;
+            writeln!(f, "    hints     {keys} {noun}, {bytes} bytes for {home} in total")?;
         }
         view.as_ref().map_or(Ok(()), |view| view.fmt(f))
     }
@@ -124,12 +124,12 @@ impl fmt::Display for RecordState {
             writeln!(f, "              not yet durable: a crash now may leave something else")?;
         }
         if !self.owed_to.is_empty() {
-            writeln!(f, "    hint      it owes the key to {}", self.owed_to.join(" "))?;
+            writeln!(f, "    hint      the key is still to be delivered to {}", self.owed_to.join(" "))?;
         }
         if let Some(dot) = &self.counts_on {
-            writeln!(f, "    counts    on after {dot}")?;
+            writeln!(f, "    counts    on from its last dot, {dot}")?;
         }
-        self.disk_waits.iter().try_for_each(|what| writeln!(f, "    disk      is asked: {what}"))
+        self.disk_waits.iter().try_for_each(|what| writeln!(f, "    disk      has a request {what}"))
     }
 }
 
@@ -144,7 +144,7 @@ impl fmt::Display for VersionState {
 
 impl fmt::Display for View {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let serves = if self.serves { "takes part" } else { "takes NO part" };
+        let serves = if self.serves { "serving" } else { "NOT serving" };
         let phase = self.phase.as_ref().map(|phase| format!(", {phase}")).unwrap_or_default();
         let describe = |member: &MemberView| {
             let MemberView { node, status, liveness } = member;
@@ -163,8 +163,8 @@ impl fmt::Display for View {
         };
         let running = match self.requests_running {
             0 => String::new(),
-            1 => "; coordinates a request".into(),
-            running => format!("; coordinates {running} requests"),
+            1 => "; coordinating a request".into(),
+            running => format!("; coordinating {running} requests"),
         };
         writeln!(f, "    sees      ring {}{phase}, {serves}; {unusual}{running}", self.ring)
     }

@@ -1,61 +1,61 @@
-//! Defines the quantities of a run that studies need, beyond requests and counters.
+//! Measurements for experiments, beyond request statistics and counters.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantArray};
 
-/// Times are microseconds of simulated time. A time or a mean is `None` if the run had no case of it.
+/// Additional measurements of a run. Times are in microseconds of simulated time. A time or a mean is `None` if the run had nothing to measure.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct Measurements {
-    /// The visits that have ended or were missed, without those that load the keys of YCSB.
+    /// The number of visits that ended or were missed, excluding YCSB's load phase. A visit is one action of a simulated client, and may make several requests.
     pub visits: u64,
-    /// No request of such a visit has failed.
+    /// The number of visits in which every request succeeded.
     pub visits_succeeded: u64,
-    /// The gets that succeeded without a retry.
+    /// The number of gets that succeeded without a retry.
     pub gets_first_attempt: u64,
-    /// The puts that succeeded without a retry.
+    /// The number of puts that succeeded without a retry.
     pub puts_first_attempt: u64,
-    /// The gets that missed an acknowledged write of their own client. Only plain values are measured.
+    /// The number of gets that missed an acknowledged write by their own client. Measured only for plain values.
     pub read_your_writes_violations: Option<u64>,
-    /// The gets that missed a write which their client had read before.
+    /// The number of gets that missed a write that their client had read before. Measured only for plain values.
     pub monotonic_reads_violations: Option<u64>,
-    /// The rows of a file of requests that were not played, because their time is not within `duration`.
+    /// The number of rows in a request file that were not replayed because they fall after `duration`.
     pub requests_after_duration: Option<u64>,
-    /// The reads and updates of the busiest member's disk, divided by their mean among the members.
+    /// The disk reads and updates of the busiest member, divided by the mean over all members. 1 is perfectly even.
     pub imbalance: Option<f64>,
-    /// The share of the members whose reads and updates are more than 15 % from that mean, as in section 6.2 of the Dynamo paper.
+    /// The fraction of members whose disk reads and updates are more than 15 % from the mean, as in section 6.2 of the Dynamo paper.
     pub out_of_balance: Option<f64>,
-    /// The parts of [`Report::bytes_received`](super::Report::bytes_received).
+    /// [`Report::bytes_received`](super::Report::bytes_received), broken down by purpose.
     pub bytes: BTreeMap<Traffic, u64>,
-    /// The time from the end of all faults until all homes of each key agree, in steps of 100 ms.
+    /// The time from the end of all faults until all homes (primary replicas) of each key agree, at a resolution of 100 ms.
     pub converge_us: Option<u64>,
-    /// The mean time from the stop of a node until another node suspects it.
+    /// The mean time from when a node stops until another node suspects it.
     pub detect_first_us: Option<u64>,
-    /// The mean time from the stop of a node until all running members suspect it.
+    /// The mean time from when a node stops until all running members suspect it.
     pub detect_all_us: Option<u64>,
-    /// The times that a node began to suspect one which was neither down, paused nor cut off from it. This is `None` with a leader.
+    /// How often a node started to suspect a peer that was not down, paused or cut off from it. `None` in the leader-based design.
     pub false_suspicions: Option<u64>,
-    /// The mean time from a change of properties until all running members know the same state of the cluster.
+    /// The mean time from a property change until all running members have the same cluster state.
     pub spread_us: Option<u64>,
     /// The mean number of entries in the vector clocks that successful gets returned.
     pub clock_entries_mean: Option<f64>,
-    /// The highest such number.
+    /// The largest number of entries in any of those vector clocks.
     pub clock_entries_max: u64,
-    /// The longest time for which the requests of one key found no service: from the sending of one until any succeeded.
+    /// The longest time for which one key was unavailable: from when a request for it was sent until any request for it succeeded.
     pub gap_us: Option<u64>,
-    /// The puts that a leader has refused, because the key had changed since their read. Their clients repeat them.
+    /// The number of puts that a leader rejected because the key had changed since it was read. Clients retry these puts.
     pub conflicts: u64,
-    /// The leaders that were elected after the first ones. This is `None` in the leaderless design.
+    /// The number of leaders elected after the initial ones. `None` in the leaderless design.
     pub elections: Option<u64>,
-    /// Nodes that have never run are left out.
+    /// The load of each node, omitting nodes that never ran.
     pub nodes: Vec<NodeLoad>,
-    /// The events that have happened, and that are newer than [`Counter`](super::Counter), by their names.
+    /// How often each kind of event occurred, by name, for counters that are newer than [`Counter`](super::Counter).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub further_counters: BTreeMap<String, u64>,
-    /// Only campaigns report these.
+    /// The pairs of features that occurred together. Only fuzzing campaigns report these.
     #[serde(skip)]
     pub pairs: super::FeaturePairs,
     #[serde(skip)]
@@ -63,16 +63,16 @@ pub struct Measurements {
 }
 
 impl Measurements {
-    /// Returns the states of the protocol that the run has reached.
+    /// Returns the protocol states that the run reached.
     #[doc(hidden)]
     pub fn states(&self) -> &super::states::ReachedStates {
         &self.states
     }
 
-    /// Sets the load of the nodes, and the figures that follow from it.
+    /// Sets the load of the nodes and the metrics derived from it.
     pub(crate) fn with_nodes(self, nodes: Vec<NodeLoad>) -> Self {
         let loads: Vec<f64> =
-            nodes.iter().filter(|it| it.is_member).map(|it| it.disk_requests as f64).collect();
+            nodes.iter().filter(|node| node.is_member).map(|node| node.disk_requests as f64).collect();
         let mean = Some(loads.iter().sum::<f64>() / loads.len() as f64).filter(|mean| *mean > 0.0);
         let outside = |mean: f64| loads.iter().filter(|load| (*load - mean).abs() > 0.15 * mean).count();
         Self {
@@ -84,21 +84,21 @@ impl Measurements {
     }
 }
 
-/// The data and the work of one node.
+/// The data stored and the work done by one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct NodeLoad {
-    /// A name such as `n1`.
+    /// The node's name, such as `n1`.
     pub node: String,
-    /// This is `None` in a scenario without `[[zone]]` sections.
+    /// The node's zone, or `None` if the scenario has no `[[zone]]` sections.
     pub zone: Option<String>,
-    /// The node is a member at the end.
+    /// Whether the node is a member at the end of the run.
     pub is_member: bool,
-    /// The number of keys on its disk at the end.
+    /// The number of keys on its disk at the end of the run.
     pub copies: u64,
-    /// The attempts of clients that it has received.
+    /// The number of client requests that it received, counting each attempt.
     pub client_requests: u64,
-    /// The reads and updates of records that its disk has got while clients worked, for any purpose.
+    /// The number of record reads and updates, for any purpose, that its disk received while clients were active.
     pub disk_requests: u64,
 }
 
@@ -110,30 +110,37 @@ pub struct NodeLoad {
 #[strum(serialize_all = "snake_case")]
 #[non_exhaustive]
 pub enum Traffic {
+    /// Replica reads for client gets.
     Gets,
-    /// Forwarded puts and writes to fallbacks count too.
+    /// Replica writes for client puts, including forwarded puts and writes to fallbacks.
     Puts,
+    /// Repairs triggered by gets.
     ReadRepair,
     /// The delivery of hints to their homes.
     Hints,
-    /// The comparison of hashes, and of the keys in leaves that differ.
+    /// Comparisons of Merkle tree hashes, and of the keys in leaves that differ.
     MerkleTrees,
-    /// The records that exchanges move, also to a new home or an empty disk.
+    /// Records transferred by anti-entropy exchanges, including to a new home or an empty disk.
     AntiEntropy,
-    /// The records that nodes give away because they are no homes of them.
+    /// Records that a node hands off because it is not one of their homes.
     Handoff,
+    /// Gossip of the cluster state.
     Gossip,
+    /// Failure detector probes.
     FailureDetection,
+    /// Agreement on removing tombstones.
     Reaping,
+    /// Listings of keys, buckets and index entries.
     Listings,
-    /// The messages of Multi-Paxos, in the design with a leader.
+    /// Multi-Paxos messages in the leader-based design.
     Log,
 }
 
 impl Traffic {
+    /// All purposes.
     pub const ALL: &'static [Self] = <Self as VariantArray>::VARIANTS;
 
-    /// Returns the name in reports, tables and traces.
+    /// Returns the name used in reports, tables and traces.
     pub fn name(self) -> &'static str {
         self.into()
     }

@@ -1,4 +1,4 @@
-//! Writes the report as a single HTML page with all its data and scripts. It needs neither a network nor a build.
+//! The report as a single HTML page with all data and scripts embedded. It needs no network access and no build step.
 
 mod data;
 mod head;
@@ -24,7 +24,7 @@ use crate::internal::Scenario;
 const PAGE: &str = include_str!("page/index.html");
 const STYLE: &str = include_str!("page/style.css");
 
-/// Each module comes after those that it imports. The page has them as one, so their names must differ.
+/// The script modules, each after those that it imports. They are concatenated into one script, so their top-level names must be unique.
 const MODULES: [&str; 16] = [
     include_str!("page/words.js"),
     include_str!("page/dom.js"),
@@ -50,19 +50,19 @@ const COMPRESSION_LEVEL: u8 = 4;
 #[doc(hidden)]
 #[derive(Serialize)]
 pub struct Page<'a> {
-    /// The browser window gets this title.
+    /// The title of the browser window.
     #[serde(skip)]
     pub window: &'a str,
     #[serde(flatten)]
     pub head: &'a PageHead,
     pub cause: Option<&'a Cause>,
-    /// `cartwheel explore` tells its page here what can be changed.
+    /// What `cartwheel explore` lets the user change on its page.
     pub explorer: Option<serde_json::Value>,
     #[serde(skip)]
     pub recording: &'a Recording,
 }
 
-/// Writes the page of a simulated run. It opens at the `cause`, if there is one.
+/// Writes the page for a simulated run. The page opens at `cause`, if there is one.
 #[doc(hidden)]
 pub fn write_run(
     scenario: &Scenario,
@@ -76,7 +76,7 @@ pub fn write_run(
     Page { window, head, cause, explorer: None, recording }.write(out)
 }
 
-/// `title` is for the browser window.
+/// Writes the page for a recording, with the texts in `head`. `title` is the title of the browser window.
 pub fn write_with_head(
     title: &str,
     head: &PageHead,
@@ -95,7 +95,7 @@ impl Page<'_> {
             let text = match name {
                 "TITLE" => escape_html(self.window),
                 "STYLE" => STYLE.into(),
-                // No text may end the element, or begin a comment.
+                // Escape `<` so that no text can close the element or open a comment.
                 "DATA" => serde_json::to_string(self)?.replace('<', "\\u003c"),
                 "EVENTS" => {
                     let json = events_json(self.recording);
@@ -113,7 +113,7 @@ impl Page<'_> {
     }
 }
 
-/// Each import must have a line of its own.
+/// Concatenates the modules. Each import must be on a line of its own.
 fn script() -> String {
     let lines = MODULES.iter().flat_map(|module| module.lines()).filter(|line| !line.starts_with("import "));
     lines.flat_map(|line| [line.strip_prefix("export ").unwrap_or(line), "\n"]).collect()

@@ -1,8 +1,8 @@
-//! Records which features have met in runs. Two features that work alone may still lose data together.
+//! Coverage of feature pairs. Two features that each work alone may still lose data in combination.
 
 use strum::{IntoStaticStr, VariantArray};
 
-/// The features before [`Self::NodeDown`] belong to a key, and the others to a moment.
+/// A feature that a run can exercise. Those before [`Self::NodeDown`] apply to a key, the rest to a point in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, IntoStaticStr, VariantArray)]
 #[strum(serialize_all = "snake_case")]
 pub(crate) enum Feature {
@@ -46,18 +46,18 @@ impl Feature {
         1 << self as u64
     }
 
-    /// A bucket has one kind of value, and one with a data type keeps its siblings.
+    /// Returns whether the two features cannot be combined: a bucket has one kind of value, and a data type bucket always keeps siblings.
     fn excludes(self, later: Self) -> bool {
         later <= Self::Map || (later == Self::OneValue && (Self::Counter..=Self::Map).contains(&self))
     }
 }
 
-/// The pairs of features that have met on one key, or at one moment.
+/// The pairs of features that occurred together, on the same key or at the same time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FeaturePairs(Vec<u64>);
 
 impl FeaturePairs {
-    /// Each of `these` has met each of `those`. Both are sets of [bits](Feature::bit).
+    /// Records that each of `these` occurred with each of `those`. Both are sets of [bits](Feature::bit).
     pub(crate) fn meet(&mut self, these: u64, those: u64) {
         self.0.resize(Feature::VARIANTS.len(), 0);
         for (place, partners) in self.0.iter_mut().enumerate() {
@@ -71,7 +71,7 @@ impl FeaturePairs {
         self.0.iter_mut().zip(&other.0).for_each(|(own, theirs)| *own |= theirs);
     }
 
-    /// Returns the names of the pairs that a real node allows, and that have never met.
+    /// Returns the names of the pairs that are possible on a real node but never occurred.
     pub fn missing(&self) -> Vec<[&'static str; 2]> {
         let all = || Feature::VARIANTS.iter().copied();
         let allowed =
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_keys_meet_their_moment_and_not_each_other() {
+    fn key_features_pair_with_the_moment_but_not_with_each_other() {
         let mut run = FeaturePairs::default();
         let mut campaign = FeaturePairs::default();
         let allowed = campaign.missing();

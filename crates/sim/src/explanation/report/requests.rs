@@ -1,20 +1,25 @@
-//! Summarizes the latencies and failures that clients saw.
+//! Summaries of the latencies and failures that clients saw.
 
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
-/// The durations of requests, in microseconds of simulated time: 50 % of them took no longer than `p50_us`.
+/// Latency percentiles, in microseconds of simulated time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quantiles {
+    /// The median.
     pub p50_us: u64,
+    /// The 95th percentile.
     pub p95_us: u64,
+    /// The 99th percentile.
     pub p99_us: u64,
+    /// The 99.9th percentile.
     pub p999_us: u64,
+    /// The maximum.
     pub max_us: u64,
 }
 
 impl Quantiles {
-    /// `histogram` must contain microseconds.
+    /// Computes the percentiles of a histogram of microseconds.
     pub fn of(histogram: &Histogram<u64>) -> Self {
         let at = |quantile| histogram.value_at_quantile(quantile);
         Self {
@@ -27,14 +32,17 @@ impl Quantiles {
     }
 }
 
-/// Statistics of one kind of requests. A request counts once, even if it was retried.
+/// Statistics for one kind of request. A request counts once, even if it was retried.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Requests {
+    /// The number of requests that clients sent.
     pub attempted: u64,
+    /// The number of requests that succeeded.
     pub succeeded: u64,
-    /// The durations of the successful requests, including retries. Without any, they are 0, and `null` in JSON.
+    /// The latencies of the successful requests, including retries. All 0 (`null` in JSON) if none succeeded.
     #[serde(with = "unknown_as_null")]
     pub latency: Quantiles,
+    /// The failed requests, by reason.
     pub failed: Failures,
 }
 
@@ -63,17 +71,20 @@ mod unknown_as_null {
     }
 }
 
-/// The numbers of failed requests by the result of the last attempt.
+/// The number of failed requests, by the result of their last attempt.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failures {
     /// Too few replicas answered in time.
     pub timeout: u64,
-    /// All available nodes had answered, but too many of them with an error.
+    /// All available nodes answered, but too many of them with an error.
     pub quorum_unmet: u64,
+    /// The node rejected the request because it was overloaded.
     pub overloaded: u64,
+    /// The node's storage failed.
     pub storage_failed: u64,
+    /// The node was not serving as a member of the cluster.
     pub not_a_member: u64,
-    /// The node refused the request because of its content.
+    /// The node rejected the request because of its content.
     pub refused: u64,
     /// The node was down.
     pub unreachable: u64,
@@ -82,11 +93,12 @@ pub struct Failures {
 }
 
 impl Failures {
+    /// Returns the total number of failed requests.
     pub fn total(&self) -> u64 {
         self.by_reason().into_iter().map(|(_, count)| count).sum()
     }
 
-    /// The names are those that reports use.
+    /// Returns the count for each reason, under the name that reports use.
     pub fn by_reason(&self) -> [(&'static str, u64); 8] {
         [
             ("timeout", self.timeout),

@@ -1,14 +1,14 @@
-//! Names the states of the protocol that a run can reach, and records which ones it has reached.
+//! The protocol states that a run can reach, and the set of those it did reach.
 
 use strum::{IntoStaticStr, VariantArray};
 
-/// Something that a node does or finds.
+/// Something that a node does or detects.
 ///
-/// The states are ordered by how often they occur in the swarm, which decides their rarity.
+/// The variants are ordered by how often they occur in the swarm, which determines their rarity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, IntoStaticStr, VariantArray)]
 #[strum(serialize_all = "snake_case")]
 pub enum State {
-    // A cluster without faults does these all the time.
+    // These occur constantly, even without faults.
     WriteCoordinated,
     WriteSent,
     WriteAcknowledged,
@@ -16,7 +16,7 @@ pub enum State {
     PutOffered,
     OfferAccepted,
     ReadSent,
-    // Most runs with faults have these.
+    // These occur in most runs with faults.
     ClusterSaved,
     SloppyWrite,
     HintStored,
@@ -50,7 +50,7 @@ pub enum State {
     PartitionReceived,
     PartitionRecovered,
     RecordHandedOver,
-    // Few runs have these, or only for a moment.
+    // These occur in few runs, or only briefly.
     HintRefused,
     HintRedirected,
     SiblingRefused,
@@ -84,9 +84,9 @@ pub enum Situation {
     Copying,
     Switching,
     RaisingN,
-    /// The node runs on an old copy of its disk, and does not know it.
+    /// The node is running on a stale copy of its disk and has not noticed.
     OnOldCopy,
-    /// The node knows that its disk is an old copy, and has yet to keep it or put it aside.
+    /// The node has noticed that its disk is stale, and has yet to keep or quarantine it.
     Yielding,
 }
 
@@ -114,7 +114,7 @@ impl Situation {
     }
 }
 
-/// The states that one or more runs have reached, each with its situations.
+/// The states that one or more runs reached, each with the situations in which it occurred.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReachedStates([u128; Situation::VARIANTS.len()]);
 

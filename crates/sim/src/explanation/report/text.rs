@@ -1,7 +1,6 @@
-//! Formats a report for the terminal.
+//! Terminal output for a report.
 //!
-//! The text leads with the verdict, and states each fact once. Its parts are lists of rows, so that a command can put the cause and
-//! the command for a replay between them.
+//! The text leads with the verdict and states each fact once. Its parts are lists of rows, so that a command can insert the cause and the replay command between them.
 
 pub(crate) mod checks;
 pub(crate) mod faults;
@@ -15,7 +14,7 @@ use cartwheel_check::DivergedKey;
 use super::Report;
 use crate::explanation::words::join;
 
-/// The text has all lists.
+/// Formats the full report, including all lists.
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&[verdict::verdict(self), checks::broken(self), details(self)].concat().join("\n"))
@@ -23,17 +22,17 @@ impl fmt::Display for Report {
 }
 
 impl Report {
-    /// A run with a leader has the ruling on linearizability under this name in `oracles`. Its cases are keys.
+    /// The key of the linearizability verdict in `oracles`. Each of its cases is one key.
     pub const LINEARIZABLE: &str = "Linearizable";
 
-    /// Returns the text without its long lists.
+    /// Returns the report's text without the long lists.
     #[doc(hidden)]
     pub fn brief(&self) -> impl fmt::Display {
         [verdict::verdict(self), checks::broken(self), overview(self)].concat().join("\n")
     }
 }
 
-/// Returns `text` in the second column of a report. A row with an empty `label` continues the one above.
+/// Formats a row with `text` in the second column. A row with an empty `label` continues the one above.
 pub fn row(label: &str, text: impl fmt::Display) -> String {
     format!("{label:13} {text}")
 }
@@ -43,7 +42,7 @@ pub fn overview(report: &Report) -> Vec<String> {
     [faults::brief(report), measurements::service(report), checks::brief(report), identity(report)].concat()
 }
 
-/// Returns the rows that take the place of the [`overview`] to show all measurements, checks and examples.
+/// Returns the rows that replace the [`overview`] to show all measurements, checks and examples.
 pub fn details(report: &Report) -> Vec<String> {
     let measured = [measurements::service(report), measurements::details(report)].concat();
     [faults::details(report), measured, checks::details(report), identity(report)].concat()

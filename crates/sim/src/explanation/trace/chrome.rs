@@ -1,7 +1,6 @@
-//! Writes the trace event format of Chrome, which Perfetto (<https://ui.perfetto.dev>) reads. Each node is a process,
-//! and all clients share another one. Messages are arrows, client requests are spans, and faults are instants.
+//! Export to Chrome's trace event format, which Perfetto (<https://ui.perfetto.dev>) reads. Each node is a process, and all clients share one more. Messages are arrows, client requests are spans, and faults are instants.
 //!
-//! Arrows must begin and end in a slice, so all steps of a node at one time form a slice of at most a microsecond.
+//! Arrows must start and end in a slice, so a node's steps at the same time form one slice of at most a microsecond.
 
 use std::io::{self, Write};
 
@@ -12,7 +11,7 @@ use super::recording::{Lane, Recording, RequestTrace, Step, StepKind};
 use crate::explanation::words::join;
 use crate::node_index::NodeIndex;
 
-/// Nodes are the processes from 1 on. Process 0 has a special meaning for the tools that read this format.
+/// Nodes are the processes from 1 up. Process 0 has a special meaning for the tools that read this format.
 const WORLD_PID: u32 = 1_000_001;
 const CLIENTS_PID: u32 = 1_000_000;
 const SLICE_NS: u64 = 1_000;
@@ -56,7 +55,7 @@ fn pid(lane: Lane) -> u32 {
     }
 }
 
-/// Each client is a thread of the process for clients. A node has one thread.
+/// Returns the thread ID of a lane. Each client is a thread of the clients' process, and a node has one thread.
 fn tid(lane: Lane) -> u32 {
     if let Lane::Client(client) = lane { client + 1 } else { 1 }
 }
@@ -126,7 +125,7 @@ fn describe_step(recording: &Recording, step: &Step) -> String {
     [title, join(&step.keys, " "), recording.text(step).to_owned()].join(" ").trim_end().to_owned()
 }
 
-/// Writes an arrow for each received message, from the slice of its sending to the slice of its arrival.
+/// Writes an arrow for each received message, from the slice in which it was sent to the slice in which it arrived.
 fn arrows(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
     for step in recording.steps.iter().filter(|step| step.what == StepKind::Receive) {
         let Some((index, message)) = step.message.map(|index| (index, &recording.messages[index])) else {
@@ -146,7 +145,7 @@ fn arrows(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
     Ok(())
 }
 
-/// Writes a span for a request, and a nested one for each attempt. They are asynchronous, because they overlap.
+/// Writes a span for a request and a nested span for each attempt. They are async spans because they overlap.
 fn request(recording: &Recording, trace: &RequestTrace, events: &mut Events<'_>) -> io::Result<()> {
     let RequestTrace { request, client, key, kind, began_ns, attempts } = trace;
     let id = request_name(*request);
@@ -158,8 +157,8 @@ fn request(recording: &Recording, trace: &RequestTrace, events: &mut Events<'_>)
     };
     let ended_ns = trace.ended_ns().unwrap_or(recording.end_ns);
     let name = format!("{kind} {key}");
-    let how = if trace.has_succeeded() == Some(true) { "ok" } else { "failed" };
-    let args = json!({"request": id, "result": how, "attempts": attempts.len()});
+    let result = if trace.has_succeeded() == Some(true) { "ok" } else { "failed" };
+    let args = json!({"request": id, "result": result, "attempts": attempts.len()});
     events.put(&end("b", &name, *began_ns, args))?;
     for attempt in attempts {
         let name = format!("at {}", recording.lane_name(Lane::Node(attempt.node)));
@@ -169,7 +168,7 @@ fn request(recording: &Recording, trace: &RequestTrace, events: &mut Events<'_>)
     events.put(&end("e", &name, ended_ns, json!({})))
 }
 
-/// Writes an instant and a span for each fault, and a span for each time in which a node is down.
+/// Writes an instant and a span for each fault, and a span for each period in which a node is down.
 fn faults(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
     let instant = |name: &str, at_ns: u64| json!({"ph": "i", "s": "g", "cat": "fault", "name": name, "ts": us(at_ns), "pid": WORLD_PID, "tid": 1});
     let span = |ph: &str, name: &str, pid: u32, id: String, at_ns: u64| json!({"ph": ph, "cat": "fault", "id": id, "name": name, "ts": us(at_ns), "pid": pid, "tid": 1});

@@ -1,4 +1,4 @@
-//! Describes values and operations of data types in words.
+//! Human-readable descriptions of data type values and operations.
 
 use cartwheel_core::datatype::{DataType, FieldOp, FieldValue, FlagOp, Map, MapOp, Op, SetOp, State};
 use cartwheel_core::version::Context;

@@ -1,4 +1,4 @@
-//! Describes messages, updates, events and faults in words.
+//! Human-readable descriptions of messages, updates, events and faults.
 
 use std::collections::BTreeMap;
 
@@ -26,12 +26,12 @@ const DEBUG_CHARS_MAX: usize = 240;
 /// The kind of a message, the keys that it contains, and a description of its other contents.
 type Summary = (MessageKind, Vec<Key>, String);
 
-/// The keys of the operations of each node. Replies do not contain the key.
+/// The key of each node's operations, kept because replies do not contain the key.
 #[derive(Debug, Default)]
 pub(crate) struct Operations(BTreeMap<(u32, OpId), (Key, u64)>);
 
 impl Operations {
-    /// Replies to requests that are older than half a minute get no key from now on.
+    /// Forgets operations older than 30 seconds once the map is large. Later replies to them get no key.
     pub fn forget_old(&mut self, now_ns: u64) {
         if self.0.len() > 10_000 {
             self.0.retain(|_, (_, sent_ns)| now_ns - *sent_ns < 30_000_000_000);
@@ -79,7 +79,7 @@ impl Operations {
     }
 }
 
-/// Returns the name of a request: `c3.7` is the seventh of client 3. Real clients have random ids, in hexadecimal.
+/// Returns the name of a request: `c3.7` is the seventh request of client 3. Real clients use random IDs, which are shown in hexadecimal.
 pub(crate) fn request_name(request: RequestId) -> String {
     if request.0 >> 96 != 0 {
         return format!("{:032x}", request.0);
@@ -87,19 +87,18 @@ pub(crate) fn request_name(request: RequestId) -> String {
     format!("c{}.{}", (request.0 >> 64) + 1, request.0 as u64)
 }
 
-/// Describes siblings by the writes that made them, such as `[w3 w7]`.
+/// Describes siblings by the writes that created them, such as `[w3 w7]`.
 pub(crate) fn siblings(siblings: &Siblings, truth: &Truth) -> String {
     format!("[{}]", join(siblings.versions().iter().map(|made| version(made, truth)), " "))
 }
 
-/// Describes a version by its write, such as `w3` or `delete w3`. If the write is not known, the function uses the dot.
+/// Describes a version by its write, such as `w3` or `delete w3`, or by its dot if the write is unknown.
 pub(crate) fn version(version: &Version, truth: &Truth) -> String {
     let write = truth.of_version(version).map_or_else(|| version.dot.to_string(), |write| write.to_string());
     if version.value == Value::Tombstone { format!("delete {write}") } else { write }
 }
 
-/// Describes a value. The values of a workload contain the id of the write, followed by numbers, and this returns the
-/// numbers. For a value of a real client, the function returns the text if the value is a short text.
+/// Describes a value. A workload's value is the write ID followed by numbers, and is shown as those numbers. A real client's value is shown as text if it is a short string.
 pub(crate) fn value(value: &Value, truth: &Truth) -> String {
     let bytes = match value {
         Value::Data(bytes) => bytes,
@@ -114,7 +113,7 @@ pub(crate) fn value(value: &Value, truth: &Truth) -> String {
     format!("{{{}}}", join(numbers.take_while(|number| *number > 0), " "))
 }
 
-/// Returns the text in a short value, in quotes, without the control characters of client APIs.
+/// Returns a short UTF-8 value as a quoted string, without the control characters that client APIs add. Returns `None` for any other value.
 pub fn text_of(bytes: &[u8]) -> Option<String> {
     const TEXT_BYTES_MAX: usize = 80;
     let text = std::str::from_utf8(bytes).ok().filter(|text| text.len() <= TEXT_BYTES_MAX)?;
@@ -174,11 +173,11 @@ fn action(update: &Update, truth: &Truth) -> String {
         Update::CoordinateWithin { coordinate, .. } | Update::KeepingNames(coordinate) => {
             action(coordinate, truth)
         }
-        Update::Stamp { .. } => "stamps the tombstone".into(),
+        Update::Stamp { .. } => "timestamps the tombstone".into(),
         Update::Merge { siblings: merged, .. } => format!("merges {}", siblings(merged, truth)),
         Update::Owe { home } => format!("stores a hint for {home}"),
         Update::Redirect { home, to } => {
-            format!("replaces the hint for {home} by hints for [{}]", join(to, " "))
+            format!("replaces the hint for {home} with hints for [{}]", join(to, " "))
         }
         Update::Expire { .. } => "deletes what has expired".into(),
         Update::Confirm => "confirms".into(),
@@ -227,17 +226,17 @@ fn event_in_words(event: &Event) -> String {
         Event::HintDelivered { home, .. } => format!("has delivered a hint to {home}"),
         Event::SiblingsRead { count, .. } => format!("reads {count} siblings"),
         Event::ReadRepair { node, .. } => format!("repairs {node} after a read"),
-        Event::AntiEntropyRepair { peer, .. } => format!("finds that {peer} has another state"),
+        Event::AntiEntropyRepair { peer, .. } => format!("finds that {peer} has a different state"),
         Event::Forwarded { to, .. } => format!("forwards a put to {to}"),
         Event::Suspected { node } => format!("suspects {node}"),
         Event::Alive { node } => format!("hears from {node} again"),
-        Event::HandedOver { .. } => "has handed the key over".into(),
+        Event::HandedOver { .. } => "has handed off the key".into(),
         Event::Reaped { .. } => "has reaped the tombstone".into(),
         _ => debug(event),
     }
 }
 
-/// Describes an input that is neither a message of a peer nor a request of a client.
+/// Describes an input that is neither a peer message nor a client request.
 pub(crate) fn input(input: &Input) -> (StepKind, String) {
     match input {
         Input::Admin(request) => (StepKind::Operator, debug(&request.op)),
@@ -246,11 +245,11 @@ pub(crate) fn input(input: &Input) -> (StepKind, String) {
             let text = debug(completion);
             (StepKind::Disk, text.split([' ', '{']).next().unwrap_or_default().to_owned())
         }
-        _ => (StepKind::Timer, "a time has come".into()),
+        _ => (StepKind::Timer, "a timer fires".into()),
     }
 }
 
-/// Describes an output that is neither a message nor for the disk, and returns its key.
+/// Describes an output that is neither a message nor a storage request, and returns its key.
 pub(crate) fn output(output: &Output) -> Option<(StepKind, Vec<Key>, String)> {
     Some(match output {
         Output::Event(event) => {
@@ -258,8 +257,7 @@ pub(crate) fn output(output: &Output) -> Option<(StepKind, Vec<Key>, String)> {
         }
         Output::AdminReply(reply) => (StepKind::Operator, Vec::new(), debug(&reply.result)),
         Output::StartOver { seen, number } => {
-            let text =
-                format!("its disk is an old copy: peers have seen boot {seen}, and this is boot {number}");
+            let text = format!("its disk is stale: peers have seen boot {seen}, and this is boot {number}");
             (StepKind::Note, Vec::new(), text)
         }
         Output::Coverage(reply) => (StepKind::Note, Vec::new(), listing_response(reply)),
@@ -280,7 +278,7 @@ pub fn fault(fault: &Fault) -> String {
     if settings.is_empty() { kind.clone() } else { format!("{kind}: {}", settings.join(", ")) }
 }
 
-/// Cuts long texts.
+/// Formats `what` with `Debug`, truncating long output.
 fn debug<W: std::fmt::Debug>(what: &W) -> String {
     let text = format!("{what:?}");
     match text.char_indices().nth(DEBUG_CHARS_MAX) {
@@ -339,8 +337,8 @@ fn query(query: &Query) -> String {
 fn listing_request(op: &ListingOp) -> String {
     match op {
         ListingOp::Begin(listing) => format!("list {}", query(&listing.query)),
-        ListingOp::Next => "list on".into(),
-        ListingOp::Cancel => "list no more".into(),
+        ListingOp::Next => "continue listing".into(),
+        ListingOp::Cancel => "cancel listing".into(),
     }
 }
 
@@ -369,7 +367,7 @@ fn listing_message(message: &ListingMessage) -> Summary {
 }
 
 fn readiness(ready: bool) -> &'static str {
-    if ready { "" } else { ", takes no part yet" }
+    if ready { "" } else { ", not serving yet" }
 }
 
 fn replica(message: &ReplicaMessage, truth: &Truth) -> Summary {

@@ -1,11 +1,15 @@
-//! Says in a few words what a fault does.
+//! Short descriptions of faults.
 
 use crate::explanation::words::{counted, join};
 use crate::internal::Fault;
 
 /// Returns a short clause, such as `n2 crashes`.
 pub fn fault_name(fault: &Fault) -> String {
-    let names = |nodes: &[u32]| join(nodes.iter().map(|node| format!("n{node}")), " ");
+    let names = |nodes: &[u32]| match nodes {
+        [] => String::new(),
+        [only] => format!("n{only}"),
+        [others @ .., last] => format!("n{} and n{last}", join(others, ", n")),
+    };
     let some = |nodes: &[u32]| if nodes.is_empty() { "every node".into() } else { names(nodes) };
     let are = |nodes: &[u32]| format!("{} {}", names(nodes), if nodes.len() == 1 { "is" } else { "are" });
     let node = names(&fault.nodes());
@@ -13,29 +17,31 @@ pub fn fault_name(fault: &Fault) -> String {
         Fault::Crash { .. } => format!("{node} crashes"),
         Fault::Kill { .. } => format!("{node} is killed"),
         Fault::Restart { .. } => format!("{node} restarts"),
-        Fault::RestoreDisk { .. } | Fault::StartCopy { .. } => format!("{node} gets an old disk"),
+        Fault::RestoreDisk { .. } | Fault::StartCopy { .. } => format!("{node} gets a stale disk"),
         Fault::CopyBeside { .. } => format!("a copy of {node} runs"),
         Fault::WipeDisk { .. } => format!("{node} loses its disk"),
         Fault::WipeKey { carts, .. } => format!("{node} loses {}", counted(carts.len(), "record")),
-        Fault::CorruptRecord { .. } => format!("records of {node} rot"),
+        Fault::CorruptRecord { .. } => format!("records on {node} are corrupted"),
         Fault::Partition { side, .. } => format!("{} cut off", are(side)),
-        Fault::Flapping { side, .. } => format!("{} cut off again and again", are(side)),
+        Fault::Flapping { side, .. } => format!("{} cut off repeatedly", are(side)),
         Fault::OneWay { from, to, .. } => format!("{} cannot reach {}", names(from), names(to)),
         Fault::PartialPartition { pairs, .. } => {
             format!("{} is cut", join(pairs.iter().map(|[one, other]| format!("n{one}-n{other}")), ", "))
         }
-        Fault::DropAcks { from, to, .. } => format!("replies of {} to {} are lost", names(from), names(to)),
+        Fault::DropAcks { from, to, .. } => format!("replies from {} to {} are lost", names(from), names(to)),
         Fault::SlowNode { .. } => format!("the links of {node} are slow"),
-        Fault::LateLink { from, to, .. } => format!("messages of {} to {} are late", names(from), names(to)),
+        Fault::LateLink { from, to, .. } => {
+            format!("messages from {} to {} are late", names(from), names(to))
+        }
         Fault::Pause { .. } => format!("{node} pauses"),
-        Fault::Suspend { .. } => format!("{node} sleeps"),
-        Fault::CrashLoop { .. } => format!("{node} crashes again and again"),
+        Fault::Suspend { .. } => format!("{node} is suspended"),
+        Fault::CrashLoop { .. } => format!("{node} crashes repeatedly"),
         Fault::RollingRestart { .. } => "all nodes restart in turn".into(),
         Fault::LyingSync { .. } => format!("the disk of {node} skips syncs"),
         Fault::DamageDisk { .. } => format!("the disk of {node} is damaged"),
         Fault::SyncErrors { .. } => format!("{node} cannot sync its disk"),
-        Fault::ReadErrors { .. } => format!("{node} cannot read its disk"),
-        Fault::WriteErrors { .. } => format!("{node} cannot write its disk"),
+        Fault::ReadErrors { .. } => format!("{node} cannot read from its disk"),
+        Fault::WriteErrors { .. } => format!("{node} cannot write to its disk"),
         Fault::DiskFull { .. } => format!("the disk of {node} is full"),
         Fault::DiskStall { .. } => format!("the disk of {node} hangs"),
         Fault::ClockJump { by_ms, .. } => {
@@ -49,8 +55,8 @@ pub fn fault_name(fault: &Fault) -> String {
         Fault::Join { .. } => format!("{node} joins"),
         Fault::Leave { .. } => format!("{node} leaves"),
         Fault::Replace { node, with, .. } => format!("n{with} replaces n{node}"),
-        Fault::Remove { .. } => format!("{node} is removed for good"),
-        Fault::Reshare { .. } => format!("{node} gets another share"),
+        Fault::Remove { .. } => format!("{node} is removed permanently"),
+        Fault::Reshare { .. } => format!("{node} gets a different share"),
         Fault::SetBucketProps { bucket, .. }
         | Fault::SetProps { bucket, .. }
         | Fault::SetQuorums { bucket, .. }

@@ -1,4 +1,4 @@
-//! Keeps the contents of messages, updates and events as typed fields. The rules for causes read them, and a trace has them as JSON.
+//! The contents of messages, updates and events as typed fields. The rules in `cause` read them, and traces export them as JSON.
 
 mod json;
 
@@ -32,19 +32,19 @@ pub(crate) enum Field {
     Writes(Vec<WriteId>),
     /// The dots of the versions in a state.
     Dots(Vec<Dot>),
-    /// The dot that a put has got.
+    /// The dot assigned to a put.
     Dot(Box<Dot>),
-    /// The nodes that have made a quorum.
+    /// The nodes that formed a quorum.
     By(Vec<NodeId>),
     Error(Box<Error>),
-    /// A reply has the id of its request.
+    /// The operation ID, shared by a request and its reply.
     Op(OpId),
     Purpose(Traffic),
     Bytes(u64),
     /// The request allows no fallbacks.
     Strict,
     Fence(u64),
-    /// The receiver of a write is to store a hint for this home.
+    /// The home for which the receiver of a write must store a hint.
     HintFor(NodeId),
     NewHints(Vec<NodeId>),
     Partition(Partition),
@@ -53,11 +53,11 @@ pub(crate) enum Field {
     Boot(u64),
     Event(Box<Event>),
     Fault(Box<Fault>),
-    /// The partitions for which a listing asks a node.
+    /// The partitions that a listing requests from a node.
     Listed(Arc<[Partition]>),
-    /// The request of an operator.
+    /// An operator's request.
     Command(Box<AdminOp>),
-    /// The reason why a node has refused the request of an operator.
+    /// Why a node refused an operator's request.
     Refusal(Box<PlanError>),
 }
 
@@ -76,7 +76,7 @@ pub(crate) enum UpdateKind {
     Mend,
 }
 
-/// The error of a response, a reply or an update. It is displayed by its name, such as `quorum_unmet`.
+/// The error in a response, a reply or an update. Displayed as its name, such as `quorum_unmet`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Error {
     Client(ClientError),

@@ -1,4 +1,4 @@
-//! Selects the file format of a recording.
+//! The file formats that a recording can be exported to.
 
 use std::fmt;
 use std::io::{self, Write};
@@ -10,15 +10,16 @@ use super::{Recording, chrome, jsonl, shiviz};
 /// A file format that other tools read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// The file has one object for each event.
+    /// JSON Lines, with one object per event.
     JsonLines,
-    /// Perfetto reads this format.
+    /// Chrome's trace event format, which Perfetto reads.
     Chrome,
-    /// The events have vector clocks.
+    /// The ShiViz log format, in which each event has a vector clock.
     Shiviz,
 }
 
 impl Format {
+    /// All formats.
     pub const ALL: [Self; 3] = [Self::JsonLines, Self::Chrome, Self::Shiviz];
 
     /// Returns the name of the format on the command line.
@@ -30,7 +31,7 @@ impl Format {
         }
     }
 
-    /// Returns the format that belongs to the extension of a file name.
+    /// Returns the format that a file's extension implies.
     pub fn of_file(path: &Path) -> Option<Self> {
         match path.extension()?.to_str()? {
             "jsonl" | "ndjson" => Some(Self::JsonLines),
@@ -42,6 +43,7 @@ impl Format {
 }
 
 impl Recording {
+    /// Writes the whole recording to `out` in the given format.
     pub fn write(&self, format: Format, out: &mut dyn Write) -> io::Result<()> {
         let mut writer = TraceWriter::new(format);
         writer.write(self, out)?;
@@ -59,10 +61,12 @@ pub struct TraceWriter {
 }
 
 impl TraceWriter {
+    /// Creates a writer for `format`.
     pub fn new(format: Format) -> Self {
         Self { format, steps: 0, has_begun: false, clocks: shiviz::Clocks::default() }
     }
 
+    /// Writes the next part of the recording.
     pub fn write(&mut self, part: &Recording, out: &mut dyn Write) -> io::Result<()> {
         let is_first = !std::mem::replace(&mut self.has_begun, true);
         self.steps += part.steps();
@@ -79,7 +83,7 @@ impl TraceWriter {
         self.steps
     }
 
-    /// Call this after the last part.
+    /// Completes the file. Call this after the last part.
     pub fn finish(&self, out: &mut dyn Write) -> io::Result<()> {
         if self.format == Format::Chrome { chrome::finish(out) } else { Ok(()) }
     }
@@ -91,6 +95,7 @@ impl fmt::Display for Format {
     }
 }
 
+/// The error for a string that is not the name of a [`Format`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnknownFormat;
 

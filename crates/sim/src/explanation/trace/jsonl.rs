@@ -1,4 +1,4 @@
-//! Writes the format JSON Lines: one object for each step, in order. `docs/lab/inspecting.md` lists the fields.
+//! Export to JSON Lines: one object per step, in order. `docs/lab/inspecting.md` lists the fields.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::describe::request_name;
 use super::recording::{MessageOutcome, Recording, Step, StepKind};
 
-/// Fields that do not apply to a step are omitted.
+/// One line of the file. Fields that do not apply to a step are omitted.
 #[derive(Serialize)]
 struct Line<'a> {
     time_ns: u64,

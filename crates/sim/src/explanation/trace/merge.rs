@@ -1,7 +1,6 @@
-//! Makes one recording of a run from the separate recordings of real nodes.
+//! Merging the separate recordings of real nodes into one.
 //!
-//! Nothing has recorded the network between the nodes. This module matches sent and received messages by their
-//! contents, and corrects the clocks of the nodes, so that no message is received before it was sent.
+//! The network between the nodes is not recorded, so sent and received messages are matched by their contents. The nodes' clocks are then adjusted so that no message is received before it was sent.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::Hash;
@@ -23,22 +22,25 @@ use super::recording::{
 };
 use crate::simulator::workload::Truth;
 
+/// The part of the recordings to include in a merged trace.
 #[derive(Clone, Debug, Default)]
 pub struct TraceFilter {
+    /// The start of the time range, in nanoseconds.
     pub from_ns: u64,
+    /// The end of the time range (inclusive), in nanoseconds.
     pub until_ns: u64,
-    /// An empty list selects all keys.
+    /// The keys to include. An empty list selects all keys.
     pub keys: Vec<Key>,
-    /// If there are more steps, the last ones are kept.
+    /// The maximum number of steps. If there are more, the last ones are kept.
     pub steps_max: usize,
 }
 
-/// Collects the recorded inputs and outputs of real nodes, one after the other. Each measures time with its own clock.
+/// Collects the recorded inputs and outputs of real nodes, one node at a time. Each node's times are on its own clock.
 ///
-/// A node without a recording gets a lane, too, if another node exchanges messages with it.
+/// A node without a recording also gets a lane if another node exchanges messages with it.
 #[derive(Debug, Default)]
 pub struct TraceMerger {
-    /// The lane of each node. Those of the recorded nodes come first.
+    /// The lane of each node. Recorded nodes come first.
     nodes: BTreeMap<NodeId, u32>,
     /// The number of recorded nodes.
     recorded: u32,
@@ -46,12 +48,12 @@ pub struct TraceMerger {
     filter: TraceFilter,
     truth: Truth,
     steps: Vec<Step>,
-    /// The sent messages, each with its [`fingerprint`]. It is 0 for messages between clients and nodes.
+    /// The sent messages, each with its [`fingerprint`], or with 0 if it is between a client and a node.
     sent: Vec<(u64, MessageTrace)>,
     /// The messages that nodes received from peers, each with its [`fingerprint`].
     received: Vec<(u64, MessageTrace)>,
     requests: Vec<RequestTrace>,
-    /// The running client requests of each node, as indexes into `requests`.
+    /// Each node's client requests in progress, as indexes into `requests`.
     calls: BTreeMap<(u32, CallId), usize>,
     ops: Operations,
     /// The updates that a node has sent to its disk and that the disk has not completed yet.
@@ -65,19 +67,21 @@ pub struct TraceMerger {
     siblings: Vec<(u64, u32)>,
 }
 
+/// The result of [`TraceMerger::finish`].
 #[derive(Debug)]
 pub struct MergedTrace {
+    /// The combined recording.
     pub recording: Recording,
-    /// The correction that was added to the times of each node, in nanoseconds.
+    /// The correction added to each node's times, in nanoseconds.
     pub offsets_ns: Vec<u64>,
-    /// Some messages are still received before they were sent. No constant correction helps if a clock has jumped.
+    /// Whether some messages still arrive before they were sent. No constant correction can fix a clock that jumped.
     pub is_contradictory: bool,
-    /// The number of earlier steps that were left out because of [`TraceFilter::steps_max`].
+    /// The number of earlier steps omitted because of [`TraceFilter::steps_max`].
     pub left_out: u64,
 }
 
 impl TraceMerger {
-    /// `nodes` lists the recorded nodes with their names, in the order of their lanes.
+    /// Creates a merger. `nodes` lists the recorded nodes with their names, in lane order.
     pub fn new(nodes: &[(NodeId, String)], filter: TraceFilter) -> Self {
         Self {
             nodes: nodes.iter().map(|(node, _)| *node).zip(0..).collect(),
@@ -89,7 +93,7 @@ impl TraceMerger {
         }
     }
 
-    /// `names` is for nodes without a recording. Without a name, a node is shown by its id.
+    /// Adds names for nodes without a recording. A node without a name is shown by its ID.
     pub fn add_names(&mut self, names: &BTreeMap<NodeId, String>) {
         for (node, name) in names {
             self.names.entry(*node).or_insert_with(|| name.clone());
@@ -100,14 +104,13 @@ impl TraceMerger {
         self.nodes.get(&node).copied()
     }
 
-    /// Returns the lane of a node that another node has named.
+    /// Returns the lane of a peer, allocating one if necessary.
     fn peer_index(&mut self, node: NodeId) -> u32 {
         let next = self.nodes.len() as u32;
         *self.nodes.entry(node).or_insert(next)
     }
 
-    /// Checks whether a step at `at_ns` may be shown, or may be needed to describe a step that follows within
-    /// `before_ns`.
+    /// Returns whether a step at `at_ns` may be shown, or may be needed to describe a step up to `before_ns` later.
     pub fn may_show(&self, at_ns: u64, before_ns: u64) -> bool {
         (self.filter.from_ns.saturating_sub(before_ns)..=self.filter.until_ns).contains(&at_ns)
     }
@@ -122,7 +125,7 @@ impl TraceMerger {
         self.steps.push(Step { keys, text, ..Step::new(at_ns, Lane::Node(node), what) });
     }
 
-    /// Counts the time since the last known step of `node` as downtime.
+    /// Adds a start of `node`. The time since its last known step counts as downtime.
     pub fn add_start(&mut self, at_ns: u64, node: NodeId, text: String) {
         let Some(node) = self.node_index(node) else { return };
         if let Some(last) = self.last_ns.insert(node, at_ns) {
@@ -135,7 +138,7 @@ impl TraceMerger {
         }
     }
 
-    /// Adds the end of the recording of one boot of a node.
+    /// Adds the end of the recording of one run of a node's process.
     pub fn add_end(&mut self, at_ns: u64, node: NodeId, text: String) {
         let Some(node) = self.node_index(node) else { return };
         self.last_ns.insert(node, at_ns);
@@ -144,12 +147,13 @@ impl TraceMerger {
         }
     }
 
+    /// Adds the number of hints that `node` reported at `at_ns`.
     pub fn add_hints(&mut self, at_ns: u64, node: NodeId, hints: u32) {
         let Some(node) = self.node_index(node) else { return };
         self.hints.push((at_ns, node, hints));
     }
 
-    /// `at_ns` is a time on the clock of `node`.
+    /// Adds an input of `node`. `at_ns` is on that node's clock.
     #[doc(hidden)]
     pub fn push_input(&mut self, at_ns: u64, node: NodeId, input: &Input) {
         let Some(node) = self.node_index(node) else { return };
@@ -175,7 +179,7 @@ impl TraceMerger {
         }
     }
 
-    /// `at_ns` is a time on the clock of `node`.
+    /// Adds an output of `node`. `at_ns` is on that node's clock.
     #[doc(hidden)]
     pub fn push_output(&mut self, at_ns: u64, node: NodeId, output: &Output) {
         let Some(node) = self.node_index(node) else { return };
@@ -224,7 +228,7 @@ impl TraceMerger {
         self.steps.push(Step { keys, request, text, held, fields, ..step });
     }
 
-    /// Uses the time of arrival, because the time at which the client sent the request is not known.
+    /// Adds a client request at its time of arrival, because the time at which the client sent it is unknown.
     fn add_request(&mut self, at: u64, node: u32, request: &ClientRequest) {
         if !self.is_shown(at, std::slice::from_ref(&request.key)) {
             return;
@@ -232,7 +236,7 @@ impl TraceMerger {
         let mut trace = RequestTrace::new(request, node, at);
         trace.begin_attempt(node, at);
         self.calls.insert((node, request.call), self.requests.len());
-        // The message is complete, because it counts as sent and received at the same time. So it needs no fingerprint.
+        // The message counts as sent and received at the same time, so it needs no fingerprint for matching.
         let lanes = (Lane::Client(node), Lane::Node(node));
         let text = describe::request(request, &self.truth);
         self.sent.push((0, trace.message(at, lanes, text, MessageOutcome::Heard(at))));
@@ -336,10 +340,9 @@ impl TraceMerger {
         sent.into_iter().filter_map(pair).collect()
     }
 
-    /// Returns the smallest corrections of the clocks with which no message is received before it was sent. If there is
-    /// no solution, the function returns only zeros, and true.
+    /// Returns the smallest clock corrections with which no message is received before it was sent. If there is no solution, returns all zeros and `true`.
     fn offsets(&self, pairs: &[(usize, usize)]) -> (Vec<u64>, bool) {
-        // Find the shortest time that a message took between each two nodes, by their clocks. It can be negative.
+        // Find the shortest transit time between each pair of nodes, according to their clocks. It can be negative.
         let mut shortest: BTreeMap<(u32, u32), i128> = BTreeMap::new();
         for &(sent, received) in pairs {
             let (message, MessageOutcome::Heard(at)) =
@@ -370,10 +373,9 @@ impl TraceMerger {
         (vec![0; self.nodes.len()], true)
     }
 
-    /// Sets the time of arrival of each sent message.
+    /// Sets the arrival time of each sent message.
     ///
-    /// If several sent messages have the same fingerprint, a received one belongs to the last that was sent before it.
-    /// A received message without a sent one is added as a message that was sent when it arrived.
+    /// If several sent messages have the same fingerprint, a received message is matched with the last one sent before it. A received message without a match is added as if it had been sent when it arrived.
     fn match_messages(&mut self, pairs: &[(usize, usize)]) {
         let matched: BTreeSet<usize> = pairs.iter().map(|(_, received)| *received).collect();
         for &(sent, received) in pairs {
@@ -410,7 +412,7 @@ impl TraceMerger {
         self.mark_lost_messages();
     }
 
-    /// Marks messages as lost that did not arrive, although their receiver was recorded for a second longer.
+    /// Marks a message as lost if it did not arrive although its receiver's recording continues for more than a second after it was sent.
     fn mark_lost_messages(&mut self) {
         for (_, message) in &mut self.sent {
             let Lane::Node(to) = message.to else {
@@ -439,7 +441,7 @@ fn fingerprint(from: u32, to: u32, message: &Message) -> u64 {
     xxh3_64(bytes.as_slice()).max(1)
 }
 
-/// Returns a sample for each time at which a node reported its hints, with the last known numbers of all nodes.
+/// Returns a sample for each time at which a node reported its hints, with the last known counts of all nodes.
 fn samples(
     mut hints: Vec<(u64, u32, u32)>,
     mut siblings: Vec<(u64, u32)>,
@@ -540,7 +542,7 @@ mod tests {
     #[test]
     fn no_message_is_received_before_it_was_sent() {
         let mut merger = merger(Vec::new());
-        // The clock of the second node is behind by more than the message took.
+        // The second node's clock is behind by more than the message's transit time.
         merger.push_output(5 * SECOND, N1, &sends(N2, &read(1, b"a")));
         merger.push_input(3 * SECOND, N2, &received_from(N1, &read(1, b"a")));
         merger.push_output(3 * SECOND, N2, &sends(N1, &reply(1)));
@@ -601,7 +603,7 @@ mod tests {
         const N3: NodeId = NodeId(9_000_000);
         const N4: NodeId = NodeId(9_000_001);
         let mut merger = merger(Vec::new());
-        // The clock of the second node is behind by two seconds.
+        // The second node's clock is two seconds behind.
         merger.push_output(5 * SECOND, N1, &sends(N2, &read(1, b"a")));
         merger.push_input(3 * SECOND, N2, &received_from(N1, &read(1, b"a")));
         merger.push_input(4 * SECOND, N2, &received_from(N4, &read(2, b"a")));

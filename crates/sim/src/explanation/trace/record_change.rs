@@ -1,4 +1,4 @@
-//! Says exactly what an update did to a record, so that a failure can be traced back to its cause.
+//! The exact effect of an update on a record, which lets a failure be traced back to its cause.
 
 use cartwheel_check::WriteId;
 use cartwheel_core::Key;
@@ -15,63 +15,63 @@ use crate::simulator::workload::{Truth, WriteSet};
 #[derive(Clone, Debug)]
 pub(crate) struct RecordChange {
     pub before: State,
-    /// The state that another node has sent.
+    /// The state that another node sent.
     pub incoming: State,
     pub after: State,
-    /// A coordinator has issued this dot, for a plain write or for a change of a data type.
+    /// The dot that a coordinator issued, for a plain write or a data type update.
     pub dot: Option<Dot>,
     pub issued: Option<Issued>,
     pub replacements: Vec<Replacement>,
     /// The homes for which the record has hints after the update.
     pub hints: Vec<NodeId>,
     pub keeps_siblings: bool,
-    /// The homes of the key, by the ring of this node.
+    /// The key's homes according to this node's ring.
     pub homes: Vec<NodeId>,
 }
 
-/// The versions of a key, each with the write of a client that made it.
+/// The versions of a key, each with the client write that created it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct State {
     siblings: Siblings,
     writes: Vec<Option<WriteId>>,
-    /// These writes, and all that their clients had seen.
+    /// These writes, and every write that their clients had seen.
     pub known: WriteSet,
 }
 
-/// A copy has changed without an update. No trace shows this as a step.
+/// A change to a copy that was not an update. Traces do not show it as a step.
 #[derive(Clone, Debug)]
 pub(crate) struct DiskChange {
     /// The number of earlier steps in the same part of the recording.
     pub steps_before: usize,
     pub at_ns: u64,
-    /// Nodes are counted from 0.
+    /// The node's index, starting at 0.
     pub node: u32,
     pub key: Key,
     pub after: State,
     pub occasion: Occasion,
-    /// The last fault of the recording has done this.
+    /// Whether the most recent fault in the recording caused the change.
     pub is_in_fault: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Occasion {
-    /// The node has stopped, and its disk has lost updates.
+    /// The node stopped, and its disk lost updates.
     Stop {
         was_synced: bool,
     },
     Start,
-    /// The node has put its store aside as an old copy.
+    /// The node quarantined its store as stale.
     StartOver,
     Destruction,
-    /// A fault has changed or replaced the disk.
+    /// A fault changed or replaced the disk.
     Fault,
 }
 
-/// A coordinator has given this dot to a write.
+/// A dot that a coordinator assigned to a write.
 #[derive(Clone, Debug)]
 pub(crate) struct Issued {
     pub write: WriteId,
-    /// The index of the write among those of its key.
+    /// The index of the write among the writes to its key.
     pub place: Option<usize>,
     pub dot: Dot,
     pub context: VersionVector,
@@ -82,7 +82,7 @@ pub(crate) struct Issued {
 pub(crate) struct Replacement {
     pub old: WriteId,
     pub new: WriteId,
-    /// The writer of the new version had read the old one, or a version whose writer had.
+    /// Whether the writer of the new version had read the old one, directly or through an intermediate version.
     pub is_justified: bool,
     pub reason: Reason,
 }
@@ -92,7 +92,7 @@ pub(crate) enum Reason {
     /// The vector clock of the new version covers the old one.
     Covered,
     SameDot,
-    /// The bucket keeps one value, and times have decided.
+    /// The bucket keeps only one value, and the timestamps decided.
     Time,
 }
 
@@ -107,7 +107,10 @@ impl State {
     }
 
     pub fn versions(&self) -> impl Iterator<Item = (WriteId, &Version)> {
-        self.writes.iter().zip(self.siblings.versions()).filter_map(|(write, it)| Some(((*write)?, it)))
+        self.writes
+            .iter()
+            .zip(self.siblings.versions())
+            .filter_map(|(write, version)| Some(((*write)?, version)))
     }
 
     pub fn version(&self, write: WriteId) -> Option<&Version> {
@@ -134,12 +137,12 @@ impl State {
         self.siblings.versions().iter().map(|version| version.dot).collect()
     }
 
-    /// Returns the entries that a key of the ledger has.
+    /// Returns the entries in a ledger key.
     pub fn entries(&self) -> Entries {
         entries::of(&self.siblings)
     }
 
-    /// Returns a text such as `w3+w7`.
+    /// Describes the versions by their writes, such as `w3+w7`.
     pub fn names(&self) -> String {
         let name = |(write, version): (&Option<WriteId>, &Version)| {
             let name = write.map_or_else(|| version.dot.to_string(), |write| write.to_string());
@@ -151,7 +154,7 @@ impl State {
 }
 
 impl RecordChange {
-    /// The result has neither hints nor homes.
+    /// Describes an update. The caller must fill in `hints` and `homes`.
     pub fn new(update: &Update, [before, after]: [&Siblings; 2], change: &Change, truth: &Truth) -> Self {
         let incoming = match update {
             Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => State::of(siblings, truth),
@@ -172,27 +175,35 @@ impl RecordChange {
         let after = State::of(after, truth);
         let known = before.versions().chain(incoming.versions()).map(|(write, version)| (write, version.dot));
         let replacement = |(old, dot): (WriteId, Dot)| {
-            // A version that wins by its time takes the loser into its past, so only the past that it came with tells.
+            // A version that wins by timestamp adds the loser to its causal history, so only the history that it arrived with counts.
             let had_covered = |(write, version): &(WriteId, &Version)| match issued
                 .as_ref()
-                .filter(|it| it.write == *write)
+                .filter(|issued| issued.write == *write)
             {
                 _ if keeps_siblings(update) => version.past.contains(dot),
                 Some(issued) if policy(update) != Policy::OneValue => issued.context.contains(dot),
                 Some(_) => version.past.contains(dot),
                 None => [&before, &incoming]
                     .iter()
-                    .any(|it| it.version(*write).is_some_and(|it| it.past.contains(dot))),
+                    .any(|state| state.version(*write).is_some_and(|held| held.past.contains(dot))),
             };
-            let covering = after.versions().find(had_covered).map(|it| (it, Reason::Covered));
-            let same = after.versions().find(|(_, it)| it.dot == dot).map(|it| (it, Reason::SameDot));
-            let later =
-                after.versions().next().filter(|_| !keeps_siblings(update)).map(|it| (it, Reason::Time));
+            let covering = after.versions().find(had_covered).map(|winner| (winner, Reason::Covered));
+            let same = after
+                .versions()
+                .find(|(_, version)| version.dot == dot)
+                .map(|winner| (winner, Reason::SameDot));
+            let later = after
+                .versions()
+                .next()
+                .filter(|_| !keeps_siblings(update))
+                .map(|winner| (winner, Reason::Time));
             let ((new, _), reason) = same.or(covering).or(later).filter(|_| !after.has(old))?;
             Some(Replacement { old, new, is_justified: truth.has_seen(new, old), reason })
         };
-        let replacements =
-            known.chain(issued.iter().map(|it| (it.write, it.dot))).filter_map(replacement).collect();
+        let replacements = known
+            .chain(issued.iter().map(|issued| (issued.write, issued.dot)))
+            .filter_map(replacement)
+            .collect();
         Self {
             before,
             incoming,

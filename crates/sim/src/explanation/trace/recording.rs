@@ -1,4 +1,4 @@
-//! Defines the recording of a run: the steps of all nodes and clients, their messages, and the requests of clients.
+//! The recording of a run: the steps of all nodes and clients, their messages, and the client requests.
 
 use std::fmt;
 
@@ -16,35 +16,36 @@ use crate::scenario::{ClusterSpec, SlowDisk};
 /// The steps, messages, requests and faults of one run. [`Recording::write`] exports them for other tools.
 #[derive(Debug, Default)]
 pub struct Recording {
-    /// Spare nodes count too.
+    /// The number of nodes, including spares.
     pub(crate) nodes: u32,
-    /// If this list is empty, the nodes are called n1, n2 and so on.
+    /// The names of the nodes. If empty, they are called n1, n2 and so on.
     pub(crate) names: Vec<String>,
     pub(crate) clients: u32,
-    /// The steps are ordered by time.
+    /// Ordered by time.
     pub(crate) steps: Vec<Step>,
     pub(crate) messages: Vec<MessageTrace>,
-    /// The number of each message in the whole run, if that is not its index. A copy has the number of its original.
+    /// The number of each message in the whole run, if that differs from its index. A duplicate has the number of its original.
     pub(crate) message_numbers: Vec<usize>,
     pub(crate) requests: Vec<RequestTrace>,
     pub(crate) faults: Vec<FaultTrace>,
     pub(crate) downs: Vec<Downtime>,
     pub(crate) disk_changes: Vec<DiskChange>,
-    /// Only a simulated run has settings, in its first part.
+    /// Present only in the first part of a simulated run's recording.
     pub(crate) settings: Option<Box<Settings>>,
     pub(crate) samples: Vec<Sample>,
-    /// Each ring has the time at which the first node used it.
+    /// Each ring, with the time at which a node first used it.
     pub(crate) rings: Vec<(u64, Ring)>,
     /// The number of homes of a key.
     pub(crate) n: u8,
-    /// The time at which all faults ended. `None`: the recording ends earlier.
+    /// The time at which all faults ended, or `None` if the recording ends earlier.
     pub(crate) peace_ns: Option<u64>,
-    /// This time is 0, unless the recording contains only a part of the run.
+    /// 0, unless the recording covers only part of the run.
     pub(crate) begin_ns: u64,
     pub(crate) end_ns: u64,
 }
 
 impl Recording {
+    /// Returns the number of recorded steps.
     pub fn steps(&self) -> usize {
         self.steps.len()
     }
@@ -80,10 +81,10 @@ impl Recording {
     }
 }
 
-/// The place of a step. Nodes and clients are counted from 0, but their names start at 1.
+/// Where a step takes place. Node and client indexes start at 0, but their names start at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Lane {
-    /// The environment of the cluster, for faults and requests of operators.
+    /// The cluster's environment, for faults and operator requests.
     World,
     Node(u32),
     Client(u32),
@@ -114,13 +115,13 @@ pub(crate) struct Step {
     pub message: Option<usize>,
     pub keys: Vec<Key>,
     pub request: Option<RequestId>,
-    /// If this text is empty, the text of the message applies.
+    /// If empty, the message's text applies.
     pub text: String,
     /// The counts after the step, if the step updated a record.
     pub held: Option<StoredCounts>,
-    /// A step has these fields in addition to the fields of its message.
+    /// The step's fields, in addition to those of its message.
     pub fields: Fields,
-    /// Only a simulated run has details.
+    /// Present only in simulated runs.
     pub detail: Option<Box<Detail>>,
 }
 
@@ -130,25 +131,25 @@ pub(crate) enum Detail {
     Arrival(Arrival),
 }
 
-/// A node had this knowledge when the request of a client arrived.
+/// What a node knew when a client request arrived.
 #[derive(Clone, Debug)]
 pub(crate) struct Arrival {
     pub homes: Vec<NodeId>,
     pub wall: WallTime,
-    /// The lead of the wall clock over true time, before it is rounded down to a tick.
+    /// How far the wall clock is ahead of real time, before rounding down to a tick.
     pub lead_us: i64,
     pub tick_us: u64,
 }
 
-/// The parts of a scenario that a cause can name.
+/// The parts of a scenario that a cause can mention.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     pub cluster: ClusterSpec,
     pub slow_disks: Vec<SlowDisk>,
-    /// Each disk serves one request at a time.
+    /// Whether each disk serves only one request at a time.
     pub has_device: bool,
     pub has_connections: bool,
-    /// The names of the buckets, by their numbers in faults.
+    /// The bucket names, indexed by the numbers that faults use.
     pub buckets: Vec<String>,
 }
 
@@ -163,7 +164,7 @@ impl Step {
     }
 }
 
-/// The number of siblings of a key, and the number of all hints on the disk.
+/// The number of siblings of a key, and the total number of hints on the disk.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StoredCounts {
     pub siblings: u32,
@@ -199,7 +200,7 @@ impl StepKind {
         self.into()
     }
 
-    /// Checks whether the step is only useful to replay the inputs of a node, and not to understand the run.
+    /// Returns whether the step matters only for replaying a node's inputs, not for understanding the run.
     pub fn is_noise(self) -> bool {
         matches!(self, Self::Timer | Self::Disk)
     }
@@ -223,7 +224,7 @@ pub(crate) struct MessageTrace {
 }
 
 impl MessageTrace {
-    /// Returns a step of this message, which has the index `index`, such as its sending or its arrival.
+    /// Returns a step of this message, such as its send or its arrival. `index` is the message's index in the recording.
     pub fn step(&self, index: usize, at_ns: u64, lane: Lane, what: StepKind) -> Step {
         let message = Some(index);
         let keys = self.keys.clone();
@@ -232,7 +233,7 @@ impl MessageTrace {
     }
 }
 
-/// The first six pass between a client and a node.
+/// The kind of a message. The first six travel between a client and a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
 pub(crate) enum MessageKind {
@@ -283,7 +284,7 @@ impl MessageKind {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MessageOutcome {
-    /// The message will arrive at this time. `None`: the time is not known yet, for example for a response to a client.
+    /// In flight, with the arrival time if that is already known. It is not for a response to a client, for example.
     UnderWay(Option<u64>),
     Lost,
     /// The message was received at this time.
@@ -292,7 +293,7 @@ pub(crate) enum MessageOutcome {
     Unheard(u64),
 }
 
-/// Reports can filter messages by their purpose.
+/// The category by which reports filter messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, IntoStaticStr, VariantArray)]
 #[strum(serialize_all = "kebab-case")]
 pub(crate) enum MessagePurpose {
@@ -301,7 +302,7 @@ pub(crate) enum MessagePurpose {
     Forward,
     /// Two homes compare keys in an exchange.
     AntiEntropy,
-    /// Two homes compare hash trees in an exchange.
+    /// Two homes compare Merkle trees in an exchange.
     Trees,
     Reap,
     Membership,
@@ -315,7 +316,7 @@ impl MessagePurpose {
     }
 }
 
-/// A request of a client, with all its attempts. If there are none, its result is unknown.
+/// A client request with all of its attempts. If there are none, its result is unknown.
 #[derive(Debug)]
 pub(crate) struct RequestTrace {
     pub request: RequestId,
@@ -347,7 +348,7 @@ impl RequestTrace {
         }
     }
 
-    /// Returns a message between the client and a node about this request. It has just been sent.
+    /// Returns a newly sent message of this request between the client and a node.
     pub fn message(
         &self,
         sent_ns: u64,
@@ -361,12 +362,12 @@ impl RequestTrace {
         MessageTrace { from, to, kind, purpose, keys, request, text, fields, sent_ns, outcome, copy_of: None }
     }
 
-    /// Returns the time at which the last attempt ended. `None`: it is still running.
+    /// Returns the time at which the last attempt ended, or `None` if it is still in progress.
     pub fn ended_ns(&self) -> Option<u64> {
         self.attempts.last()?.ended_ns
     }
 
-    /// The last attempt decides. `None`: the result is unknown.
+    /// Returns whether the last attempt succeeded, or `None` if the result is unknown.
     pub fn has_succeeded(&self) -> Option<bool> {
         self.attempts.last().map(|attempt| attempt.succeeded)
     }
@@ -386,9 +387,9 @@ pub(crate) struct FaultTrace {
     pub name: String,
     pub text: String,
     pub at_ns: u64,
-    /// This time equals `at_ns` if the fault has no duration.
+    /// Equal to `at_ns` if the fault has no duration.
     pub until_ns: u64,
-    /// The affected nodes, counted from 1.
+    /// The affected nodes, numbered from 1.
     pub nodes: Vec<u32>,
 }
 

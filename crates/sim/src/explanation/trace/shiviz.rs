@@ -1,6 +1,4 @@
-//! Writes the format of ShiViz (<https://bestchai.bitbucket.io/shiviz/>). Each node and each client is a host, and each
-//! event has the vector clock of its host. Every event of a host increments the host's own entry. When a host receives
-//! a message, it first merges the clock with which the message was sent.
+//! Export to the log format of ShiViz (<https://bestchai.bitbucket.io/shiviz/>). Each node and each client is a host, and each event carries its host's vector clock. Every event increments the host's own entry. A host that receives a message first merges the clock with which the message was sent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
@@ -22,9 +20,9 @@ pub(super) struct Clocks {
 
 pub(super) fn write(recording: &Recording, state: &mut Clocks, out: &mut dyn Write) -> io::Result<()> {
     let Clocks { of_hosts: clocks, sent } = state;
-    // A part begins with the messages of earlier parts that may still arrive.
+    // A part starts with the messages from earlier parts that may still arrive.
     let numbers: BTreeSet<usize> =
-        (0..recording.messages.len()).map(|at| recording.message_number(at)).collect();
+        (0..recording.messages.len()).map(|index| recording.message_number(index)).collect();
     sent.retain(|number, _| numbers.contains(number));
     for step in recording.steps.iter().filter(|step| is_shown(recording, step)) {
         let clock = clocks.entry(step.lane).or_default();
@@ -50,14 +48,13 @@ pub(super) fn write(recording: &Recording, state: &mut Clocks, out: &mut dyn Wri
     Ok(())
 }
 
-/// ShiViz allows no spaces in the name, and the clock contains it between quotes.
+/// Returns the host name of a lane. ShiViz allows no spaces in it, and it appears in quotes inside the clock.
 fn host(recording: &Recording, lane: Lane) -> String {
     let is_special = |char: char| char.is_whitespace() || char.is_control() || matches!(char, '"' | '\\');
     recording.lane_name(lane).replace(is_special, "-")
 }
 
-/// Checks whether the file contains this step. Messages to a node that is down are no events. Gossip, probes and hash
-/// trees would hide everything else, and the clocks ignore them, too.
+/// Returns whether the file includes this step. A message that reaches a stopped node is not an event. Gossip, probes and Merkle trees would drown out everything else, so they are omitted from both the events and the clocks.
 fn is_shown(recording: &Recording, step: &Step) -> bool {
     let purpose = step.message.map(|index| recording.messages[index].purpose);
     let is_background = matches!(purpose, Some(MessagePurpose::Membership | MessagePurpose::Trees));

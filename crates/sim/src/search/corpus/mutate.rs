@@ -1,4 +1,4 @@
-//! Mutates the faults of a scenario: removes, repeats, moves and redirects them, or copies some from another scenario.
+//! Mutation of a scenario's faults: removing, duplicating, moving and retargeting them, or copying some from another scenario.
 
 use std::collections::BTreeSet;
 
@@ -10,8 +10,7 @@ const FAULTS_MAX: usize = 40;
 /// The number of attempts to find a mutation within the fault budget.
 const TRIES: usize = 20;
 
-/// Returns `base` with changed faults, some of which may come from `donor`. If `base` is within the fault budget, the
-/// result is too. If no attempt succeeds, the function returns `base` itself, which then only runs with another seed.
+/// Returns `base` with mutated faults, some of which may come from `donor`. If `base` is within the fault budget, so is the result. If no attempt succeeds, returns `base` itself, which then just runs with a different seed.
 pub fn mutate(base: &Scenario, donor: &Scenario, stream: &mut Stream) -> Scenario {
     let is_budget_required = base.is_within_budget();
     for _ in 0..TRIES {
@@ -27,7 +26,7 @@ pub fn mutate(base: &Scenario, donor: &Scenario, stream: &mut Stream) -> Scenari
     Scenario { seed: None, flaw: None, ..base.clone() }
 }
 
-/// Returns true if each node is a member when an operator takes it out. Otherwise the operator would wait for ever.
+/// Returns `true` if every node is a member by the time an operator removes it. Otherwise the operator would wait forever.
 fn members_join_first(Scenario { cluster, fault, .. }: &Scenario) -> bool {
     let mut members: BTreeSet<u32> = (1..=cluster.nodes).collect();
     fault.iter().all(|fault| match fault {
@@ -62,7 +61,7 @@ fn change(mutant: &mut Scenario, donor: &Scenario, stream: &mut Stream) {
     mutant.fault.sort_by_key(Fault::at);
 }
 
-/// Moves a fault to a random time, or close to another fault. Faults that occur together are otherwise rare.
+/// Moves a fault to a random time, or close to another fault, because coinciding faults are otherwise rare.
 fn move_fault(mutant: &mut Scenario, chosen: usize, stream: &mut Stream) {
     let at = if stream.below(2) == 0 {
         stream.below(mutant.duration.ns())
@@ -103,7 +102,7 @@ fn redirect(mutant: &mut Scenario, chosen: usize, stream: &mut Stream) {
 fn copy_from(mutant: &mut Scenario, donor: &Scenario, stream: &mut Stream) {
     let Some(mut fault) = donor.fault.get(stream.index(donor.fault.len())).cloned() else { return };
     if let Fault::SetBucketProps { n_val, allow_mult, last_write_wins, .. } = fault {
-        // Only anti-entropy copies old keys when their number of homes changes.
+        // Only anti-entropy copies existing keys when their replica count changes.
         if n_val.is_some() && !mutant.cluster.anti_entropy {
             return;
         }
@@ -112,7 +111,7 @@ fn copy_from(mutant: &mut Scenario, donor: &Scenario, stream: &mut Stream) {
             mutant.expect.lost_writes_max = Some(u64::from(u32::MAX));
         }
     }
-    // The donor was drawn so that it can do without the changes and losses that such a fault undoes.
+    // These faults undo changes and losses, which only the donor was generated to tolerate.
     if matches!(&fault, Fault::RollBack { nodes, .. } if nodes.is_empty())
         || matches!(fault, Fault::RestoreCluster { back, .. } if !back.is_zero())
     {
@@ -127,7 +126,7 @@ fn copy_from(mutant: &mut Scenario, donor: &Scenario, stream: &mut Stream) {
     }
 }
 
-/// Shortens a fault so that it ends with the load. The cluster needs the time after that to recover.
+/// Shortens a fault so that it ends no later than the workload. The cluster needs the remaining time to recover.
 fn end_in_time(fault: &mut Fault, duration: Span) {
     let left = duration.ns().saturating_sub(fault.at().ns());
     if let Some(lasts) = fault.lasts_mut() {

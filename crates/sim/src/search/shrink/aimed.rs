@@ -1,10 +1,10 @@
-//! Shrinks the faults that wait for an event.
+//! Shrinking of faults that are triggered by an event.
 
 use super::Search;
 use crate::internal::{Fault, Trigger};
 use crate::scenario::Span;
 
-/// Removes the faults of each `after` fault one by one. Then the function tries whether the rest need the event at all.
+/// Removes the parts of each `after` fault one by one, then tests whether the remaining parts need the trigger at all.
 pub fn simplify_aimed_faults(search: &mut Search<'_>) {
     for index in (0..search.best.fault.len()).rev() {
         for part in (0..search.best.fault[index].parts().len()).rev() {
@@ -15,7 +15,7 @@ pub fn simplify_aimed_faults(search: &mut Search<'_>) {
             }
         }
         let mut candidate = search.best.clone();
-        // Without the wait for healing, two losses would be beyond the fault budget.
+        // Without waiting for the cluster to heal, two losses would exceed the fault budget.
         if let Fault::After { at, event, then, .. } = candidate.fault.remove(index)
             && event != Trigger::Healed
         {

@@ -1,4 +1,4 @@
-//! Shrinks the run of an application. Its failures are mostly races of a few visits, and need no fault.
+//! Shrinking of application runs. Their failures are mostly races between a few visits, and need no fault.
 
 use super::ddmin::remove_parts;
 use super::{Search, Size, Trial, steps};
@@ -8,8 +8,9 @@ use crate::scenario::{AppVisit, ClusterSpec, FurtherClockKeys};
 
 const SMALL: Size = Size { visits: 6, ..Size::SMALL };
 
-/// `failing` lists all visits and faults of a run that fails, with its seed. `trial` runs a candidate with a seed, and says whether it
-/// fails in the same way. The function returns the smallest such scenario, and the number of runs.
+/// Returns the smallest scenario that fails in the same way as `failing`, and the number of runs it took to find.
+///
+/// `failing` must list the seed, visits and faults of a failing run. `trial` runs a candidate with a seed and reports whether it fails in the same way.
 pub fn shrink(
     failing: Scenario,
     report: Report,
@@ -32,13 +33,13 @@ fn round(search: &mut Search<'_>) {
     steps::remove_nodes(search);
     steps::reset_settings(search, ClusterSpec::of_application);
     remove_single_visits(search);
-    steps::move_events_forward(search);
+    steps::move_events_earlier(search);
     steps::simplify_faults(search);
     steps::round_times(search);
     renumber(search);
 }
 
-/// Tries ever longer beginnings of the run. An application can be slow, so short runs come first.
+/// Tries longer and longer prefixes of the run. An application can be slow, so short runs come first.
 fn end_early(search: &mut Search<'_>) {
     let mut count = 8;
     while let Some(end) = search.best.app_visit.get(count).map(|visit| visit.at) {
@@ -67,13 +68,12 @@ fn remove_visits(search: &mut Search<'_>) {
     remove_parts(len, (len / 24) >> search.effort, |part| {
         let mut candidate = search.best.clone();
         candidate.app_visit.drain(part);
-        // If a scenario lists no visits, its clients make random ones.
+        // A scenario that lists no visits would generate random ones.
         !candidate.app_visit.is_empty() && search.try_many_seeds(&candidate, search.effort > 0)
     });
 }
 
-/// A race can depend on the delays that other visits have caused. So without one visit, the others also try other seeds of their own,
-/// and the last two begin at the same time.
+/// Removes visits one at a time. A race can depend on delays caused by other visits, so each candidate starts its last two visits at the same time, and is also tried with different per-visit seeds.
 fn remove_single_visits(search: &mut Search<'_>) {
     for index in (0..search.best.app_visit.len()).rev() {
         if !(2..=3 * SMALL.visits).contains(&search.best.app_visit.len()) {
@@ -91,7 +91,7 @@ fn remove_single_visits(search: &mut Search<'_>) {
     }
 }
 
-/// Gives the visits and their clients the numbers from 1 on.
+/// Renumbers the visits and their clients from 1.
 fn renumber(search: &mut Search<'_>) {
     let mut candidate = search.best.clone();
     (1..).zip(&mut candidate.app_visit).for_each(|(id, visit)| visit.id = id);
@@ -101,7 +101,7 @@ fn renumber(search: &mut Search<'_>) {
     let mut clients: Vec<u32> = Vec::new();
     for AppVisit { client, .. } in &mut candidate.app_visit {
         clients.extend((!clients.contains(client)).then_some(*client));
-        *client = clients.iter().position(|it| it == client).unwrap_or(0) as u32 + 1;
+        *client = clients.iter().position(|known| known == client).unwrap_or(0) as u32 + 1;
     }
     candidate.workload.clients = clients.len() as u32;
     search.try_some_seeds(&candidate);

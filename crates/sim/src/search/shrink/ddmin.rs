@@ -1,9 +1,8 @@
-/// Removes as much as possible from a list of the length `len`.
+/// Removes as much as possible from a list of length `len`.
 ///
-/// It tries to remove halves first, and then smaller parts, down to `part_min` items. Each pass begins at the end,
-/// where items are most likely to be unnecessary. `remove` returns whether it removed a range of the list.
+/// Tries to remove halves first, then smaller parts, down to `part_min` items. Each pass starts at the end, where items are most likely to be unnecessary. `remove` returns whether it removed the given range from the list.
 ///
-/// This is Zeller's ddmin algorithm without the step that tests single parts.
+/// This is Zeller's ddmin algorithm without the step that tests each part on its own.
 pub fn remove_parts(mut len: usize, part_min: usize, mut remove: impl FnMut(std::ops::Range<usize>) -> bool) {
     let mut part = len.div_ceil(2).max(1);
     while len > 0 {
@@ -27,7 +26,7 @@ mod tests {
     use super::*;
 
     cartwheel_laws::laws! {
-        /// For a list that fails as long as it has all `needed` items, exactly these items remain.
+        /// If a list fails as long as it has all `needed` items, exactly those items remain.
         fn exactly_the_needed_items_remain(len: u8, needed: Vec<u8>) -> bool {
             let needed: Vec<u8> = needed.into_iter().filter(|item| *item < len).collect();
             let mut list: Vec<u8> = (0..len).collect();

@@ -1,4 +1,4 @@
-//! Names the way in which a run fails, whether it breaks a promise or misses a limit of its scenario.
+//! The ways in which a run can fail: by violating an invariant or guarantee, or by exceeding a limit in its scenario.
 
 use cartwheel_check::{Violation, ViolationKind};
 
@@ -9,26 +9,28 @@ use crate::explanation::report::{AVAILABILITY, Report, STALE_READS};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Failure {
+    /// An oracle or a checker found a violation.
     Symptom(Symptom),
     /// More gets were stale than `stale_reads_max` allows.
     StaleReads,
-    /// Fewer requests succeeded than `availability_min` demands.
+    /// Fewer requests succeeded than `availability_min` requires.
     LowAvailability,
-    /// The history of a key is not linearizable, although the scenario expects that.
+    /// The history of a key is not linearizable, although the scenario expects it to be.
     NotLinearizable,
 }
 
 impl Failure {
-    /// Returns the most serious failure of `report`. An event that did not happen as expected is none.
+    /// Returns the most serious failure in `report`. An expected event that did not occur does not count as a failure.
     pub fn of(report: &Report) -> Option<Self> {
         let of_limit = || {
             [Self::NotLinearizable, Self::StaleReads, Self::LowAvailability]
                 .into_iter()
-                .find(|it| it.is_in(report))
+                .find(|failure| failure.is_in(report))
         };
         Symptom::of(report).map(Self::Symptom).or_else(of_limit)
     }
 
+    /// Returns whether `report` shows this failure.
     pub fn is_in(self, report: &Report) -> bool {
         match self {
             Self::Symptom(symptom) => symptom.is_in(report),
@@ -38,11 +40,11 @@ impl Failure {
         }
     }
 
-    /// Returns the name of the check that has found the failure in `report`.
+    /// Returns the name of the check that found this failure in `report`.
     pub fn check(self, report: &Report) -> String {
         match self {
             Self::Symptom(symptom) => {
-                symptom.judge(report).map_or_else(|| symptom.oracle(), |it| it.to_string())
+                symptom.judge(report).map_or_else(|| symptom.oracle(), |judge| judge.to_string())
             }
             Self::StaleReads => STALE_READS.into(),
             Self::LowAvailability => AVAILABILITY.into(),
@@ -50,30 +52,32 @@ impl Failure {
         }
     }
 
-    /// Says in one sentence what went wrong in `report`, with an example.
+    /// Describes what went wrong in `report` in one sentence, with an example.
     pub fn summary(self, report: &Report) -> String {
         let problem = match self {
             Self::Symptom(symptom) => return symptom.cause(report),
             Self::StaleReads => "More gets were stale than the scenario allows",
-            Self::LowAvailability => "Fewer requests succeeded than the scenario demands",
+            Self::LowAvailability => "Fewer requests succeeded than the scenario requires",
             Self::NotLinearizable => {
                 return self
                     .violations(report)
                     .next()
-                    .map_or("A history is not linearizable".into(), |it| it.sentence.clone());
+                    .map_or("A history is not linearizable".into(), |violation| violation.sentence.clone());
             }
         };
-        self.violations(report).next().map_or(problem.into(), |it| format!("{problem}: {}", it.sentence))
+        self.violations(report)
+            .next()
+            .map_or(problem.into(), |first| format!("{problem}: {}", first.sentence))
     }
 
-    /// Returns the first cases of the failure in `report`.
+    /// Returns the first violations in `report` that belong to this failure.
     pub fn violations(self, report: &Report) -> impl Iterator<Item = &Violation> {
         let check = self.check(report);
-        report.judgement.violations.iter().filter(move |it| {
-            it.check == check
+        report.judgement.violations.iter().filter(move |violation| {
+            violation.check == check
                 && match self {
-                    Self::Symptom(Symptom::Diverged) => it.kind == ViolationKind::Diverged,
-                    Self::Symptom(Symptom::HintsLeft) => it.kind == ViolationKind::HintLeft,
+                    Self::Symptom(Symptom::Diverged) => violation.kind == ViolationKind::Diverged,
+                    Self::Symptom(Symptom::HintsLeft) => violation.kind == ViolationKind::HintLeft,
                     Self::Symptom(Symptom::Unfinished) => false,
                     _ => true,
                 }

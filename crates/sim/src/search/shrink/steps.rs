@@ -1,5 +1,4 @@
-//! Defines the steps of shrinking, in the order in which they are tried. Each step makes one or more smaller
-//! candidates, and keeps those that still fail in the same way.
+//! The shrinking steps, in the order in which they are tried. Each step builds one or more smaller candidates and keeps those that still fail in the same way.
 
 use cartwheel_check::Violation;
 
@@ -33,7 +32,7 @@ pub fn round(search: &mut Search<'_>) {
     simplify_environment(search);
 
     remove_nodes(search);
-    move_events_forward(search);
+    move_events_earlier(search);
     remove_unused_clients_and_keys(search);
     reset_settings(search, ClusterSpec::of);
     simplify_visits(search);
@@ -41,14 +40,12 @@ pub fn round(search: &mut Search<'_>) {
     round_times(search);
 }
 
-/// Keeps only the surroundings of the failure that the report names: the visits of its key (all of them, or only the
-/// last ones before the failure) and the faults until then, on few nodes.
+/// Keeps only what surrounds the reported failure: the visits to its key (all of them, or only the last ones before the failure) and the faults up to that point, on a few nodes.
 ///
-/// Such a candidate loses most coincidences of the original run. But its runs are so short that hundreds of seeds can
-/// be tried.
+/// Such a candidate loses most coincidences of the original run, but its runs are so short that hundreds of seeds can be tried.
 fn keep_surroundings_of_failure(search: &mut Search<'_>) {
     let key = named_keys(search).first().copied();
-    let shown_ns = violations(search).next().and_then(|it| it.at_ns);
+    let shown_ns = violations(search).next().and_then(|violation| violation.at_ns);
     let failure_ns = shown_ns.unwrap_or(u64::MAX).min(search.best.duration.ns());
     let Some(key) = key.filter(|_| search.has_too_many(|size| size.visits)) else { return };
     let nodes_max = (Size::SMALL.nodes as u32).max(u32::from(search.best.cluster.n));
@@ -63,8 +60,7 @@ fn keep_surroundings_of_failure(search: &mut Search<'_>) {
     }
 }
 
-/// Returns a scenario with only the last visits of `key` until `failure_ns`, and the faults during that time. It begins
-/// shortly before the first of these events.
+/// Returns a scenario with only the last visits to `key` up to `failure_ns`, and the faults during that time. It starts shortly before the first of these events.
 fn keep_last_visits(scenario: &Scenario, key: u32, failure_ns: u64, visits_max: usize) -> Option<Scenario> {
     const WAIT_NS: u64 = 300_000_000;
     let mut candidate = scenario.clone();
@@ -88,11 +84,11 @@ fn keep_one_named_key(search: &mut Search<'_>) {
     }
 }
 
-/// Tries to keep only the visits that `keep` selects, which also gets their index. It returns whether this succeeded.
+/// Tries to keep only the visits for which `keep(index, visit)` is `true`. Returns whether that succeeded.
 fn keep_visits(search: &mut Search<'_>, keep: impl Fn(usize, &VisitSpec) -> bool) -> bool {
     let kept = search.best.visit.iter().enumerate().filter(|(index, visit)| keep(*index, visit));
     let candidate = Scenario { visit: kept.map(|(_, visit)| visit.clone()).collect(), ..search.best.clone() };
-    // If a scenario lists no visits, its clients make random ones.
+    // A scenario that lists no visits would generate random ones.
     !candidate.visit.is_empty() && search.try_many_seeds(&candidate, search.has_too_many(|size| size.visits))
 }
 
@@ -100,18 +96,18 @@ fn violations<'a>(search: &'a Search<'_>) -> impl Iterator<Item = &'a Violation>
     Failure::of(&search.report).into_iter().flat_map(|failure| failure.violations(&search.report))
 }
 
-/// Returns the numbers of the first keys that the failure has violations of.
+/// Returns the indexes of the first few keys with violations.
 fn named_keys(search: &Search<'_>) -> Vec<u32> {
     let keyspace = Keyspace::new(&search.best.workload, Streams::new(0));
     let number = |name: &String| (0..keyspace.keys().len()).position(|key| keyspace.name(key) == name);
     let mut named: Vec<u32> =
-        violations(search).filter_map(|it| Some(number(it.key.as_ref()?)? as u32)).collect();
+        violations(search).filter_map(|violation| Some(number(violation.key.as_ref()?)? as u32)).collect();
     named.dedup();
     named.truncate(4);
     named
 }
 
-/// Ends the visits and faults as early as possible, by a binary search for the time of the failure.
+/// Cuts off the visits and faults as early as possible, by binary search for the time of the failure.
 fn end_at_failure(search: &mut Search<'_>) {
     let mut too_early = 0;
     let mut late_enough = search.best.duration.ns();
@@ -129,7 +125,7 @@ fn end_at_failure(search: &mut Search<'_>) {
     }
 }
 
-/// Runs that never converge end sooner after this step.
+/// Reduces `settle`, so that runs that never converge end sooner.
 fn shorten_settle_time(search: &mut Search<'_>) {
     for part in [16, 4, 2] {
         let settle = rounded(Span::from_ns(search.best.settle.ns() / part), 1_000_000_000);
@@ -139,7 +135,7 @@ fn shorten_settle_time(search: &mut Search<'_>) {
     }
 }
 
-/// Removes visits by kind: those that only read, those of one client, and every second one.
+/// Removes visits by kind: read-only visits, those of one client, and every other visit.
 fn remove_visits_by_kind(search: &mut Search<'_>) {
     keep_visits(search, |_, visit| visit.does != VisitAction::Read);
     for client in (1..=search.best.workload.clients).rev() {
@@ -167,15 +163,16 @@ fn remove_keys(search: &mut Search<'_>) {
     });
 }
 
-/// Returns the size of the smallest part to remove from a list. In the first rounds, this does not remove single items
-/// from a long list, because other steps may first make the runs shorter.
+/// Returns the size of the smallest part to remove from a list. Early rounds do not remove single items from a long list, because other steps may make the runs shorter first.
 fn smallest_part(search: &Search<'_>, len: usize) -> usize {
     (len / 24) >> search.effort
 }
 
 fn remove_visits(search: &mut Search<'_>) {
     let len = search.best.visit.len();
-    remove_parts(len, smallest_part(search, len), |part| keep_visits(search, |at, _| !part.contains(&at)));
+    remove_parts(len, smallest_part(search, len), |part| {
+        keep_visits(search, |index, _| !part.contains(&index))
+    });
 }
 
 pub(super) fn remove_faults(search: &mut Search<'_>) {
@@ -186,7 +183,7 @@ pub(super) fn remove_faults(search: &mut Search<'_>) {
     });
 }
 
-/// Replaces two faults of the same nodes by one of them, which covers the time of both.
+/// Replaces two faults on the same nodes with one of them, extended to cover both.
 fn merge_faults(search: &mut Search<'_>) {
     let mut index = 0;
     while index < search.best.fault.len() {
@@ -201,8 +198,7 @@ fn merge_faults(search: &mut Search<'_>) {
     }
 }
 
-/// Removes the fault with the index `removed`, and extends the fault `kept` to the time of both. It returns `None` if
-/// they affect different nodes.
+/// Removes the fault at index `removed` and extends the one at `kept` to cover both. Returns `None` if they affect different nodes, or if the kept one has no duration.
 fn merged(scenario: &Scenario, kept: usize, removed: usize) -> Option<Scenario> {
     let mut candidate = scenario.clone();
     let one = &scenario.fault[kept];
@@ -223,7 +219,7 @@ fn end_ns(fault: &Fault) -> u64 {
     fault.at().ns() + fault.clone().lasts_mut().map_or(0, |lasts| lasts.ns())
 }
 
-/// Replaces the network, the disks and the clocks by perfect ones.
+/// Replaces the network, the disks and the clocks with ideal ones.
 pub(super) fn simplify_environment(search: &mut Search<'_>) {
     let fixed = |ms| Latency::Fixed { value: Span::from_ms(ms) };
     let changes: [&dyn Fn(&mut Scenario); 11] = [
@@ -265,9 +261,7 @@ fn try_each(search: &mut Search<'_>, changes: &[&dyn Fn(&mut Scenario)]) {
     }
 }
 
-/// Reduces the number of nodes in one step. Some failures depend on the exact number: they can appear with four and
-/// with eight nodes, but not with six. So this tries all numbers from N on. If the cluster is still too large
-/// afterwards, it tries the small numbers again with many seeds.
+/// Reduces the number of nodes in one step. Some failures depend on the exact number: they may appear with four or eight nodes, but not with six. This therefore tries every number from N up. If the cluster is still too large afterwards, it retries the small numbers with many seeds.
 fn reduce_nodes_at_once(search: &mut Search<'_>) {
     let n = u32::from(search.best.cluster.n);
     let key = named_keys(search).first().copied().or(search.best.visit.first().map(|visit| visit.cart));
@@ -289,7 +283,7 @@ fn reduce_nodes_at_once(search: &mut Search<'_>) {
     }
 }
 
-/// The treatment of faults whose nodes are removed.
+/// What happens to the faults of removed nodes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum SurplusNodes {
     Dropped,
@@ -297,9 +291,7 @@ enum SurplusNodes {
     Merged,
 }
 
-/// Reduces the cluster to `nodes_left` nodes. Every remaining node takes the role of an earlier one in the preference
-/// list of `key`: the homes replace the homes, and the first fallback replaces the first fallback. Spare nodes get the
-/// numbers after the last member.
+/// Reduces the cluster to `nodes_left` nodes. Each remaining node takes over a role in the preference list of `key`: homes replace homes, and the first fallback replaces the first fallback. Spare nodes are numbered after the last member.
 fn with_nodes(
     scenario: &Scenario,
     nodes_left: u32,
@@ -328,7 +320,7 @@ fn with_nodes(
     Some(rename_nodes(candidate, rename, |node| successor(node).unwrap_or(1)))
 }
 
-/// Replaces the numbers of the nodes in all faults and requests. Faults that have no effect afterwards are removed.
+/// Renumbers the nodes in all faults and requests, and removes faults that are left without effect.
 fn rename_nodes(
     mut scenario: Scenario,
     in_fault: impl Fn(u32) -> Option<u32>,
@@ -340,7 +332,7 @@ fn rename_nodes(
     scenario
 }
 
-/// Returns the founders in the order of the preference list of `key`, homes first.
+/// Returns the founding members in the order of the preference list of `key`, homes first.
 fn preference_list(scenario: &Scenario, key: u32) -> Option<Vec<u32>> {
     scenario.check_zones().and_then(|()| scenario.cluster.check_homes()).ok()?;
     let ring = scenario.first_ring().ok()?;
@@ -349,7 +341,7 @@ fn preference_list(scenario: &Scenario, key: u32) -> Option<Vec<u32>> {
     Some(ring.preference_list(token, scenario.cluster.n).nodes().iter().map(|node| node.0 as u32).collect())
 }
 
-/// Includes the spare nodes.
+/// Tries to remove each node, including spares.
 pub(super) fn remove_nodes(search: &mut Search<'_>) {
     for node in (1..=search.best.cluster.nodes + search.best.cluster.spares).rev() {
         if let Some(candidate) = without_node(&search.best, node) {
@@ -358,7 +350,7 @@ pub(super) fn remove_nodes(search: &mut Search<'_>) {
     }
 }
 
-/// The nodes after `removed` get lower numbers, and its clients use another node.
+/// Removes one node. Later nodes are renumbered, and its clients use another node.
 fn without_node(scenario: &Scenario, removed: u32) -> Option<Scenario> {
     let mut candidate = scenario.clone();
     let cluster = &mut candidate.cluster;
@@ -377,7 +369,7 @@ fn without_node(scenario: &Scenario, removed: u32) -> Option<Scenario> {
 }
 
 /// Moves all events to earlier times: first by a common factor, then by shortening the wait before the first event.
-pub(super) fn move_events_forward(search: &mut Search<'_>) {
+pub(super) fn move_events_earlier(search: &mut Search<'_>) {
     const DURATION_NS_MIN: u64 = 200_000_000;
     for (part, of) in [(1, 4), (1, 2), (3, 4)] {
         if search.best.duration.ns() > DURATION_NS_MIN {
@@ -397,7 +389,8 @@ pub(super) fn move_events_forward(search: &mut Search<'_>) {
 }
 
 fn event_times(scenario: &Scenario) -> impl Iterator<Item = Span> {
-    let visits = scenario.visit.iter().map(|it| it.at).chain(scenario.app_visit.iter().map(|it| it.at));
+    let visits =
+        scenario.visit.iter().map(|visit| visit.at).chain(scenario.app_visit.iter().map(|visit| visit.at));
     scenario.fault.iter().map(Fault::at).chain(visits)
 }
 
@@ -414,7 +407,7 @@ fn move_times(scenario: &Scenario, new_ns: impl Fn(u64) -> u64) -> Scenario {
     candidate
 }
 
-/// This also reduces the number of partitions.
+/// Removes unused clients and keys, and reduces the number of partitions.
 fn remove_unused_clients_and_keys(search: &mut Search<'_>) {
     let mut candidate = search.best.clone();
     let mut named: Vec<u32> = candidate.visit.iter().map(|visit| visit.client).collect();
@@ -497,8 +490,7 @@ pub(super) fn reset_settings(search: &mut Search<'_>, defaults: fn(u32) -> Clust
     try_each(search, &settings);
 }
 
-/// Simplifies visits, for example to writes without a read. Each change is tried for all visits at once, and then for
-/// single visits if there are only a few.
+/// Simplifies visits, for example to writes without a read. Each change is tried on all visits together, and then on individual visits if there are only a few.
 fn simplify_visits(search: &mut Search<'_>) {
     const SINGLE_VISITS_MAX: usize = 15;
     let changes: [fn(&mut VisitSpec); 7] = [
@@ -561,7 +553,7 @@ pub(super) fn simplify_faults(search: &mut Search<'_>) {
     }
 }
 
-/// This also ends the run soon after the last event.
+/// Rounds all times, and ends the run soon after the last event.
 pub(super) fn round_times(search: &mut Search<'_>) {
     let last = event_times(&search.best).max().unwrap_or_default().ns();
     for more_ms in [100, 1_000, 5_000] {
@@ -582,7 +574,7 @@ pub(super) fn round_times(search: &mut Search<'_>) {
     }
 }
 
-/// Rounds up.
+/// Rounds `span` up to a multiple of `unit_ns`.
 fn rounded(span: Span, unit_ns: u64) -> Span {
     Span::from_ns(span.ns().div_ceil(unit_ns) * unit_ns)
 }
@@ -603,11 +595,15 @@ mod tests {
             let smaller = |surplus| with_nodes(&scenario, 5, 8, key, surplus).unwrap();
             let after = preference_list(&smaller(SurplusNodes::Dropped), key).unwrap();
             let named = |small: Scenario| small.fault.iter().flat_map(Fault::nodes).collect::<Vec<_>>();
-            assert_eq!(named(smaller(SurplusNodes::Dropped)), after, "what befell the first five");
+            assert_eq!(
+                named(smaller(SurplusNodes::Dropped)),
+                after,
+                "the first five nodes keep their faults"
+            );
             assert_eq!(
                 named(smaller(SurplusNodes::Merged))[5..],
                 after[..3],
-                "what befell the others befalls these"
+                "these nodes take over the faults of the others"
             );
         }
     }

@@ -7,18 +7,20 @@ use crate::explanation::report::{DIVERGED_KEYS, LOSSES, Report, describe_copies}
 use crate::explanation::words::plural;
 use crate::internal::Promise;
 
-/// The ways in which a run can fail, the most serious one first.
+/// The ways in which a run can fail, most serious first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Symptom {
-    /// Only acknowledged writes count (`NoLostAck`).
+    /// An acknowledged write was lost (`NoLostAck`).
     LostWrite,
+    /// An oracle found a violation of this invariant.
     Broken(Promise),
-    /// A judge has found a violation. An oracle that has found one too is closer to the cause. `Writable` stands for all
-    /// judges of availability, and [`Symptom::judge`] tells them apart.
+    /// A checker found a violation of this guarantee. An oracle's violation ranks higher, because it is closer to the cause. `Writable` represents all availability checkers; [`Symptom::judge`] tells them apart.
     Guarantee(Guarantee),
-    /// At the end of the run, the replicas of more keys differ than the scenario allows.
+    /// More keys than the scenario allows have replicas that differ at the end of the run.
     Diverged,
+    /// Hints were still undelivered at the end of the run.
     HintsLeft,
+    /// Other work was still unfinished at the end of the run.
     Unfinished,
 }
 
@@ -34,6 +36,7 @@ impl Symptom {
         all
     }
 
+    /// Returns the name of the oracle or guarantee that reports this symptom.
     pub fn oracle(self) -> String {
         match self {
             Self::LostWrite => "NoLostAck".into(),
@@ -43,17 +46,18 @@ impl Symptom {
         }
     }
 
-    /// Returns the names of the oracles that report a problem in `report`.
+    /// Returns the names of the oracles and checkers that found a problem in `report`.
     pub fn seen_by(report: &Report) -> BTreeSet<String> {
-        let oracles =
-            Self::all().into_iter().filter(|it| it.is_in(report) && !matches!(it, Self::Guarantee(_)));
+        let oracles = Self::all()
+            .into_iter()
+            .filter(|symptom| symptom.is_in(report) && !matches!(symptom, Self::Guarantee(_)));
         oracles
             .map(Self::oracle)
             .chain(report.judgement.convictions().map(|(judge, _)| judge.to_string()))
             .collect()
     }
 
-    /// Returns the first judge that has found this symptom in `report`.
+    /// Returns the first checker that found this symptom in `report`.
     pub fn judge(self, report: &Report) -> Option<Judge> {
         self.conviction(report).map(|(judge, _)| judge)
     }
@@ -65,12 +69,12 @@ impl Symptom {
         })
     }
 
-    /// Returns the most serious symptom of `report`. An event that did not happen as expected is not a symptom.
+    /// Returns the most serious symptom in `report`. An expected event that did not occur is not a symptom.
     pub fn of(report: &Report) -> Option<Self> {
         Self::all().into_iter().find(|symptom| symptom.is_in(report))
     }
 
-    /// Lost writes and diverged keys count only above the scenario's limits.
+    /// Returns whether `report` shows this symptom. Lost writes and diverged keys count only above the scenario's limits.
     pub fn is_in(self, report: &Report) -> bool {
         match self {
             Self::LostWrite => report.lost_writes > 0 && report.misses(LOSSES),
@@ -82,14 +86,14 @@ impl Symptom {
         }
     }
 
-    /// Explains what went wrong in `report`, for readers who do not know the code, with the oracle and an example.
+    /// Explains what went wrong in `report` for readers who do not know the code, with the name of the check and an example.
     pub fn cause(self, report: &Report) -> String {
         let example = self.examples(report).first().map(|example| format!(": {example}")).unwrap_or_default();
         let check = self.judge(report).map_or_else(|| self.oracle(), |judge| judge.to_string());
         format!("{} ({check}){example}", self.problem_in(report))
     }
 
-    /// Says what went wrong in `report`, without an example.
+    /// Describes what went wrong in `report`, without an example.
     pub(crate) fn problem_in(self, report: &Report) -> &'static str {
         self.judge(report).map_or_else(|| self.problem(), Judge::problem)
     }
@@ -101,7 +105,7 @@ impl Symptom {
                 report.violations_of(promise).map(|broken| broken.examples).unwrap_or_default()
             }
             Self::Guarantee(_) => {
-                self.conviction(report).map(|(_, it)| it.examples().to_vec()).unwrap_or_default()
+                self.conviction(report).map(|(_, ruling)| ruling.examples().to_vec()).unwrap_or_default()
             }
             Self::Diverged => {
                 report.diverged.iter().map(|key| format!("{}: {}", key.key, describe_copies(key))).collect()
@@ -129,7 +133,7 @@ impl fmt::Display for Symptom {
             Self::LostWrite | Self::Broken(_) | Self::Guarantee(_) => f.write_str(&self.oracle()),
             Self::Diverged => f.write_str("Converge: replicas differ"),
             Self::HintsLeft => f.write_str("Converge: hints are left"),
-            Self::Unfinished => f.write_str("Converge: something is still under way"),
+            Self::Unfinished => f.write_str("Converge: something is still in progress"),
         }
     }
 }

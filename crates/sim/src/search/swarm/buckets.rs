@@ -1,4 +1,4 @@
-//! Draws the properties of buckets, and changes of them while the buckets have data.
+//! Random bucket properties, and changes to them while the buckets hold data.
 
 use cartwheel_core::Quorum;
 
@@ -7,8 +7,7 @@ use crate::internal::{Fault, Scenario};
 use crate::scenario::{ClockSpec, KindSpec, QuorumSpec, Span};
 use crate::simulator::streams::Stream;
 
-/// In one seed of four, the function gives each bucket 1 to N homes at the start, and makes membership changes more
-/// likely.
+/// For one seed in four, gives each bucket 1 to N homes at the start and makes membership changes more likely.
 pub(super) fn draw_replicas(stream: &mut Stream, scenario: &mut Scenario) {
     let buckets = pick(stream, &[1_u32, 1, 2, 3]);
     let moves = stream.between(1, 3) as u32;
@@ -18,7 +17,7 @@ pub(super) fn draw_replicas(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.workload.buckets = buckets.min(scenario.workload.keys);
     for bucket in 0..scenario.workload.buckets {
         let n_val = Some(stream.between(1, u64::from(scenario.cluster.n)) as u8);
-        // One operator sets all properties at the same node, so that no change overwrites another one.
+        // Set all properties on the same node, so that no change overwrites another.
         let at = Span::from_ms(1);
         let node = 1;
         let node_confirms = None;
@@ -29,7 +28,7 @@ pub(super) fn draw_replicas(stream: &mut Stream, scenario: &mut Scenario) {
         scenario.fault.push(props);
     }
     scenario.cluster.spares = scenario.cluster.spares.max(2);
-    // A node can become a home of a key without having its data. Anti-entropy has to bring the data.
+    // A node can become a key's home without having its data, which anti-entropy must then copy.
     scenario.cluster.anti_entropy = true;
     scenario.cluster.read_repair = true;
     scenario.cluster.hints = true;
@@ -40,9 +39,7 @@ pub(super) fn draw_replicas(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-/// In one seed of six, reads return only one value, and forwarded writes can arrive long after another node has
-/// executed them. In half of these seeds the clocks are exact, so the writes of a client must stay in order even if the
-/// client does not read between them. Concurrent writes are lost in these buckets.
+/// For one seed in six, makes reads return only one value and lets forwarded writes arrive long after another node has applied them. Half of these seeds have exact clocks, so a client's writes must stay in order even if it does not read between them. These buckets lose concurrent writes.
 pub(super) fn draw_one_value(stream: &mut Stream, scenario: &mut Scenario) {
     let late_links = pick(stream, &[2, 8]);
     let has_exact_clocks = stream.below(2) == 0;
@@ -70,7 +67,7 @@ pub(super) fn draw_one_value(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-/// In one seed of six, operators change properties up to four times, each at any node. Some changes come at the same time.
+/// For one seed in six, has operators change properties up to four times, each time on a random node. Some changes are simultaneous.
 pub(super) fn draw_changes(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(6) != 0 || matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) {
         return;
@@ -114,7 +111,7 @@ fn draw_change(stream: &mut Stream, scenario: &Scenario, at: Span) -> Fault {
         0 => Fault::ResetProps { at, node, bucket },
         1 => set(None, Some(stream.below(2) == 0), None),
         2 => set(None, None, Some(stream.below(2) == 0)),
-        // Only anti-entropy copies old keys when their number of homes changes.
+        // Only anti-entropy copies existing keys when their replica count changes.
         3 | 4 if cluster.anti_entropy => set(Some(stream.between(1, n) as u8), None, None),
         _ => {
             let [r, w, pr, pw, dw] = [2, 2, 4, 4, 4].map(|one_in| {

@@ -1,4 +1,4 @@
-//! Draws the size of the cluster and the settings of its nodes.
+//! Random cluster sizes and node settings.
 
 use cartwheel_core::Quorum;
 
@@ -30,9 +30,7 @@ pub(super) fn draw(stream: &mut Stream) -> ClusterSpec {
     }
 }
 
-/// Returns the time in which the cluster must converge: enough for hint delivery, and for two exchanges between all
-/// homes of all partitions. What a home gets in the first round can be new to the next home. An exchange takes several
-/// round trips, which can last longer than the interval between two exchanges.
+/// Returns the time within which the cluster must converge: enough for hint delivery, and for two exchanges between all homes of all partitions, because what a home receives in the first round can be new to the next home. An exchange takes several round trips, which can exceed the interval between exchanges.
 pub(super) fn settle(cluster: &ClusterSpec) -> Span {
     let pairs = u64::from(cluster.partitions) * u64::from(cluster.n.saturating_sub(1));
     let exchange = cluster.anti_entropy_interval.ns().max(100_000_000);
@@ -46,13 +44,13 @@ pub(super) fn draw_background_throttling(stream: &mut Stream, cluster: &mut Clus
     cluster.background_rate_min = pick(stream, &[20, 100, 1_000]);
 }
 
-/// Sometimes lets nodes reap tombstones so early that messages with older versions can still be under way.
+/// Sometimes makes nodes reap tombstones so early that messages with older versions can still be in flight.
 pub(super) fn draw_early_reaping(stream: &mut Stream, cluster: &mut ClusterSpec) {
     let soon = Span::from_ms(stream.between(20, 300));
     cluster.reap_after = if stream.below(2) == 0 { soon } else { cluster.reap_after };
 }
 
-/// Sometimes switches off one or two repair mechanisms, because a working one can hide the failure of another one.
+/// Sometimes disables one or two repair mechanisms, because a working one can mask a broken one.
 pub(super) fn draw_repair_mechanisms(stream: &mut Stream, cluster: &mut ClusterSpec) {
     match stream.below(24) {
         0 | 1 => {
@@ -71,10 +69,9 @@ pub(super) fn draw_repair_mechanisms(stream: &mut Stream, cluster: &mut ClusterS
     }
 }
 
-/// In one seed of ten, nodes refuse writes that would let a key grow beyond a few hundred bytes. The store of data types then
-/// has little more room than the merged states of all coordinators need. Plain values have no limit of their own.
+/// For one seed in ten, makes nodes reject writes that would grow a key beyond a few hundred bytes. With data types, the store then has little more room than the merged states of all coordinators need. With plain values, the store gets no such limit.
 pub(super) fn draw_size_limits(stream: &mut Stream, scenario: &mut Scenario) {
-    /// Pasts, clocks and the ids of requests do not count towards the limits of the nodes.
+    /// Causal histories, clocks and request IDs do not count towards the nodes' limits.
     const UNCOUNTED_BYTES: u32 = 16 << 10;
     let bytes_max = pick(stream, &[150_u32, 600, 1_500]);
     let cluster = &mut scenario.cluster;
@@ -97,13 +94,13 @@ pub(super) fn draw_old_ring(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.cluster.old_ring = stream.below(4) == 0;
 }
 
-/// The values are too small for digests, unless a scenario demands digests of small values.
+/// Sometimes lowers the threshold for digest replies, which the values are otherwise too small to reach.
 pub(super) fn draw_digest_replies(stream: &mut Stream, scenario: &mut Scenario) {
     let usual = scenario.cluster.digest_reply_bytes_min;
     scenario.cluster.digest_reply_bytes_min = pick(stream, &[usual, usual, usual, usual, 0, 50]);
 }
 
-/// Sometimes lets nodes wait for each other for longer than a reaping or a change of the ring takes.
+/// Sometimes makes nodes wait for each other longer than reaping or a ring change takes.
 pub(super) fn draw_long_timeouts(stream: &mut Stream, scenario: &mut Scenario) {
     let cluster = &mut scenario.cluster;
     let is_usual = cluster.request_timeout == Span::from_ms(1_000) && scenario.nemesis.is_some();
@@ -112,7 +109,7 @@ pub(super) fn draw_long_timeouts(stream: &mut Stream, scenario: &mut Scenario) {
         cluster.request_timeout = Span::from_ms(8_000);
         cluster.reap_after = Span::from_ms(stream.between(20, 150));
         cluster.gossip_interval = Span::from_ms(100);
-        // Each lost message of the background work costs a timeout.
+        // Each lost background message costs a timeout.
         scenario.settle = Span::from_ns(8 * scenario.settle.ns());
     }
 }

@@ -1,4 +1,4 @@
-//! Draws how often faults coincide with rare states of the protocol.
+//! How often faults coincide with rare protocol states.
 
 use super::{pick, tenths};
 use crate::internal::{NemesisSpec, Scenario};
@@ -6,8 +6,7 @@ use crate::scenario::Span;
 use crate::simulator::nemesis::lossy_nodes;
 use crate::simulator::streams::Stream;
 
-/// A history with old copies and no random faults gets these too, because it has the rarest states. Clusters that grow from one or
-/// two nodes do not: they must have grown before they lose a disk.
+/// Also adds coinciding faults to scenarios with stale disks and no random faults, because those reach the rarest states. Clusters that grow from one or two nodes are excluded: they must finish growing before they lose a disk.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     let coincide = tenths(pick(stream, &[0, 1, 3, 6]));
     let loses_data = scenario.all_faults().any(|fault| !lossy_nodes(fault).is_empty());

@@ -1,4 +1,4 @@
-//! Lets a share of the runs send their messages over the links of real nodes, with small limits, and with values that are large for them.
+//! Runs that send their messages over the link layer of real nodes, with small limits and values that are large relative to them.
 
 use super::small_limits::is_light;
 use super::{large_values, pick};
@@ -6,7 +6,7 @@ use crate::internal::Scenario;
 use crate::scenario::{DiskSpec, KindSpec, NetworkSpec, Probability, TypeSpec};
 use crate::simulator::streams::Stream;
 
-/// A request without padding has about this many bytes.
+/// The approximate size of a request without padding.
 const REQUEST_BYTES: u64 = 100;
 
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
@@ -41,10 +41,10 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         KindSpec::Registers { .. } if !is_padded && has_no_size_limits(scenario) => {
             let median = pick(stream, &[100, 500]);
             scenario.further.workload.value_bytes = Some(median);
-            // Links of earlier releases cannot carry a value that takes longer than a request.
+            // The links of earlier releases cannot carry a value whose transfer takes longer than a request.
             let is_current = scenario.further.network.connection_version.is_none();
             scenario.further.workload.value_bytes_sigma = Some(if is_current { 2.5 } else { 1.5 });
-            // Siblings of such values exceed a shrunk queue, whereas a real one holds many pages of hints.
+            // Siblings of such values would overflow a reduced queue, whereas a real queue holds many pages of hints.
             scenario.further.network.peer_queue_bytes_max = None;
             scenario.network.bandwidth_kib = 100 * u64::from(median) / REQUEST_BYTES * pick(stream, &[1, 4]);
         }

@@ -1,19 +1,19 @@
-//! Draws runs with much damage to disks, in which each key keeps a readable copy.
+//! Runs with heavy disk damage in which each key keeps a readable copy.
 
 use cartwheel_core::Quorum;
 
 use super::pick;
-use super::shapes::{hurry, keep_harmless_faults, resize};
+use super::shapes::{keep_harmless_faults, resize, speed_up};
 use crate::internal::{DiskDamage, Fault, NemesisSpec, Scenario};
 use crate::scenario::{QuorumSpec, Span};
 use crate::simulator::streams::Stream;
 
-/// One node is cut off for a while, so that many writes have only two copies when the damage comes.
+/// Damages a block on every node. One node is cut off for a while, so that many writes have only two copies when the damage occurs.
 pub(super) fn draw_blocks_everywhere(stream: &mut Stream, scenario: &mut Scenario) {
     let nodes = stream.between(3, 5) as u32;
     resize(scenario, nodes, pick(stream, &[8, 16]));
     let cluster = &mut scenario.cluster;
-    hurry(cluster);
+    speed_up(cluster);
     let two = QuorumSpec(Quorum::Count(2));
     cluster.n = 3;
     cluster.r = two;
@@ -34,7 +34,7 @@ pub(super) fn draw_blocks_everywhere(stream: &mut Stream, scenario: &mut Scenari
     keep_harmless_faults(scenario);
 }
 
-/// In one seed of eight, damage takes the place of the other losses, which would otherwise use up the budget first.
+/// For one seed in eight, replaces the other kinds of data loss with disk damage, because they would otherwise use up the fault budget first.
 pub(super) fn draw_journals(stream: &mut Stream, scenario: &mut Scenario) {
     let may_lose_data = |nemesis: &&mut NemesisSpec| nemesis.wipe_disk + nemesis.damage_disk > 0;
     let Some(nemesis) = scenario.nemesis.as_mut().filter(may_lose_data) else { return };

@@ -1,4 +1,4 @@
-//! Draws buckets and writes with a time to live.
+//! Buckets and writes with a time to live.
 
 use super::shapes::keep_harmless_faults;
 use super::{pick, tenths};
@@ -6,8 +6,7 @@ use crate::internal::{Fault, Scenario};
 use crate::scenario::{ArrivalSpec, ClockSpec, ExpirySpec, KindSpec, ListingSpec, Probability, Span};
 use crate::simulator::streams::Stream;
 
-/// In one seed of six, values expire. In half of these seeds the clocks are exact, so that no error excuses a
-/// value that goes early or late. Independently of that, one clock is a day off in half of them.
+/// For one seed in six, makes values expire. Half of these seeds have exact clocks, so that no clock error excuses an early or late expiry. Independently, half of them have one clock that is off by a day.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(6) != 0 {
         return;
@@ -44,7 +43,7 @@ pub(super) fn draw_renewals(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-/// Clients write more short-lived values to one key than it may have siblings, and never read it.
+/// Clients write more short-lived values to one key than its sibling limit allows, and never read it.
 pub(super) fn draw_leases(stream: &mut Stream, scenario: &mut Scenario) {
     let has_carts = matches!(scenario.workload.kind, KindSpec::Cart { .. });
     if scenario.expiry.is_none() || !has_carts || stream.below(15) != 0 {
@@ -63,7 +62,7 @@ pub(super) fn draw_leases(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-/// The clock is wrong from the beginning or from some moment on, and may be put right later.
+/// Makes one clock wrong, from the start or from a random time, and sometimes corrects it later.
 fn draw_wrong_clock(stream: &mut Stream, scenario: &mut Scenario) {
     const DAY_MS: i64 = 86_400_000;
     let node = stream.between(1, scenario.cluster.nodes.into()) as u32;

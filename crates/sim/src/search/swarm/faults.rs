@@ -1,14 +1,14 @@
-//! Draws the nemesis: how often it injects each kind of fault.
+//! A random nemesis: how often it injects each kind of fault.
 
 use super::{pick, tenths};
 use crate::internal::{NemesisSpec, Scenario};
 use crate::scenario::Span;
 use crate::simulator::streams::Stream;
 
-/// A weight of the nemesis, and the values that it gets with equal probability.
+/// A nemesis weight, and the values from which it is picked uniformly.
 pub(super) struct Weight(fn(&mut NemesisSpec) -> &mut u32, &'static [u32]);
 
-// These faults stop processes.
+// Faults that stop processes.
 pub(super) const KILL: Weight = Weight(|nemesis| &mut nemesis.kill, &[0, 0, 1, 3]);
 pub(super) const RESTART: Weight = Weight(|nemesis| &mut nemesis.restart, &[0, 1, 3]);
 pub(super) const PAUSE: Weight = Weight(|nemesis| &mut nemesis.pause, &[0, 0, 1, 2]);
@@ -17,11 +17,11 @@ pub(super) const CRASH_LOOP: Weight = Weight(|nemesis| &mut nemesis.crash_loop, 
 pub(super) const ROLLING_RESTART: Weight = Weight(|nemesis| &mut nemesis.rolling_restart, &[0, 0, 0, 1]);
 pub(super) const POWER_CUT: Weight = Weight(|nemesis| &mut nemesis.power_cut, &[0, 0, 0, 1, 2]);
 
-// These faults disturb links.
+// Faults that disturb links.
 pub(super) const FLAPPING: Weight = Weight(|nemesis| &mut nemesis.flapping, &[0, 0, 1]);
 pub(super) const LATE_LINK: Weight = Weight(|nemesis| &mut nemesis.late_link, &[0, 1, 3]);
 
-// These faults let disks fail.
+// Faults that make disks fail.
 pub(super) const READ_ERRORS: Weight = Weight(|nemesis| &mut nemesis.read_errors, &[0, 0, 1, 2]);
 pub(super) const WRITE_ERRORS: Weight = Weight(|nemesis| &mut nemesis.write_errors, &[0, 0, 1, 2]);
 pub(super) const SYNC_ERRORS: Weight = Weight(|nemesis| &mut nemesis.sync_errors, &[0, 0, 1, 2]);
@@ -31,17 +31,17 @@ pub(super) const DISK_STALL: Weight = Weight(|nemesis| &mut nemesis.disk_stall, 
 pub(super) const CORRUPT_RECORD: Weight = Weight(|nemesis| &mut nemesis.corrupt_record, &[0, 0, 1, 2]);
 pub(super) const DAMAGE_DISK: Weight = Weight(|nemesis| &mut nemesis.damage_disk, &[0, 0, 1, 3]);
 
-// These faults bring old copies back.
+// Faults that bring back stale copies of disks.
 pub(super) const RESTORE_DISK: Weight = Weight(|nemesis| &mut nemesis.restore_disk, &[0, 0, 1, 2]);
 pub(super) const START_COPY: Weight = Weight(|nemesis| &mut nemesis.start_copy, &[0, 0, 1, 3]);
 pub(super) const COPY_BESIDE: Weight = Weight(|nemesis| &mut nemesis.copy_beside, &[0, 0, 1, 2]);
 pub(super) const RESTORE_CLUSTER: Weight = Weight(|nemesis| &mut nemesis.restore_cluster, &[0, 0, 0, 0, 1]);
 
-// These faults act on the protocol.
+// Faults that act on the protocol.
 pub(super) const SET_PROPS: Weight = Weight(|nemesis| &mut nemesis.set_props, &[0, 0, 1, 2]);
 pub(super) const AFTER: Weight = Weight(|nemesis| &mut nemesis.after, &[0, 0, 3, 12]);
 
-/// The weights that are drawn from a stream of their own. A new one goes last, and then changes no other draw.
+/// The weights that are picked from a separate stream. Append new ones, so that they change no other random choice.
 pub(super) const FURTHER_WEIGHTS: &[Weight] = &[];
 
 pub(super) fn draw_weights(stream: &mut Stream, scenario: &mut Scenario, weights: &[Weight]) {
@@ -51,7 +51,7 @@ pub(super) fn draw_weights(stream: &mut Stream, scenario: &mut Scenario, weights
     }
 }
 
-/// Draws the pace of the nemesis, and the weights that all have the same distribution.
+/// Generates the pace of the nemesis, and the weights that share one distribution.
 pub(super) fn draw(stream: &mut Stream) -> NemesisSpec {
     let mut weight = || if stream.below(2) == 0 { 0 } else { 1 + stream.below(3) as u32 };
     NemesisSpec {
@@ -73,7 +73,7 @@ pub(super) fn draw(stream: &mut Stream) -> NemesisSpec {
     }
 }
 
-/// A rollback needs a copy, so the two kinds come together.
+/// A rollback needs a copy, so the two kinds of fault are enabled together.
 pub(super) fn draw_rollbacks(stream: &mut Stream, scenario: &mut Scenario) {
     let nemesis = scenario.nemesis.get_or_insert_default();
     nemesis.copy_stopped = pick(stream, &[0, 0, 0, 0, 2]);

@@ -1,12 +1,11 @@
-//! Draws listings, and buckets that get more homes meanwhile.
+//! Listings, and buckets whose replica count rises while they run.
 
 use super::pick;
 use crate::internal::{Fault, Scenario};
 use crate::scenario::{ListingSpec, Span};
 use crate::simulator::streams::Stream;
 
-/// In one seed of four, clients list keys and buckets during the run. If buckets have fewer homes than N, some of them
-/// get N homes later. Their old keys then exist only on the first homes, until anti-entropy has copied them.
+/// For one seed in four, has clients list keys and buckets during the run. Some buckets with fewer than N homes are later raised to N. Their existing keys are then only on the first homes until anti-entropy has copied them.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     let every = Span::from_ms(stream.between(50, 400));
     let at = Span::from_ms(stream.between(500, 4_000));

@@ -1,4 +1,4 @@
-//! Draws where clients send their requests, how they back off, the sizes of values, changes of the rate, and a slow disk.
+//! Random client routing, backoff, value sizes, rate changes and slow disks.
 
 use super::pick;
 use crate::internal::Scenario;
@@ -9,7 +9,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     let keys = &mut scenario.further.workload;
     keys.routing = pick(stream, &[None, None, None, None, Some(Routing::Sticky), Some(Routing::Ring)]);
     keys.backoff = pick(stream, &[None, None, None, None, Some(10), Some(300)]).map(Span::from_ms);
-    // The runs with queues keep their load at a chosen share of what the disks can carry.
+    // Runs with disk queues must keep their load at a chosen fraction of the disks' capacity.
     if scenario.disk.device.is_some() {
         return;
     }

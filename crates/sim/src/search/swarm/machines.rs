@@ -1,4 +1,4 @@
-//! Draws disks and clocks as they are without faults.
+//! The fault-free behaviour of disks and clocks.
 
 use super::pick;
 use crate::internal::Scenario;
@@ -12,7 +12,7 @@ pub(super) fn draw_disk(stream: &mut Stream) -> DiskSpec {
     }
 }
 
-/// Sometimes makes batches of the journal span several pages, and pages of scans and listings end early.
+/// Sometimes makes journal batches span several pages, and makes pages of scans and listings end early.
 pub(super) fn draw_store(stream: &mut Stream, disk: &mut DiskSpec) {
     let update_bytes = pick(stream, &[1_500, 5_000]);
     if stream.below(10) == 0 {

@@ -1,4 +1,4 @@
-//! Draws the links between the nodes as they are without faults.
+//! The fault-free behaviour of the links between nodes.
 
 use super::pick;
 use crate::internal::Scenario;

@@ -1,18 +1,17 @@
-//! Draws histories with an old copy that the nemesis may not draw, because it cannot tell that they lose no write.
+//! Histories with a stale disk that the nemesis must not generate, because it cannot prove that they lose no write.
 
 use cartwheel_core::Quorum;
 
 use super::service::draw_plain_cluster;
-use super::shapes::{hurry, keep_harmless_faults, resize};
+use super::shapes::{keep_harmless_faults, resize, speed_up};
 use super::{pick, tenths};
 use crate::internal::{Fault, Scenario};
 use crate::scenario::{KindSpec, QuorumSpec, RequestMix, Span};
 use crate::simulator::streams::Stream;
 
-/// A node comes back on an old copy while it is cut off, and only then takes writes with W = 1. It may restart before it
-/// learns that its disk is old.
-pub(super) fn draw_lone_writes(stream: &mut Stream, scenario: &mut Scenario) {
-    let (node, at_ms) = draw_old_copy(stream, scenario);
+/// A node restarts on a stale disk while it is cut off, and only then accepts writes with W = 1. It may restart again before it learns that its disk is stale.
+pub(super) fn draw_unreplicated_writes(stream: &mut Stream, scenario: &mut Scenario) {
+    let (node, at_ms) = draw_stale_disk(stream, scenario);
     let at = Span::from_ms(at_ms);
     let alone_ms = stream.between(1_500, 3_500);
     scenario.fault.push(Fault::Partition { at, lasts: Span::from_ms(alone_ms), side: vec![node] });
@@ -27,9 +26,9 @@ pub(super) fn draw_lone_writes(stream: &mut Stream, scenario: &mut Scenario) {
     keep_harmless_faults(scenario);
 }
 
-/// A node comes back on an old copy while another one loses its data too. The nodes assume W = 2, but the buckets have W = 3.
+/// A node restarts on a stale disk while another node also loses its data. The nodes assume W = 2, but the buckets have W = 3.
 pub(super) fn draw_second_loss(stream: &mut Stream, scenario: &mut Scenario) {
-    let (old, at_ms) = draw_old_copy(stream, scenario);
+    let (old, at_ms) = draw_stale_disk(stream, scenario);
     set_w(scenario, Span::from_ms(1), 1, 3);
     let node = old % scenario.cluster.nodes + 1;
     let nodes = scenario.cluster.nodes;
@@ -46,9 +45,9 @@ pub(super) fn draw_second_loss(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.nemesis = None;
 }
 
-/// Two nodes come back on old copies, reach only each other, and only then take writes with W = 2.
-pub(super) fn draw_two_apart(stream: &mut Stream, scenario: &mut Scenario) {
-    let (first, at_ms) = draw_old_copy(stream, scenario);
+/// Two nodes restart on stale disks, can reach only each other, and only then accept writes with W = 2.
+pub(super) fn draw_two_stale_disks(stream: &mut Stream, scenario: &mut Scenario) {
+    let (first, at_ms) = draw_stale_disk(stream, scenario);
     let at = Span::from_ms(at_ms);
     let side = vec![first, first % scenario.cluster.nodes + 1];
     let lasts = Span::from_ms(100);
@@ -61,17 +60,16 @@ pub(super) fn draw_two_apart(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.nemesis = None;
 }
 
-/// A node leaves the cluster after its disk was copied, and takes lone writes on that copy.
+/// A node leaves the cluster after its disk was copied, and later accepts unreplicated writes on that copy.
 pub(super) fn draw_former_member(stream: &mut Stream, scenario: &mut Scenario) {
-    draw_lone_writes(stream, scenario);
+    draw_unreplicated_writes(stream, scenario);
     if let [Fault::CopyStopped { at, nodes, .. }, ..] = &scenario.fault[..] {
         let at = Span::from_ns(at.ns() + Span::from_ms(150).ns());
         scenario.fault.insert(1, Fault::Leave { at, node: nodes[0] });
     }
 }
 
-/// A cluster of one or two nodes grows, and raises N. Then the first node comes back on a copy from before that, and takes writes
-/// while it is cut off. One of two may have left meanwhile. If that is the second one, it comes back too.
+/// A cluster of one or two nodes grows and raises N. The first node then restarts on a disk copy from before that, and accepts writes while it is cut off. With two founding members, one may have left in the meantime; if it was the second, it comes back too.
 pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(100) != 0 || scenario.workload.keys > 40 {
         return;
@@ -79,11 +77,11 @@ pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut Scenario) {
     draw_plain_cluster(stream, scenario, Span::from_ms(1_000));
     let founders = pick(stream, &[1, 1, 2]);
     let cluster = &mut scenario.cluster;
-    hurry(cluster);
+    speed_up(cluster);
     cluster.nodes = founders;
     cluster.spares = 4 - founders;
     cluster.n = stream.between(1, founders.into()) as u8;
-    // A node that is alone cannot know that others lack its tombstones, so it must be found before it reaps them.
+    // An isolated node cannot know that others lack its tombstones, so it must be reconnected before it reaps them.
     cluster.reap_after = Span::from_ms(2_500);
     scenario.further.cluster.founding_wait = Some(Span::from_ms(1_000));
     let lasts = Span::from_ms(100);
@@ -92,7 +90,7 @@ pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut Scenario) {
     let at = Span::from_ms(2_500);
     faults.extend((founders + 1..=4).map(|node| Fault::Join { at, node }));
     faults.push(Fault::RaiseN { at, n: 3 });
-    // A lone founder that has left would never meet the others again: it lists only itself, and they do not call it.
+    // A sole founding member that left would never meet the others again: it lists only itself, and they do not contact it.
     let leaving = if founders == 1 { 0 } else { stream.below(3) as u32 };
     if copied.contains(&leaving) {
         faults.push(Fault::Leave { at: Span::from_ms(5_000), node: leaving });
@@ -113,10 +111,10 @@ pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.duration = Span::from_ms(at_ms + 3_000);
 }
 
-/// Each key has one home, and one of them comes back on an old copy. Only the writes since that copy may be lost.
+/// Each key has one home, and one home restarts on a stale disk. Only the writes made since that copy may be lost.
 pub(super) fn draw_only_home(stream: &mut Stream, scenario: &mut Scenario) {
     if !matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) {
-        draw_old_copy(stream, scenario);
+        draw_stale_disk(stream, scenario);
         let cluster = &mut scenario.cluster;
         let one = QuorumSpec(Quorum::Count(1));
         cluster.n = 1;
@@ -127,8 +125,8 @@ pub(super) fn draw_only_home(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-/// Lets disks fail and nodes crash at chosen steps while these old copies are about.
-pub(super) fn draw_further_faults(stream: &mut Stream, scenario: &mut Scenario) {
+/// Adds disk failures, and crashes at chosen protocol steps, to the histories with a stale disk.
+pub(super) fn draw_extra_faults(stream: &mut Stream, scenario: &mut Scenario) {
     let is_of_one = |fault: &Fault| matches!(fault, Fault::RollBack { nodes, .. } if nodes.len() == 1);
     if scenario.fault.iter().any(is_of_one) && stream.below(2) == 0 {
         let nemesis = scenario.nemesis.get_or_insert_default();
@@ -141,8 +139,8 @@ pub(super) fn draw_further_faults(stream: &mut Stream, scenario: &mut Scenario) 
     }
 }
 
-/// A write that is lost with the only home of its key must not bring back what it had replaced.
-pub(super) fn keep_lost_writes_blind(scenario: &mut Scenario) {
+/// Makes all writes blind if a key's only home can be rolled back, so that losing a write cannot bring back what it replaced.
+pub(super) fn make_losable_writes_blind(scenario: &mut Scenario) {
     let is_of_one = |fault: &Fault| matches!(fault, Fault::RollBack { nodes, .. } if nodes.len() == 1);
     if scenario.cluster.n == 1 && scenario.cluster.nodes > 1 && scenario.fault.iter().any(is_of_one) {
         scenario.workload.requests = RequestMix::default();
@@ -152,11 +150,11 @@ pub(super) fn keep_lost_writes_blind(scenario: &mut Scenario) {
     }
 }
 
-/// Replaces the listed faults by one old copy, and returns its node and the time of its return in milliseconds.
-fn draw_old_copy(stream: &mut Stream, scenario: &mut Scenario) -> (u32, u64) {
+/// Replaces the listed faults with one rollback to a stale disk. Returns the node and the time of the rollback in milliseconds.
+fn draw_stale_disk(stream: &mut Stream, scenario: &mut Scenario) -> (u32, u64) {
     resize(scenario, stream.between(4, 6) as u32, pick(stream, &[8, 16]));
     let cluster = &mut scenario.cluster;
-    hurry(cluster);
+    speed_up(cluster);
     let two = QuorumSpec(Quorum::Count(2));
     cluster.n = 3;
     cluster.r = two;

@@ -1,4 +1,4 @@
-//! Draws zones with their clients, latencies by kind of message, listed homes, and read policies.
+//! Random zones with their clients, latencies per kind of message, explicit homes, and read policies.
 
 use cartwheel_core::Quorum;
 
@@ -43,9 +43,7 @@ fn draw_zones(stream: &mut Stream, scenario: &mut Scenario) {
     // The first zone often gets more than its share of the nodes.
     scenario.zone[0].nodes = (1..=stream.below(3) as u32).take(scenario.cluster.nodes as usize).collect();
     let min = Span::from_ms(pick(stream, &[0, 2, 10, 25]));
-    // With the short timeout of a cluster of many nodes, no reply from a distant zone would ever come in time.
-    // A longer one is no better if a get needs a second node, one way takes as long, and one late reply makes a node suspect.
-    // The README names this limit.
+    // With the short timeout of a large cluster, no reply from a distant zone would ever arrive in time. A longer timeout is no better if a get needs a second node, the one-way latency is at least the timeout, and one late reply causes a suspicion. The README documents this limit.
     let cluster = &scenario.cluster;
     let is_too_far = cluster.replica_timeout < Span::from_ms(20)
         || (cluster.r.0 != Quorum::Count(1) && cluster.replica_timeout <= min && cluster.suspect_after == 1);
@@ -53,7 +51,7 @@ fn draw_zones(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.network.between_zones = Some(Latency::Exponential { min, mean: Span::from_ms(1) });
 }
 
-/// The homes are unbalanced, but each founder is in at least one list.
+/// Lists the homes explicitly. They are unbalanced, but each founding member is in at least one list.
 fn draw_homes(stream: &mut Stream, scenario: &mut Scenario) {
     let cluster = &mut scenario.cluster;
     for first in 0..cluster.nodes {

@@ -1,11 +1,11 @@
-//! Draws clusters that raise N, and operators who cancel changes or add a node to them.
+//! Clusters that raise N, and operators who cancel a change or add a node to it.
 
 use cartwheel_core::Quorum;
 
 use super::cluster::settle;
 use super::pick;
 use super::service::draw_plain_cluster;
-use super::shapes::{has_rollback, hurry, resize};
+use super::shapes::{has_rollback, resize, speed_up};
 use crate::internal::{Fault, Scenario};
 use crate::scenario::{QuorumSpec, Span};
 use crate::simulator::streams::Stream;
@@ -22,14 +22,14 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         resize(&mut drawn, founders, cluster.partitions);
     }
     let Scenario { cluster, fault, duration, .. } = &mut drawn;
-    hurry(cluster);
+    speed_up(cluster);
     let mut at = Span::from_ms(stream.between(500, duration.ns() / 2_000_000));
     let joins = stream.between(1, 2) as u32;
     let first = cluster.nodes + cluster.spares + 1;
     cluster.spares += joins;
     fault.extend((first..first + joins).map(|node| Fault::Join { at, node }));
     if kind < 3 {
-        // The faults that were drawn rely on W, so it must not fall.
+        // The faults generated so far rely on W, so it must not decrease.
         if stream.below(2) == 0
             && cluster.w.0.resolve(Quorum::Majority, cluster.n).is_ok_and(|w| w <= cluster.n / 2 + 1)
         {
@@ -50,8 +50,8 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-/// A member leaves. While its data moves, an operator cancels that or adds a node. After a cancel, it may leave again.
-pub(super) fn draw_way_out(stream: &mut Stream, scenario: &mut Scenario) {
+/// A member leaves. While its data is moving, an operator cancels the leave or adds a node. After a cancellation, the member may leave again.
+pub(super) fn draw_interrupted_leave(stream: &mut Stream, scenario: &mut Scenario) {
     let cluster = &scenario.cluster;
     let has_spare_member = cluster.nodes > u32::from(cluster.n) && cluster.nodes <= 12;
     let has_other_plan = scenario.all_faults().any(|fault| {
@@ -70,7 +70,7 @@ pub(super) fn draw_way_out(stream: &mut Stream, scenario: &mut Scenario) {
     }
     let mut drawn = scenario.clone();
     let Scenario { cluster, fault, duration, .. } = &mut drawn;
-    hurry(cluster);
+    speed_up(cluster);
     let leaves_at_ms = stream.between(500, duration.ns() / 2_000_000);
     let node = stream.between(1, cluster.nodes.into()) as u32;
     fault.push(Fault::Leave { at: Span::from_ms(leaves_at_ms), node });
@@ -90,19 +90,19 @@ pub(super) fn draw_way_out(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-pub(super) fn draw_habits(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_operator_habits(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.further.cluster.careful_operators = (stream.below(5) == 0).then_some(true);
     scenario.further.cluster.reuses_names = (stream.below(3) > 0).then_some(true);
 }
 
-/// One node grows to three, and then loses its disk. Its configuration still lists only itself.
-pub(super) fn draw_lone_founder(stream: &mut Stream, scenario: &mut Scenario) {
+/// A single node grows into a cluster of three and then loses its disk. Its configuration still lists only itself.
+pub(super) fn draw_sole_founder(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(150) != 0 || scenario.workload.keys > 40 {
         return;
     }
     draw_plain_cluster(stream, scenario, Span::from_ms(1_000));
     let cluster = &mut scenario.cluster;
-    hurry(cluster);
+    speed_up(cluster);
     cluster.nodes = 1;
     cluster.n = 1;
     cluster.spares = 2;

@@ -1,4 +1,4 @@
-//! Draws small limits for the reapers, and runs in which they have more tombstones than they can handle at once.
+//! Small limits for the reapers, and runs with more tombstones than they can handle at a time.
 
 use super::service::draw_plain_cluster;
 use super::{pick, tenths};
@@ -8,7 +8,7 @@ use crate::scenario::{
 };
 use crate::simulator::streams::Stream;
 
-/// In one seed of three, a few tombstones fill the batches and queues of the reapers.
+/// For one seed in three, makes the reapers' batches and queues so small that a few tombstones fill them.
 pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(3) != 0 {
         return;
@@ -22,8 +22,7 @@ pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-/// In one seed of thirty, clients delete keys steadily, without any fault. Links or disks are so slow that rounds of reaping
-/// follow each other without a pause. No write may fail, and all tombstones must be gone in the end.
+/// For one seed in thirty, has clients delete keys steadily, without any faults. Links or disks are so slow that reaping rounds run back to back. No write may fail, and all tombstones must be gone at the end.
 pub(super) fn draw_many_deletes(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(30) != 0 || matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) {
         return;
@@ -59,14 +58,14 @@ fn draw_slow_links(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.cluster.replica_timeout = Span::from_ms(3 * one_way_ms);
 }
 
-/// A node may be alone, so that no peer helps it with its fence.
+/// The cluster may have a single node, so that no peer helps it with its fence.
 fn draw_slow_disks(stream: &mut Stream, scenario: &mut Scenario) {
     let cluster = &mut scenario.cluster;
     cluster.nodes = pick(stream, &[1, 1, 3]);
     cluster.n = cluster.nodes as u8;
     cluster.replica_timeout = Span::from_ms(400);
     let read_ms = pick(stream, &[20, 60, 150]);
-    // The run ends only at a moment without a scan for tombstones.
+    // The run can end only when no scan for tombstones is in progress.
     cluster.reap_after = cluster.reap_after.max(Span::from_ms(4 * read_ms));
     scenario.disk.read = Latency::Fixed { value: Span::from_ms(read_ms) };
     scenario.disk.sync = Latency::Fixed { value: Span::from_ms(pick(stream, &[1, 50])) };

@@ -1,12 +1,11 @@
-//! Draws settings and faults that make it likely that deleted records return.
+//! Settings and faults that make deleted records likely to come back.
 
 use super::{pick, tenths};
 use crate::internal::{NemesisSpec, Scenario};
 use crate::scenario::{Probability, Span};
 use crate::simulator::streams::Stream;
 
-/// In one seed of five, the function makes it likely that deleted records return: clients delete much, nodes reap
-/// tombstones early, disks lose records, and links deliver repairs when no tombstone is left that would show their age.
+/// For one seed in five, makes deleted records likely to come back: clients delete often, nodes reap tombstones early, disks lose records, and links deliver repairs after the tombstones that would supersede them are gone.
 pub(super) fn draw_among_other_faults(stream: &mut Stream, scenario: &mut Scenario) {
     let soon = Span::from_ms(stream.between(20, 300));
     if stream.below(5) != 0 {
@@ -20,10 +19,9 @@ pub(super) fn draw_among_other_faults(stream: &mut Stream, scenario: &mut Scenar
     nemesis.wipe_key += 4;
 }
 
-/// In one seed of twelve, clients delete many keys, nodes reap the tombstones early, disks lose records, and links
-/// deliver messages late. So a repair may bring an old record to a node that has already reaped its tombstone.
+/// For one seed in twelve, has clients delete many keys, nodes reap the tombstones early, disks lose records, and links deliver messages late. A repair may then bring an old record to a node that has already reaped its tombstone.
 ///
-/// This excludes buckets with one value, where a forwarded delete may run again after its tombstone was reaped.
+/// Single-value buckets are excluded, because in them a forwarded delete may be applied again after its tombstone was reaped.
 pub(super) fn draw_without_other_faults(stream: &mut Stream, scenario: &mut Scenario) {
     let soon = Span::from_ms(stream.between(20, 300));
     let every = Span::from_ms(stream.between(50, 300));
@@ -40,7 +38,7 @@ pub(super) fn draw_without_other_faults(stream: &mut Stream, scenario: &mut Scen
     scenario.workload.delete = tenths(3);
 }
 
-/// In half of the seeds, tombstones are retained: for less than the age of most old copies, for more, or for a week.
+/// For half of the seeds, retains tombstones: for less than the age of most stale disks, for longer, or for a week.
 pub(super) fn draw_retention(stream: &mut Stream, scenario: &mut Scenario) {
     let retention = Span::from_ms(pick(stream, &[300, 2_000, 604_800_000]));
     scenario.further.cluster.tombstone_retention = (stream.below(2) == 0).then_some(retention);

@@ -1,4 +1,4 @@
-//! Draws clusters and histories that the other draws would hardly ever give. The costly ones are rare and short.
+//! Clusters and histories that the other generators would almost never produce. The expensive ones are rare and short.
 
 use cartwheel_core::Quorum;
 
@@ -12,15 +12,15 @@ use crate::simulator::streams::Stream;
 
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     match stream.below(400) {
-        0..32 => draw_long_series(stream, scenario),
+        0..32 => draw_membership_churn(stream, scenario),
         32..56 => draw_losses_in_a_row(stream, scenario),
         56..72 => draw_rollback(stream, scenario),
         72..76 => draw_many_nodes(stream, scenario),
         76..78 => draw_many_keys(stream, scenario),
-        78..86 => old_copies::draw_lone_writes(stream, scenario),
+        78..86 => old_copies::draw_unreplicated_writes(stream, scenario),
         86..92 => old_copies::draw_second_loss(stream, scenario),
         92..108 => damage::draw_blocks_everywhere(stream, scenario),
-        108..116 => old_copies::draw_two_apart(stream, scenario),
+        108..116 => old_copies::draw_two_stale_disks(stream, scenario),
         116..122 => old_copies::draw_former_member(stream, scenario),
         122..126 => old_copies::draw_only_home(stream, scenario),
         _ => {}
@@ -37,23 +37,23 @@ pub(super) fn has_rollback(scenario: &Scenario) -> bool {
     scenario.fault.iter().any(|fault| matches!(fault, Fault::RollBack { .. } | Fault::RestoreCluster { .. }))
 }
 
-/// Lets the cluster have `nodes` founders, and drops the listed faults of others.
+/// Sets the number of founding members to `nodes`, and drops the listed faults of all other nodes.
 pub(super) fn resize(scenario: &mut Scenario, nodes: u32, partitions: u32) {
     scenario.fault.retain_mut(|fault| fault.retain_nodes(|node| (node <= nodes).then_some(node)));
     scenario.cluster.nodes = nodes;
     scenario.cluster.partitions = partitions;
 }
 
-/// Lets ring changes and recoveries take a second or two, so that a run has time for several.
-pub(super) fn hurry(cluster: &mut ClusterSpec) {
+/// Makes ring changes and recoveries take a second or two, so that a run has time for several.
+pub(super) fn speed_up(cluster: &mut ClusterSpec) {
     cluster.gossip_interval = cluster.gossip_interval.min(Span::from_ms(200));
     cluster.hint_interval = cluster.hint_interval.min(Span::from_ms(200));
 }
 
-/// A small cluster changes its members again and again, so that nodes lose partitions and get them back.
-fn draw_long_series(stream: &mut Stream, scenario: &mut Scenario) {
+/// A small cluster changes its membership repeatedly, so that nodes lose partitions and get them back.
+fn draw_membership_churn(stream: &mut Stream, scenario: &mut Scenario) {
     resize(scenario, u32::from(scenario.cluster.n).max(2), pick(stream, &[8, 16]));
-    hurry(&mut scenario.cluster);
+    speed_up(&mut scenario.cluster);
     scenario.cluster.spares = 6;
     let nemesis = scenario.nemesis.get_or_insert_default();
     let others: u32 = nemesis.weights().iter().map(|(.., weight)| weight).sum();
@@ -64,10 +64,10 @@ fn draw_long_series(stream: &mut Stream, scenario: &mut Scenario) {
     nemesis.every = Span::from_ms(stream.between(300, 900));
 }
 
-/// One node after the other loses data. Few other faults keep the cluster from healing.
+/// Nodes lose data one after another. There are few other faults that could keep the cluster from healing.
 fn draw_losses_in_a_row(stream: &mut Stream, scenario: &mut Scenario) {
     let cluster = &mut scenario.cluster;
-    hurry(cluster);
+    speed_up(cluster);
     cluster.partitions = pick(stream, &[8, 16]);
     cluster.anti_entropy = true;
     cluster.n = cluster.n.max(2);
@@ -92,9 +92,7 @@ fn draw_losses_in_a_row(stream: &mut Stream, scenario: &mut Scenario) {
     });
 }
 
-/// An operator takes the whole cluster back in time, while its clients keep their contexts. Members and properties do not
-/// change in these runs, and no disk loses data: the operator would have to repeat the first, and choose other copies after
-/// the second.
+/// An operator rolls the whole cluster back while its clients keep their contexts. These runs have no membership or property changes, which the operator would have to repeat, and no disk losses, after which the operator would have to choose different copies.
 fn draw_rollback(stream: &mut Stream, scenario: &mut Scenario) {
     let copied_ms = stream.between(1_000, 2_500);
     let lasts = Span::from_ms(stream.between(10, 500));
@@ -111,7 +109,7 @@ fn draw_rollback(stream: &mut Stream, scenario: &mut Scenario) {
     keep_harmless_faults(scenario);
 }
 
-/// Leaves the nemesis only faults that change no member and lose no data.
+/// Restricts the nemesis to faults that change no membership and lose no data.
 pub(super) fn keep_harmless_faults(scenario: &mut Scenario) {
     let NemesisSpec { every, lasts, crash, kill, restart, pause, partition, late_link, drop_acks, .. } =
         scenario.nemesis.unwrap_or_default();
@@ -130,7 +128,7 @@ pub(super) fn keep_harmless_faults(scenario: &mut Scenario) {
     });
 }
 
-/// Lets many clients write `keys` keys for a short time, with fast links and disks.
+/// Has many clients write `keys` keys for a short time, with fast links and disks.
 pub(super) fn write_busily(scenario: &mut Scenario, duration: Span, keys: u32, rate: f64) {
     scenario.duration = duration;
     scenario.fault.retain(|fault| fault.at() < duration);
@@ -149,8 +147,7 @@ pub(super) fn write_busily(scenario: &mut Scenario, duration: Span, keys: u32, r
     scenario.listing = None;
 }
 
-/// The cluster has more nodes than a word of 32 bits can stand for, and W of them are alone. A put has the time to try all
-/// the others.
+/// The cluster has more nodes than fit in a 32-bit mask, and W of them are cut off from the rest. A put has enough time to try all the others.
 fn draw_many_nodes(stream: &mut Stream, scenario: &mut Scenario) {
     let nodes = stream.between(33, 40) as u32;
     let duration = Span::from_ms(5_000);

@@ -1,5 +1,4 @@
-//! Fixes the order of the draws that share one stream. Each takes the numbers that the one before has left, so one
-//! number more, fewer or earlier gives every seed another scenario. Tests and `ci/digests.txt` name scenarios by seed.
+//! The fixed order of the generators that share one random stream. Each continues where the previous one stopped, so adding, removing or reordering a single random choice changes the scenario of every seed. Tests and `ci/digests.txt` identify scenarios by seed.
 
 use super::{
     buckets, cluster, faults, listings, machines, network, old_copies, places, plans, resurrections, shapes,
@@ -12,7 +11,7 @@ use crate::simulator::streams::{Component, Stream, Streams};
 pub(super) fn draw(streams: Streams, data_type: Option<TypeSpec>) -> Scenario {
     let stream = &mut streams.stream(Component::Swarm);
     let mut scenario = draw_base(stream);
-    // These come before the options, some of which leave the nemesis only harmless faults.
+    // This must precede the options, some of which restrict the nemesis to harmless faults.
     faults::draw_weights(&mut streams.of_swarm_subject(15), &mut scenario, faults::FURTHER_WEIGHTS);
     draw_options(stream, &mut scenario, data_type);
     scenario
@@ -84,7 +83,7 @@ fn draw_options(stream: &mut Stream, scenario: &mut Scenario, data_type: Option<
     shapes::draw(stream, scenario);
     cluster::draw_size_limits(stream, scenario);
     workload::draw_unusual_requests(stream, scenario);
-    old_copies::keep_lost_writes_blind(scenario);
+    old_copies::make_losable_writes_blind(scenario);
     places::draw(stream, scenario);
     workload::draw_checkpoints(stream, scenario);
     plans::draw(stream, scenario);

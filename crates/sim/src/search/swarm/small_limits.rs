@@ -1,5 +1,4 @@
-//! Lowers the limits on what keys and nodes remember, and lets a few runs use one key thousands of times. A short run then reaches
-//! what a real key reaches after years.
+//! Low limits on what keys and nodes remember, and a few runs that use one key thousands of times. A short run then reaches states that a real key reaches only after years.
 
 use super::shapes::{has_rollback, write_busily};
 use super::{large_values, pick};
@@ -15,7 +14,7 @@ pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut Scenario) {
     keys.puts_remembered_max = pick(stream, &[None, None, None, Some(8), Some(64)]);
 }
 
-/// The size from which a value is large is part of the formats, so the elements grow instead.
+/// The threshold for a large value is part of the formats and cannot be lowered, so this enlarges the elements instead.
 pub(super) fn draw_large_values(stream: &mut Stream, scenario: &mut Scenario) {
     let has_elements =
         matches!(scenario.workload.kind, KindSpec::DataTypes { of: TypeSpec::Set | TypeSpec::Map, .. });
@@ -33,7 +32,7 @@ pub(super) fn draw_hot_key(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-/// Returns whether no other draw has made the run costly, or has fitted its load to its disks.
+/// Returns `true` unless another generator has made the run expensive or has matched its load to its disks.
 pub(super) fn is_light(scenario: &Scenario) -> bool {
     scenario.disk.device.is_none() && scenario.cluster.nodes <= 12 && scenario.workload.keys <= 150
 }

@@ -1,15 +1,15 @@
-//! Draws a cluster with a past, in which the rare events all come at one moment.
+//! A cluster with some history, in which several rare events happen at the same time.
 
 use cartwheel_core::Quorum;
 
 use super::pick;
 use super::service::draw_plain_cluster;
-use super::shapes::{hurry, keep_harmless_faults};
+use super::shapes::{keep_harmless_faults, speed_up};
 use crate::internal::{DiskDamage, Fault, Scenario};
 use crate::scenario::{QuorumSpec, Span};
 use crate::simulator::streams::Stream;
 
-/// A node has left, and joins again under its name. Meanwhile N rises, an operator may cancel that, and W - 1 nodes lose data.
+/// A node that has left rejoins under the same name. Meanwhile N is raised, an operator may cancel that, and W - 1 nodes lose data.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(80) != 0 || scenario.workload.keys > 150 || scenario.disk.device.is_some() {
         return;
@@ -20,7 +20,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.listing = listing;
     scenario.expiry = expiry;
     let cluster = &mut scenario.cluster;
-    hurry(cluster);
+    speed_up(cluster);
     cluster.nodes = 6;
     cluster.spares = 1;
     cluster.n = 4;
@@ -60,7 +60,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     let kind = stream.below(3);
     let is_careful = stream.below(2) == 0;
     faults.push(match kind {
-        // A careful operator asks `ok-to-stop` just when the ring turns back.
+        // A careful operator runs `ok-to-stop` just as the ring change is being reverted.
         0 => Fault::Restart { at: cancels_at.filter(|_| is_careful).unwrap_or(at), lasts, node: 5 },
         1 => Fault::WriteErrors { at, lasts, node: 5, one_in: 2 },
         _ => Fault::SetBucketProps {

@@ -1,4 +1,4 @@
-//! Draws some settings of an existing scenario again. Each of them can have any of its values in any scenario.
+//! Re-randomizing some settings of an existing scenario. Every value of these settings is valid in any scenario.
 
 use super::cluster::{draw_digest_replies, settle};
 use super::small_limits::is_light;
@@ -7,7 +7,7 @@ use crate::internal::Scenario;
 use crate::scenario::Span;
 use crate::simulator::streams::Stream;
 
-/// Changes one or two subjects of the settings, the workload and the nemesis.
+/// Changes one or two aspects of the settings, the workload or the nemesis.
 pub(crate) fn vary(stream: &mut Stream, scenario: &mut Scenario) {
     if !is_light(scenario) {
         return;

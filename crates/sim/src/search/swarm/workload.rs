@@ -1,4 +1,4 @@
-//! Draws the clients, their keys and their requests.
+//! Random clients, keys and requests.
 
 use super::{DATA_TYPES, pick, tenths};
 use crate::internal::{Fault, Scenario};
@@ -33,7 +33,7 @@ pub(super) fn draw(stream: &mut Stream) -> WorkloadSpec {
     }
 }
 
-/// Draws the rest of the workload: its kind, the popularity of keys, arrivals, and crashes of clients.
+/// Generates the rest of the workload: its kind, key popularity, arrivals and client crashes.
 pub(super) fn draw_variant(stream: &mut Stream, workload: &mut WorkloadSpec) {
     let read = tenths(stream.below(8));
     let mix = [Mix::A, Mix::B, Mix::C, Mix::D, Mix::E, Mix::F][stream.index(6)];
@@ -68,13 +68,13 @@ pub(super) fn draw_more_keys(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.workload.keys = pick(stream, &[keys, keys, 40, 150]);
 }
 
-/// The workload consists of a data type if one is `wanted`, and otherwise in one seed of eight.
+/// Switches the workload to a data type: always if one is `wanted`, otherwise for one seed in eight.
 pub(super) fn draw_data_type(stream: &mut Stream, scenario: &mut Scenario, wanted: Option<TypeSpec>) {
     let drawn = Some(pick(stream, &DATA_TYPES)).filter(|_| stream.below(8) == 0);
     let Some(of) = wanted.or(drawn) else { return };
     scenario.cluster.last_write_wins = false;
     scenario.expect.lost_writes_max = None;
-    // The keys of data types are in buckets of other types, which these faults do not change.
+    // Data type keys are in buckets of other bucket types, which these faults do not change.
     scenario.fault.retain(|fault| !matches!(fault, Fault::SetBucketProps { .. }));
     scenario.workload = WorkloadSpec {
         kind: KindSpec::DataTypes { of, read: tenths(1), remove: tenths(2) },
@@ -86,13 +86,13 @@ pub(super) fn draw_data_type(stream: &mut Stream, scenario: &mut Scenario, wante
     scenario.nemesis.get_or_insert_default().set_props = 0;
 }
 
-/// Draws timeouts of their own, ids that collide, wrong or missing contexts, and listings at the end.
+/// Generates custom timeouts, colliding request IDs, wrong or missing contexts, and listings at the end of the run.
 pub(super) fn draw_unusual_requests(stream: &mut Stream, scenario: &mut Scenario) {
     let between = |weight, min, max| Share {
         weight,
         latency: Latency::Uniform { min: Span::from_ms(min), max: Span::from_ms(max) },
     };
-    // The long timeouts outlast the faults, and all timers of the background work.
+    // The long timeouts outlast the faults and all background timers.
     let of =
         vec![between(1, 1, 300), between(6, 300, 3_000), between(pick(stream, &[1, 20]), 3_000, 900_000)];
     let has_plain_values = !matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
@@ -104,20 +104,20 @@ pub(super) fn draw_unusual_requests(stream: &mut Stream, scenario: &mut Scenario
         blind_delete: tenths(pick(stream, &[0, 0, 0, 1]) * u64::from(has_plain_values)),
         listed: Vec::new(),
     };
-    // With this interval, clients list only at the end, where a judge compares the listings with gets.
+    // With this interval, clients list only at the end, where a checker compares the listings with gets.
     if stream.below(2) == 0 {
         scenario.listing.get_or_insert(ListingSpec { every: scenario.duration });
     }
 }
 
-/// A run of the swarm is short, so it forgets old writes only if it judges them often.
+/// Swarm runs are short, so old writes are forgotten only if checkpoints are frequent.
 pub(super) fn draw_checkpoints(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.judge_every = Span::from_ms(pick(stream, &[10_000, 10_000, 10_000, 1_000]));
 }
 
 pub(super) fn draw_conditions(stream: &mut Stream, scenario: &mut Scenario) {
     let every = pick(stream, &[2, 5]);
-    // The load on disks with queues has no room for further gets.
+    // The load on disks with queues leaves no room for additional gets.
     scenario.further.workload.conditional_every =
         (stream.below(5) == 0 && scenario.disk.device.is_none()).then_some(every);
 }

@@ -1,4 +1,4 @@
-//! Defines one event of a trail, and the questions that rules can ask of it.
+//! One event of a trail, with the accessors that rules need.
 
 use cartwheel_check::WriteId;
 use cartwheel_core::AdminOp;
@@ -18,9 +18,9 @@ use crate::explanation::words::seconds;
 use crate::internal::Fault;
 
 pub struct Event {
-    /// The place of the event in the trail.
+    /// The index of the event in the trail.
     pub index: usize,
-    /// The `seq` in a trace. An event that is no step has that of the step before it.
+    /// The `seq` in a trace. An event that is not a step has the `seq` of the preceding step.
     pub seq: u64,
     pub at_ns: u64,
     pub lane: Lane,
@@ -29,14 +29,14 @@ pub struct Event {
     pub has_key: bool,
     pub request: Option<RequestId>,
     pub message: Option<MessageTrace>,
-    /// The sending and the arrival of a message have the same number.
+    /// The message number, shared by the send and the arrival.
     pub(super) number: Option<usize>,
     pub(super) fields: Fields,
     pub(super) detail: Option<Box<Detail>>,
     pub(super) disk_change: Option<Box<DiskChange>>,
 }
 
-/// Returns the content of the first field of this variant, in an event or in its message.
+/// Returns the content of the first field of the given variant, in an event or in its message.
 macro_rules! field {
     ($event:expr, $variant:ident) => {
         $event
@@ -62,18 +62,18 @@ impl Event {
         self.disk_change.as_deref()
     }
 
-    /// Returns the copy that an update or a change of the disk has left.
+    /// Returns the node's copy after an update or a disk change.
     pub fn state(&self) -> Option<&State> {
-        self.store().map(|(_, it)| &it.after).or_else(|| Some(&self.disk_change()?.after))
+        self.store().map(|(_, change)| &change.after).or_else(|| Some(&self.disk_change()?.after))
     }
 
-    /// Only updates and the arrivals of requests have homes.
+    /// Returns the key's homes. Empty unless the event is an update or the arrival of a request.
     pub fn homes(&self) -> Vec<Lane> {
-        let homes = self.store().map(|(_, it)| &it.homes).or_else(|| Some(&self.arrival()?.homes));
+        let homes = self.store().map(|(_, change)| &change.homes).or_else(|| Some(&self.arrival()?.homes));
         homes.into_iter().flatten().map(|home| Lane::of(*home)).collect()
     }
 
-    /// Returns the end of a fault.
+    /// Returns the time at which a fault ends.
     pub fn ends_ns(&self) -> u64 {
         let lasts_ns = self.fault().and_then(|fault| Some(fault.clone().lasts_mut()?.ns()));
         self.at_ns.saturating_add(lasts_ns.unwrap_or(0))
@@ -84,20 +84,20 @@ impl Event {
     }
 
     pub fn sends(&self, kind: MessageKind) -> bool {
-        self.what == StepKind::Send && self.message.as_ref().is_some_and(|it| it.kind == kind)
+        self.what == StepKind::Send && self.message.as_ref().is_some_and(|message| message.kind == kind)
     }
 
     pub fn receives(&self, kind: MessageKind) -> bool {
-        self.what == StepKind::Receive && self.message.as_ref().is_some_and(|it| it.kind == kind)
+        self.what == StepKind::Receive && self.message.as_ref().is_some_and(|message| message.kind == kind)
     }
 
-    /// Returns the other end of its message.
+    /// Returns the node or client at the other end of the event's message.
     pub fn peer(&self) -> Option<Lane> {
-        self.message.as_ref().map(|it| if it.from == self.lane { it.to } else { it.from })
+        self.message.as_ref().map(|message| if message.from == self.lane { message.to } else { message.from })
     }
 
     pub fn is_lost(&self) -> bool {
-        self.message.as_ref().is_some_and(|it| it.outcome == MessageOutcome::Lost)
+        self.message.as_ref().is_some_and(|message| message.outcome == MessageOutcome::Lost)
     }
 
     fn all_fields(&self) -> impl Iterator<Item = &Field> {
@@ -108,7 +108,7 @@ impl Event {
         field!(self, Write).copied()
     }
 
-    /// Returns whether the state in its message has a version of `write`.
+    /// Returns whether the state in the event's message contains a version of `write`.
     pub fn has_write(&self, write: WriteId) -> bool {
         field!(self, Writes).is_some_and(|writes| writes.contains(&write))
     }
@@ -121,7 +121,7 @@ impl Event {
         field!(self, Dot).map(|dot| **dot)
     }
 
-    /// Returns the nodes that have made the quorum of a response.
+    /// Returns the nodes that formed the quorum of a response.
     pub fn by(&self) -> Vec<Lane> {
         field!(self, By).into_iter().flatten().map(|node| Lane::of(*node)).collect()
     }
@@ -146,17 +146,17 @@ impl Event {
         field!(self, Update).copied()
     }
 
-    /// Returns what the node has reported in this event.
+    /// Returns what the node reported in this event.
     pub fn note(&self) -> Option<&Note> {
         field!(self, Event).map(Box::as_ref)
     }
 
-    /// Returns whether the node begins to use another ring, and if so, whether partitions are moving in it.
+    /// If the node switches to a new ring in this event, returns whether partitions are moving in that ring.
     pub fn ring_change(&self) -> Option<bool> {
         if let Note::RingChanged { phase, .. } = self.note()? { Some(phase.is_some()) } else { None }
     }
 
-    /// Returns whether the node changes its opinion of `peer`, and if so, whether it suspects it now.
+    /// If the node changes its opinion of `peer` in this event, returns whether it now suspects the peer.
     pub fn suspicion(&self, peer: Lane) -> Option<bool> {
         let is_peer = |node: &NodeId| Lane::of(*node) == peer;
         match self.note()? {
@@ -166,7 +166,7 @@ impl Event {
         }
     }
 
-    /// Returns whether its message asks for the keys of `partition`, for a listing.
+    /// Returns whether the event's message is a listing request for the keys of `partition`.
     pub fn lists(&self, partition: Partition) -> bool {
         field!(self, Listed).is_some_and(|partitions| partitions.contains(&partition))
     }

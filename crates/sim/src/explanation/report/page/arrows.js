@@ -1,4 +1,4 @@
-// Draws the messages of a diagram: as arrows if few are in view, and else as a ribbon for each lane.
+// The messages of a diagram: arrows if few are in view, otherwise one ribbon per lane.
 
 import { LEFT } from "./axis.js";
 import { box, colour, hatching, shape, widthOf, write } from "./pen.js";
@@ -10,10 +10,10 @@ import { state } from "./state.js";
 /** @typedef {{pen: Pen, axis: Axis, y: number[], run: Run, taken: number[][]}} Sheet */
 
 const LABELS_MAX = 90, COLUMN = 4;
-/** Each kind of conversation has its own line, so that colour is never the only difference. @type {Record<string, number[]>} */
+/** A dash pattern per message category, so that colour is never the only difference. @type {Record<string, number[]>} */
 export const DASHES = { client: [], replica: [], forward: [9, 3, 2, 3], "anti-entropy": [7, 3], trees: [2, 5], reap: [3, 3], membership: [1, 3] };
 
-/** The line of a message that never arrived is short. @param {Sheet} sheet @param {Message} message */
+/** Returns the endpoints of a message's line, which is cut short if it never arrived. @param {Sheet} sheet @param {Message} message */
 export function endsOf({ axis, y }, { from, to, sent, heard, fate }) {
   const x = axis.x(sent);
   return fate === "heard" || fate === "unheard" ? [x, y[from], axis.x(heard), y[to]] : [x, y[from], x + 14, y[from] + (y[to] - y[from]) * 0.4];
@@ -38,7 +38,7 @@ export function drawArrow(sheet, message, { name, dashes, width } = styleOf(shee
   pen.setLineDash([]);
   const length = Math.hypot(x1 - x0, y1 - y0) || 1, dx = (x1 - x0) / length, dy = (y1 - y0) / length;
   if (message.fate === "heard") shape(pen, name, [[x1, y1], [x1 - 8 * dx + 3 * dy, y1 - 8 * dy - 3 * dx], [x1 - 8 * dx - 3 * dy, y1 - 8 * dy + 3 * dx]]);
-  else if (message.fate !== "under way") write(pen, "✗", x1, y1, { name: "bad", align: "center", isBold: true });
+  else if (message.fate !== "in flight") write(pen, "✗", x1, y1, { name: "bad", align: "center", isBold: true });
 }
 
 /**
@@ -62,14 +62,14 @@ export function drawArrows(sheet, messages) {
   if (messages.length > LABELS_MAX) return;
   /** @param {Message} message */
   const rank = (message) => (message.differs ? 0 : 2) + (message.talk === "client" || message.kind === "write" ? 0 : 1);
-  for (const message of messages.filter((it) => rank(it) < 3 || messages.length < LABELS_MAX / 4).sort((one, other) => rank(one) - rank(other))) {
+  for (const message of messages.filter((each) => rank(each) < 3 || messages.length < LABELS_MAX / 4).sort((one, other) => rank(one) - rank(other))) {
     const [x0, y0, x1, y1] = endsOf(sheet, message), { name } = styleOf(sheet, message);
     const words = `${message.kind} ${message.text.split(/,| \{| by /)[0]}`.trim().slice(0, 26);
     label(sheet, words, [0.45, 0.25, 0.7].map((part) => [x0 + (x1 - x0) * part, y0 + (y1 - y0) * part]), name === "lane" ? "faint" : name);
   }
 }
 
-/** The lanes of all clients can have the same place. @param {Sheet} sheet @param {Message[]} messages @param {number} height */
+/** Several client lanes may share one row. @param {Sheet} sheet @param {Message[]} messages @param {number} height */
 export function drawRibbons({ pen, axis, y }, messages, height) {
   const columns = Math.ceil(axis.width / COLUMN);
   const rows = new Map(y.flatMap((place) => (place ? [[place, { sent: new Uint32Array(columns), lost: new Uint32Array(columns) }]] : [])));

@@ -1,11 +1,11 @@
-// Converts between times and places. The axis can leave out stretches of time.
+// Conversion between times and x coordinates. The axis can skip stretches of time.
 
 import { state } from "./state.js";
 
 /** @import { Span } from "./state.js" */
 /** @typedef {{width: number, parts: (Span & {left: number, right: number})[], x: (time: number) => number, time: (x: number) => number}} Axis */
 
-/** The names of the lanes take this many pixels. */
+/** The width of the lane names, in pixels. */
 export const LEFT = 62;
 const GAP = 22;
 
@@ -20,7 +20,7 @@ export function axisOf(width, spans = state.spans) {
   return { width, parts, x: (time) => interpolate(time, times, places), time: (x) => interpolate(x, places, times) };
 }
 
-/** Beyond the ends of `source`, its first or last piece goes on. @param {number} value @param {number[]} source @param {number[]} target */
+/** Extrapolates beyond the ends of `source`. @param {number} value @param {number[]} source @param {number[]} target */
 function interpolate(value, source, target) {
   let high = 1;
   while (high + 1 < source.length && value > source[high]) high += 1;

@@ -75,6 +75,6 @@ export function drawCharts() {
     const top = Math.max(1, ...values);
     chart(title, caption, String(top), values.map((value) => value / top));
   }
-  levels("Siblings", `the most versions of ${state.key || "one key"} on one node`, siblingsOverTime(run));
-  levels("Hints", "on all nodes, of all keys", run.samples);
+  levels("Siblings", `most versions of ${state.key || "any key"} on one node`, siblingsOverTime(run));
+  levels("Hints", "total over all nodes and keys", run.samples);
 }

@@ -1,5 +1,4 @@
-//! Prepares the events for the page's scripts. A run can have 200,000 of them, so they come in columns that compress well: texts
-//! are numbers into tables, and times are differences in microseconds. `run.js` reads them.
+//! The events in the format that `run.js` reads. A run can have 200,000 events, so they are stored in columns that compress well: strings are indexes into tables, and times are deltas in microseconds.
 
 use std::collections::BTreeMap;
 use std::hash::Hash;
@@ -15,10 +14,10 @@ use crate::explanation::trace::{Lane, MessageOutcome, MessagePurpose, Recording,
 use crate::explanation::words::join;
 use crate::node_index::NodeIndex;
 
-/// A ring shows only the first fallbacks of a key.
+/// The number of fallbacks that the ring view shows for a key.
 const FALLBACKS_MAX: usize = 4;
 
-/// The rows of a table as columns with these names. A missing number is -1.
+/// A table stored as named columns. A missing value is -1.
 struct Columns<const N: usize>([&'static str; N], [Vec<i64>; N]);
 
 impl<const N: usize> Columns<N> {
@@ -35,7 +34,7 @@ impl<const N: usize> Serialize for Columns<N> {
     }
 }
 
-/// Numbers its items in the order in which they first come.
+/// An interner that numbers items in order of first appearance.
 struct Table<T> {
     items: Vec<T>,
     numbers: rustc_hash::FxHashMap<T, i64>,
@@ -61,7 +60,7 @@ struct Events<'a> {
     frame: Value,
     messages: Columns<9>,
     steps: Columns<3>,
-    /// Only the steps without a message have a row here.
+    /// One row for each step that has no message.
     notes: Columns<6>,
     requests: Columns<4>,
     kinds: Vec<&'static str>,
@@ -76,7 +75,7 @@ fn us(ns: u64) -> i64 {
     (ns / 1_000) as i64
 }
 
-/// Returns the difference from the last value.
+/// Returns the difference between `value` and `last`, and updates `last`.
 fn step_from(last: &mut i64, value: i64) -> i64 {
     value - std::mem::replace(last, value)
 }
@@ -87,30 +86,29 @@ pub fn json(recording: &Recording) -> String {
     let mut texts = Table::new();
     let mut key_sets = Table::<&[Key]>::new();
     let lane = |lane| lane_number(recording, lane);
-    let requests: BTreeMap<_, _> = recording.requests.iter().map(|it| it.request).zip(0..).collect();
+    let requests: BTreeMap<_, _> = recording.requests.iter().map(|trace| trace.request).zip(0..).collect();
     let mut sent = 0;
-    let messages = recording.messages.iter().map(|it| {
-        let (fate, took) = match it.outcome {
+    let messages = recording.messages.iter().map(|message| {
+        let (fate, took) = match message.outcome {
             MessageOutcome::UnderWay(_) => (0, 0),
             MessageOutcome::Lost => (1, 0),
-            MessageOutcome::Heard(at) => (2, us(at) - us(it.sent_ns)),
-            MessageOutcome::Unheard(at) => (3, us(at) - us(it.sent_ns)),
+            MessageOutcome::Heard(at) => (2, us(at) - us(message.sent_ns)),
+            MessageOutcome::Unheard(at) => (3, us(at) - us(message.sent_ns)),
         };
-        let text = if it.copy_of.is_some() {
-            format!("{} (a second copy)", it.text).into()
+        let text = if message.copy_of.is_some() {
+            format!("{} (a second copy)", message.text).into()
         } else {
-            (&it.text).into()
+            (&message.text).into()
         };
-        let request = it.request.and_then(|request| requests.get(&request)).map_or(-1, |number| *number);
-        let kind = kinds.number(it.kind.name()) * 8 + it.purpose as i64;
-        let keys = key_sets.number(&it.keys);
+        let request = message.request.and_then(|request| requests.get(&request)).map_or(-1, |number| *number);
+        let kind = kinds.number(message.kind.name()) * 8 + message.purpose as i64;
         [
-            lane(it.from),
-            lane(it.to),
+            lane(message.from),
+            lane(message.to),
             kind,
-            keys,
+            key_sets.number(&message.keys),
             texts.number(text),
-            step_from(&mut sent, us(it.sent_ns)),
+            step_from(&mut sent, us(message.sent_ns)),
             took,
             fate,
             request,
@@ -130,10 +128,10 @@ pub fn json(recording: &Recording) -> String {
     });
     let notes = Columns::of(["at", "lane", "keys", "text", "siblings", "holds"], notes);
     let mut began = 0;
-    let requests = recording.requests.iter().map(|it| {
-        let took = us(it.ended_ns().unwrap_or(recording.end_ns)) - us(it.began_ns);
-        let keys = key_sets.number(std::slice::from_ref(&it.key));
-        [keys, step_from(&mut began, us(it.began_ns)), took, it.has_succeeded().map_or(-1, i64::from)]
+    let requests = recording.requests.iter().map(|trace| {
+        let took = us(trace.ended_ns().unwrap_or(recording.end_ns)) - us(trace.began_ns);
+        let keys = key_sets.number(std::slice::from_ref(&trace.key));
+        [keys, step_from(&mut began, us(trace.began_ns)), took, trace.has_succeeded().map_or(-1, i64::from)]
     });
     let requests = Columns::of(["keys", "began", "took", "ok"], requests);
     let mut keys = Table::new();
@@ -149,7 +147,7 @@ pub fn json(recording: &Recording) -> String {
         whats: whats.items,
         texts: texts.items,
         key_sets,
-        rings: recording.rings.iter().map(|(at_ns, it)| ring(*at_ns, it, recording.n, &keys.items)).collect(),
+        rings: recording.rings.iter().map(|(ns, table)| ring(*ns, table, recording.n, &keys.items)).collect(),
         keys: keys.items.iter().map(ToString::to_string).collect(),
     };
     serde_json::to_string(&events).expect("events consist of JSON's types")
@@ -176,7 +174,7 @@ fn step_columns<'a>(
     Columns::of(["seq", "what", "back"], rows)
 }
 
-/// The nodes come first, then the clients, and then the world.
+/// Returns the index of a lane: nodes first, then clients, then the world.
 fn lane_number(recording: &Recording, lane: Lane) -> i64 {
     i64::from(match lane {
         Lane::Node(node) => node,
@@ -198,18 +196,18 @@ fn frame(recording: &Recording) -> Value {
         .chain([Lane::World]);
     let events =
         (1..).zip(&recording.steps).filter(|(_, step)| step.what == StepKind::Fault).map(|(seq, _)| seq);
-    let faults = recording.faults.iter().zip(events).map(|(it, seq): (_, u64)| {
-        let nodes: Vec<u32> = it.nodes.iter().map(|number| NodeIndex::from_number(*number).index()).collect();
-        json!({ "name": it.name, "text": it.text, "at": us(it.at_ns), "until": us(it.until_ns), "nodes": nodes, "seq": seq })
+    let faults = recording.faults.iter().zip(events).map(|(fault, seq): (_, u64)| {
+        let nodes: Vec<u32> = fault.nodes.iter().map(|number| NodeIndex::from_number(*number).index()).collect();
+        json!({ "name": fault.name, "text": fault.text, "at": us(fault.at_ns), "until": us(fault.until_ns), "nodes": nodes, "seq": seq })
     });
     let downs = recording
         .downs
         .iter()
-        .map(|it| json!([it.node, us(it.from_ns), us(it.until_ns.unwrap_or(recording.end_ns))]));
+        .map(|down| json!([down.node, us(down.from_ns), us(down.until_ns.unwrap_or(recording.end_ns))]));
     let samples = recording
         .samples
         .iter()
-        .map(|it| json!([us(it.at_ns), it.hints.iter().sum::<u32>(), it.siblings_max]));
+        .map(|sample| json!([us(sample.at_ns), sample.hints.iter().sum::<u32>(), sample.siblings_max]));
     json!({
         "begin": us(recording.begin_ns),
         "end": us(recording.end_ns),
@@ -220,7 +218,7 @@ fn frame(recording: &Recording) -> Value {
         "faults": Value::from_iter(faults),
         "downs": Value::from_iter(downs),
         "samples": Value::from_iter(samples),
-        "names": Value::from_iter(recording.requests.iter().map(|it| request_name(it.request))),
+        "names": Value::from_iter(recording.requests.iter().map(|trace| request_name(trace.request))),
     })
 }
 

@@ -1,4 +1,4 @@
-// Fills the right column: the chosen event, what each node holds then, and the ring.
+// The right column: the selected event, what each node holds at that time, and the ring.
 
 import { placeOfKey } from "./diagram.js";
 import { button, byId, definitions, element, table } from "./dom.js";
@@ -14,14 +14,14 @@ const RING = 170, SHADES = ["replica", "other", "anti-entropy", "forward", "reap
 
 /** @param {Run} run @param {Step} step @returns {[string, string][]} */
 export function factsOf(run, { message, text, what, seq }) {
-  if (!message) return [["what", what === "fault" ? `${run.faults.find((it) => it.seq === seq)?.name} (${text})` : text]];
+  if (!message) return [["what", what === "fault" ? `${run.faults.find((fault) => fault.seq === seq)?.name} (${text})` : text]];
   const after = duration(message.heard - message.sent);
-  const fates = { heard: `arrived after ${after}`, unheard: `arrived after ${after}, but nobody was there` };
+  const fates = { heard: `arrived after ${after}`, unheard: `arrived after ${after}, but the receiver was down` };
   /** @type {[string, string][]} */
   const facts = [
     [message.kind, `${run.lanes[message.from]} → ${run.lanes[message.to]}`],
-    ["says", text],
-    ["fate", message.fate === "heard" || message.fate === "unheard" ? fates[message.fate] : message.fate],
+    ["content", text],
+    ["outcome", message.fate === "heard" || message.fate === "unheard" ? fates[message.fate] : message.fate],
     ["request", message.request],
   ];
   return facts.filter(([, value]) => value);
@@ -33,12 +33,12 @@ let shownFor = [];
 export function showDetails() {
   const choice = [state.chosen?.step, state.key, state.runs[1]];
   drawRing();
-  // New elements would take the focus away from the reader.
+  // Rebuilding the elements would make the reader lose the keyboard focus.
   if (choice.every((part, index) => part === shownFor[index])) return;
   shownFor = choice;
   byId("holds").replaceChildren(...holdings());
   if (!state.chosen) {
-    byId("details").replaceChildren(element("p", { class: "faint" }, "Click an event or press → to see what it says."));
+    byId("details").replaceChildren(element("p", { class: "faint" }, "Click an event or press → to see its details."));
     return;
   }
   const { run, step } = state.chosen, which = state.runs.length > 1 ? `${"AB"[state.runs.indexOf(run)]}, ` : "";
@@ -50,18 +50,18 @@ export function showDetails() {
   );
 }
 
-/** A fault can change a disk without an update, so the table names the faults of a node since its last one. */
+/** A fault can change a disk without an update, so the table also lists each node's faults since its last update. */
 function holdings() {
   const { chosen } = state, key = state.key || (chosen?.step.keys.length === 1 ? chosen.step.keys[0] : "");
   if (!chosen || !key) return [];
   const columns = state.runs.map((run) => {
     const { steps } = run.all, cells = new Map();
-    const end = run === chosen.run && state.runs.length === 1 ? lowerBound(steps, chosen.step.seq + 1, (it) => it.seq) : lowerBound(steps, chosen.step.at + 1, (it) => it.at);
+    const end = run === chosen.run && state.runs.length === 1 ? lowerBound(steps, chosen.step.seq + 1, (each) => each.seq) : lowerBound(steps, chosen.step.at + 1, (each) => each.at);
     for (let at = end - 1; at >= 0; at -= 1) {
       const step = steps[at];
       if (step.siblings < 0 || cells.has(step.lane) || step.keys[0] !== key) continue;
-      const since = run.faults.filter((it) => it.seq > step.seq && it.at <= chosen.step.at && it.nodes.includes(step.lane) && /disk|record/.test(it.name));
-      cells.set(step.lane, [step.holds, ...since.map((it) => it.name)].join("; then "));
+      const since = run.faults.filter((fault) => fault.seq > step.seq && fault.at <= chosen.step.at && fault.nodes.includes(step.lane) && /disk|record/.test(fault.name));
+      cells.set(step.lane, [step.holds, ...since.map((fault) => fault.name)].join("; then "));
     }
     return cells;
   });
@@ -99,6 +99,6 @@ function drawRing() {
   const names = (lanes) => lanes.map((lane) => run.lanes[lane]).join(" ") || "none";
   if (partition !== undefined) write(pen, "key", ...point(partition + 0.5, radius + 19), { align: "center", isBold: true });
   byId("ring-says").textContent = partition === undefined
-    ? `${counted(count, "partition")}, coloured by their first home, at ${seconds(Math.max(0, moment()))}. Choose a key to see its homes.`
+    ? `${counted(count, "partition")}, coloured by their first home, at ${seconds(Math.max(0, moment()))}. Select a key to see its homes.`
     : `${state.key} is in partition ${partition} of ${count}. Homes: ${names(homes)}. Fallbacks: ${names(fallbacks)}.`;
 }

@@ -68,7 +68,7 @@ export function drawDiagrams() {
   const height = TOP + Math.max(1, rows.length) * laneHeight + BOTTOM, y = runs[0].lanes.map(() => 0);
   rows.forEach((row, index) => row.lanes.forEach((lane) => (y[lane] = TOP + (index + 0.55) * laneHeight)));
   byId("title-b").hidden = byId("diagram-b").hidden = runs.length === 1;
-  byId("title-a").textContent = runs.length > 1 ? "A · as it ran" : "";
+  byId("title-a").textContent = runs.length > 1 ? "A · original run" : "";
   sheets.length = 0;
   runs.forEach((run, index) => {
     const { pen, width } = penOf(byId(`diagram-${"ab"[index]}`), height);
@@ -92,9 +92,9 @@ export function drawDiagrams() {
   });
   const count = counted(messages[0].length, "message");
   const what = hasRibbons
-    ? `Each ribbon shows how many messages its lane sent; lost ones are hatched. Of ${count} in view, arrows appear when you zoom in to ${ARROWS_MAX}.`
-    : runs.length > 1 ? "Grey messages are the same in both runs. Thick ones differ." : `${count} in view. A square is an update of a record, and ✗ a message that nobody got.`;
-  byId("caption").textContent = what + (folded && ` Folded: ${folded} with ${hasRibbons ? "the least" : "no"} part in this.`);
+    ? `Each ribbon shows how many messages its lane sent; lost ones are hatched. ${count} in view; zoom in to ${ARROWS_MAX} or fewer to see arrows.`
+    : runs.length > 1 ? "Grey messages are the same in both runs. Thick ones differ." : `${count} in view. A square is a record update, and ✗ a message that was not received.`;
+  byId("caption").textContent = what + (folded && ` Hidden: ${folded} with ${hasRibbons ? "the least" : "no"} activity in view.`);
 }
 
 /** @param {Sheet} sheet @param {number} height */

@@ -1,4 +1,4 @@
-// Builds elements. Texts only ever become text nodes, so no value of a user can become markup.
+// DOM helpers. Strings only ever become text nodes, so user data can never become markup.
 
 /** @typedef {Node | string} Child */
 
@@ -31,7 +31,7 @@ export const definitions = (pairs) =>
   element("dl", {}, ...pairs.flatMap(([term, value]) => [element("dt", {}, term), element("dd", {}, value)]));
 
 /**
- * Rows whose cells differ are marked, by a sign too.
+ * Rows whose cells differ are highlighted and marked with ≠.
  * @param {string[]} head @param {string[][]} rows
  */
 export function table(head, rows) {

@@ -1,4 +1,4 @@
-//! Collects the texts of a page: the verdict, and all that limits it.
+//! The texts of a report page: the verdict and its caveats.
 
 use cartwheel_check::{DivergedKey, Judge, Ruling};
 use serde::Serialize;
@@ -8,26 +8,30 @@ use crate::explanation::report::{Report, describe_copies};
 use crate::explanation::words::{counted, plural, seconds};
 use crate::internal::Scenario;
 
-/// The texts above and beside the diagrams.
+/// The texts shown above and beside the diagrams.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct PageHead {
+    /// The page heading.
     pub title: String,
-    /// The paragraph below the title.
+    /// A paragraph that describes the run.
     pub about: String,
+    /// One line that identifies the run, such as its seed, trace digest and build.
     pub facts: String,
-    /// The verdict is either `green` or `red`.
+    /// `green` or `red`.
     pub verdict: String,
     /// The verdict in one sentence, without the full stop.
     pub summary: String,
-    /// Each guarantee in the words of the README, its ruling, and the colour for that: `green`, `red` or none.
+    /// For each guarantee: its wording in the README, its verdict, and the colour of the verdict (`green`, `red` or empty).
     pub guarantees: Vec<(String, String, String)>,
-    /// These notes limit the verdict. They list exemptions, oracles without a case, and faults that never struck.
+    /// Caveats to the verdict, grouped under titles: exemptions, oracles that had nothing to check, and faults that were never injected.
     pub notes: Vec<(String, Vec<String>)>,
     /// Problems and other findings, grouped under titles.
     pub findings: Vec<(String, Vec<String>)>,
+    /// The names of the oracles whose invariants held.
     pub kept: Vec<String>,
-    /// The flag is true if the expectation was met.
+    /// Each expectation, and whether it was met.
     pub expectations: Vec<(String, bool)>,
+    /// The name and value of each counter.
     pub counters: Vec<(String, u64)>,
 }
 
@@ -71,11 +75,14 @@ fn notes(report: &Report) -> Vec<(String, Vec<String>)> {
         .judgement
         .exemptions
         .iter()
-        .map(|(it, uses)| format!("{}: {}", it.limit(), plural(*uses, "time", "times")));
+        .map(|(exemption, uses)| format!("{}: {}", exemption.limit(), plural(*uses, "time", "times")));
     let notes = [
         ("Exemptions used", exemptions.collect()),
         ("Not checked", report.unchecked_oracles()),
-        ("Faults that never struck", report.missed_faults.iter().map(|it| missed_fault(it)).collect()),
+        (
+            "Faults never injected",
+            report.missed_faults.iter().map(|sentence| missed_fault(sentence)).collect(),
+        ),
     ];
     notes
         .into_iter()
@@ -88,7 +95,7 @@ fn findings(report: &Report) -> Vec<(String, Vec<String>)> {
     let broken = report
         .judgement
         .convictions()
-        .map(|(it, ruling)| (it.problem().to_owned(), ruling.examples().to_vec()));
+        .map(|(judge, ruling)| (judge.problem().to_owned(), ruling.examples().to_vec()));
     let mut found: Vec<(String, Vec<String>)> = broken.collect();
     found.push((format!("Acknowledged writes lost: {}", report.lost_writes), report.lost.clone()));
     for (promise, broken) in report.violations_by_promise().filter(|(_, broken)| broken.count > 0) {

@@ -25,27 +25,27 @@ const openHelp = () => /** @type {HTMLDialogElement} */ (byId("shortcuts")).show
 /** @type {Shortcut[]} */
 const SHORTCUTS = [
   ["j", "the next sentence of the cause", () => chooseSentence(state.sentence + 1)],
-  ["k", "the sentence before", () => chooseSentence(Math.max(0, state.sentence - 1))],
+  ["k", "the previous sentence", () => chooseSentence(Math.max(0, state.sentence - 1))],
   ["c", "the whole cause", showCause],
-  ["f", "the next fault; with Shift, the one before", nextFault],
+  ["f", "the next fault; with Shift, the previous one", nextFault],
   ["ArrowRight", "the next event; with Shift, in the same lane", (event) => stepOn(1, event)],
-  ["ArrowLeft", "the event before", (event) => stepOn(-1, event)],
+  ["ArrowLeft", "the previous event", (event) => stepOn(-1, event)],
   ["Enter", "the other end of the message", follow],
   ["o", "only the key of this event", () => chooseKey(state.chosen?.step.keys[0] ?? "")],
   ["/", "find a write or a request", () => field("find").select()],
   ["z", "zoom to this event", zoomToChosen],
-  ["+", "zoom in; the wheel does too, and dragging moves", () => zoom(0.5)],
+  ["+", "zoom in; or scroll to zoom, and drag to pan", () => zoom(0.5)],
   ["-", "zoom out", () => zoom(2)],
   ["0", "the whole run", fit],
-  ["Escape", "let go of the event, and then of the key", () => (state.chosen ? choose(state.runs[0], undefined) : chooseKey(""))],
+  ["Escape", "deselect the event, then the key", () => (state.chosen ? choose(state.runs[0], undefined) : chooseKey(""))],
   ["?", "this list", openHelp],
 ];
 
 /** @type {Shortcut[]} */
 const OF_EXPLORER = [
-  ["x", "take the chosen fault away", takeAway],
-  ["m", "move it to the chosen moment", moveHere],
-  ["n", "crash, pause or cut off a node then", () => byId("node").focus()],
+  ["x", "remove the selected fault", takeAway],
+  ["m", "move it to the selected time", moveHere],
+  ["n", "crash, pause or cut off a node at that time", () => byId("node").focus()],
   ["d", "the next difference between the runs", nextDifference],
   ["u", "undo the last change", undo],
   ["s", "save the changed run as a scenario", save],
@@ -94,7 +94,7 @@ function listenToFields() {
     if (refuse(key, key.value && !found ? "The run has no such key." : "")) chooseKey(found ?? "");
   };
   word.onkeydown = (event) => {
-    if (event.key === "Enter" && word.value.trim()) refuse(word, find(word.value.trim()) ? "" : "No event names this.");
+    if (event.key === "Enter" && word.value.trim()) refuse(word, find(word.value.trim()) ? "" : "No event mentions this.");
   };
   [key, word].forEach((input) => (input.oninput = () => input.setCustomValidity("")));
   const used = new Set(run.all.messages.map((message) => message.talk));

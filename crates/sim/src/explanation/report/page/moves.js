@@ -1,4 +1,4 @@
-// Moves the view and the choice: by time, by event, along the cause, and between differences.
+// Navigation of the view and the selection: by time, by event, along the cause, and between differences.
 
 import { lowerBound, stepWith } from "./run.js";
 import { changed, inView, moment, select, state, wholeRun } from "./state.js";
@@ -6,7 +6,7 @@ import { changed, inView, moment, select, state, wholeRun } from "./state.js";
 /** @import { Run, Step } from "./run.js" */
 /** @import { Span } from "./state.js" */
 
-/** The view stays within the run. @param {number} from @param {number} to */
+/** Shows a time range, clamped to the run. @param {number} from @param {number} to */
 export function show(from, to) {
   const whole = wholeRun(), edge = (whole.to - whole.from) * 0.01;
   const width = Math.max(10, Math.min(whole.to - whole.from + 2 * edge, to - from));
@@ -36,8 +36,8 @@ const isVisible = (time) => state.spans.some((span) => span.from <= time && time
 
 /** Returns the time that a few messages take around `step`. @param {Run} run @param {Step} step */
 function reach(run, step) {
-  const at = lowerBound(run.all.messages, step.at, (it) => it.sent);
-  const times = run.all.messages.slice(Math.max(0, at - 50), at + 50).map((it) => it.heard - it.sent).sort((one, other) => one - other);
+  const at = lowerBound(run.all.messages, step.at, (message) => message.sent);
+  const times = run.all.messages.slice(Math.max(0, at - 50), at + 50).map((message) => message.heard - message.sent).sort((one, other) => one - other);
   return Math.max(500, 3 * (times[times.length >> 1] ?? 0));
 }
 
@@ -50,7 +50,7 @@ export function zoomToChosen() {
 /** @param {Run} run @param {Step | undefined} step */
 export function choose(run, step) {
   state.chosen = step && { run, step };
-  state.sentence = run === state.runs[0] && step ? (run.cause?.sentences.findIndex((it) => it.event === step.seq) ?? -1) : -1;
+  state.sentence = run === state.runs[0] && step ? (run.cause?.sentences.findIndex((sentence) => sentence.event === step.seq) ?? -1) : -1;
   if (step && !isVisible(step.at)) {
     const { from, to } = spanAt(step.at);
     show(step.at - (to - from) / 2, step.at + (to - from) / 2);
@@ -65,26 +65,26 @@ export function chooseKey(key) {
 }
 
 /**
- * Chooses the next shown event that `isWanted`, in the direction `by`.
+ * Selects the next visible event that satisfies `isWanted`, in the direction `by`.
  * @param {1 | -1} by @param {(step: Step) => boolean} [isWanted]
  */
 export function go(by, isWanted = () => true) {
   const run = state.chosen?.run ?? state.runs[0], { steps } = run.shown, seq = state.chosen?.step.seq;
-  let place = seq === undefined ? lowerBound(steps, inView().from, (it) => it.at) : lowerBound(steps, seq + Math.max(by, 0), (it) => it.seq);
+  let place = seq === undefined ? lowerBound(steps, inView().from, (step) => step.at) : lowerBound(steps, seq + Math.max(by, 0), (step) => step.seq);
   if (by < 0) place -= 1;
   while (steps[place] && !isWanted(steps[place])) place += by;
   if (steps[place]) choose(run, steps[place]);
   return place in steps;
 }
 
-/** Chooses the other end of the chosen message. */
+/** Selects the other end of the selected message. */
 export function follow() {
   const { run, step } = state.chosen ?? {};
-  const other = step?.message?.steps.find((it) => it !== step);
+  const other = step?.message?.steps.find((end) => end !== step);
   if (run && other) choose(run, other);
 }
 
-/** Chooses the next event that names a write or a request, and begins again at the end. @param {string} typed */
+/** Selects the next event that mentions a write or a request, wrapping around at the end. @param {string} typed */
 export function find(typed) {
   const word = /^[CW]\d/.test(typed) ? typed.toLowerCase() : typed;
   /** @param {Step} step */
@@ -98,7 +98,7 @@ export function find(typed) {
   return true;
 }
 
-/** Chooses `step`, and lifts the filters that would hide it. @param {Run} run @param {Step} step */
+/** Selects `step`, and clears any filters that would hide it. @param {Run} run @param {Step} step */
 export function reveal(run, step) {
   if (state.key && (step.message || step.keys.length) && !step.keys.includes(state.key)) state.key = step.keys[0] ?? "";
   state.hiddenTalks.delete(step.message?.talk ?? "");
@@ -106,7 +106,7 @@ export function reveal(run, step) {
   choose(run, step);
 }
 
-/** Shows the surroundings of `steps`, and leaves out the time between them. @param {Run} run @param {Step[]} steps */
+/** Shows the surroundings of `steps`, and skips the time between them. @param {Run} run @param {Step[]} steps */
 export function showAround(run, steps) {
   const spans = steps.flatMap((step) => [step.at, step.message?.sent ?? step.at].map((at) => ({ from: at - reach(run, step), to: at + reach(run, step) })));
   state.spans = [];
@@ -119,7 +119,7 @@ export function showAround(run, steps) {
 }
 
 /** @param {Run} run */
-export const stepsOfCause = (run) => (run.cause?.sentences ?? []).flatMap((it) => stepWith(run, it.event) ?? []);
+export const stepsOfCause = (run) => (run.cause?.sentences ?? []).flatMap((sentence) => stepWith(run, sentence.event) ?? []);
 
 export function showCause() {
   const [run] = state.runs, steps = stepsOfCause(run);
@@ -138,11 +138,11 @@ export function chooseSentence(index) {
   state.sentence = index;
 }
 
-/** Chooses the next event after the chosen one that only one of the two runs has. */
+/** Selects the next event that occurs in only one of the two runs. */
 export function nextDifference() {
   const after = state.chosen?.step.differs ? state.chosen.step.at : -1;
   const found = state.runs.flatMap((run) => {
-    const step = run.shown.steps.find((it) => it.differs && it.at > after);
+    const step = run.shown.steps.find((each) => each.differs && each.at > after);
     return step ? [{ run, step }] : [];
   });
   const [first] = found.sort((one, other) => one.step.at - other.step.at);

@@ -1,4 +1,4 @@
-// Prepares canvases, and draws the shapes that several pictures share.
+// Canvas setup, and the shapes that several diagrams share.
 
 import { byId } from "./dom.js";
 
@@ -8,7 +8,7 @@ const FONT = 'system-ui, "DejaVu Sans", sans-serif';
 /** @type {Record<string, string>} */
 let colours = {};
 
-/** Returns a colour of the style sheet in the present theme. @param {string} name */
+/** Returns a colour from the style sheet in the current theme. @param {string} name */
 export function colour(name) {
   if (!(name in colours)) {
     const probe = byId("tip");
@@ -23,7 +23,7 @@ export function forgetColours() {
   colours = {};
 }
 
-/** Clears a canvas. @param {HTMLElement} place @param {number} height */
+/** Resizes and clears a canvas, and returns its context. @param {HTMLElement} place @param {number} height */
 export function penOf(place, height) {
   const canvas = /** @type {HTMLCanvasElement} */ (place);
   const ratio = devicePixelRatio || 1, width = Math.max(200, canvas.clientWidth);
@@ -51,7 +51,7 @@ export function widthOf(pen, words, isBold = false) {
 }
 
 /**
- * A text that is longer than `room` is cut.
+ * Draws text, truncated to `room` pixels.
  * @param {Pen} pen @param {string} words @param {number} x @param {number} y
  * @param {{name?: string, align?: CanvasTextAlign, room?: number, isBold?: boolean}} [style]
  */
@@ -82,7 +82,7 @@ export function disc(pen, name, x, y, radius) {
   pen.fill();
 }
 
-/** Returns stripes, which tell lost messages apart without colour. @param {Pen} pen */
+/** Returns a stripe pattern that marks lost messages without relying on colour. @param {Pen} pen */
 export function hatching(pen) {
   const tile = new OffscreenCanvas(4, 4), inner = /** @type {OffscreenCanvasRenderingContext2D} */ (tile.getContext("2d"));
   inner.fillStyle = colour("bad");

@@ -1,4 +1,4 @@
-// Unpacks the events of a run. `data.rs` writes them.
+// Decoding of the events that `data.rs` writes.
 
 /**
  * @typedef {{text: string, event: number | null}} Sentence
@@ -11,7 +11,7 @@
  * @property {number} begin
  * @property {number} end
  * @property {number} peace The time at which all faults end, or -1.
- * @property {number} nodes The lanes of nodes come first, then those of clients. The last one is the world.
+ * @property {number} nodes The number of nodes. Their lanes come first, then the clients' lanes, then the world.
  * @property {string[]} lanes
  * @property {string[]} talks
  * @property {string[]} kinds
@@ -22,8 +22,8 @@
  * @property {number[][]} keySets
  * @property {Fault[]} faults
  * @property {Ring[]} rings
- * @property {[number, number, number][]} downs The node, from when, and until when.
- * @property {[number, number, number][]} samples The time, the hints, and the most siblings.
+ * @property {[number, number, number][]} downs The node, the start time and the end time.
+ * @property {[number, number, number][]} samples The time, the number of hints, and the highest sibling count.
  * @property {Columns} messages
  * @property {Columns} steps
  * @property {Columns} notes
@@ -37,11 +37,11 @@
  * @property {string[]} keys
  * @property {string} text
  * @property {number} sent
- * @property {number} heard A message that never arrives has the time of its sending here.
+ * @property {number} heard The arrival time, or the send time if the message never arrives.
  * @property {string} fate
  * @property {string} request
  * @property {Step[]} steps
- * @property {boolean} [differs] The other run has no such message.
+ * @property {boolean} [differs] Whether the other run has no such message.
  *
  * @typedef {object} Step
  * @property {number} seq
@@ -51,7 +51,7 @@
  * @property {string[]} keys
  * @property {string} text
  * @property {Message} [message]
- * @property {number} siblings This is -1 unless a record was updated.
+ * @property {number} siblings The sibling count, or -1 unless a record was updated.
  * @property {string} holds
  * @property {boolean} [differs]
  *
@@ -60,12 +60,12 @@
  * @typedef {Omit<Packed, "messages" | "steps" | "notes" | "requests"> & {all: Selection, shown: Selection, cause: Cause | null}} Run
  */
 
-const FATES = ["under way", "lost", "heard", "unheard"];
+const FATES = ["in flight", "lost", "heard", "unheard"];
 
 /** @param {string} base64 @returns {Promise<Packed>} */
 export function inflate(base64) {
   const text = atob(base64);
-  const bytes = new Uint8Array(text.length).map((_, at) => text.charCodeAt(at));
+  const bytes = new Uint8Array(text.length).map((_, index) => text.charCodeAt(index));
   return new Response(new Blob([bytes]).stream().pipeThrough(new DecompressionStream("deflate"))).json();
 }
 
@@ -110,7 +110,7 @@ export function unpack({ messages: m, steps: s, notes: n, requests: r, ...frame 
 }
 
 /**
- * Returns the first place in a sorted list whose item has at least `value`.
+ * Returns the index of the first item in a sorted list whose sort key is at least `value`.
  * @template T @param {T[]} items @param {number} value @param {(item: T) => number} of
  */
 export function lowerBound(items, value, of) {
@@ -125,12 +125,12 @@ export function lowerBound(items, value, of) {
 
 /** @param {Run} run @param {number | null} seq @returns {Step | undefined} */
 export function stepWith(run, seq) {
-  const step = run.all.steps[lowerBound(run.all.steps, seq ?? 0, (it) => it.seq)];
+  const step = run.all.steps[lowerBound(run.all.steps, seq ?? 0, (each) => each.seq)];
   return step?.seq === seq ? step : undefined;
 }
 
 /**
- * Marks what only one of two runs has. A fault itself is the change, and not yet a difference that it makes.
+ * Marks the steps that occur in only one of two runs. Faults are skipped: they are the change, not its effect.
  * @param {Run[]} runs
  */
 export function markDifferences(runs) {

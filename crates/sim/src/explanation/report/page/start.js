@@ -58,6 +58,6 @@ async function start() {
 }
 
 start().catch((error) => {
-  byId("why").textContent = `The page cannot be shown. It needs a browser of 2024 or later. (${error})`;
+  byId("why").textContent = `The page cannot be shown. It needs a browser from 2024 or later. (${error})`;
   throw error;
 });

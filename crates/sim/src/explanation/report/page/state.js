@@ -1,22 +1,22 @@
-// Holds what the reader has chosen, and tells the parts of the page when that changes.
+// The reader's selection, and the redrawing of the page when it changes.
 
 /** @import { Run, Step, Message } from "./run.js" */
 /** @typedef {{from: number, to: number}} Span */
 
 export const state = {
-  /** The original run, and perhaps a changed one. @type {Run[]} */
+  /** The original run, and the changed one if there is one. @type {Run[]} */
   runs: [],
-  /** All keys are shown if this is empty. */
+  /** The selected key, or empty to show all keys. */
   key: "",
-  /** Gossip and Merkle trees make constant traffic that is rarely of interest. */
+  /** Gossip and Merkle trees cause constant traffic that is rarely of interest. */
   hiddenTalks: new Set(["membership", "trees"]),
-  /** The axis leaves out the time between these spans. @type {Span[]} */
+  /** The time ranges in view. The axis skips the time between them. @type {Span[]} */
   spans: [],
   /** @type {{run: Run, step: Step} | undefined} */
   chosen: undefined,
   /** @type {Message | undefined} */
   hovered: undefined,
-  /** The place of the chosen sentence in the cause, or -1. */
+  /** The index of the selected sentence in the cause, or -1. */
   sentence: -1,
   /** The time of the first difference between the two runs, or -1. */
   firstDifference: -1,
@@ -35,7 +35,7 @@ export function changed() {
   frame ||= requestAnimationFrame(render);
 }
 
-/** Faults, starts and stops concern every key of a node. */
+/** Faults, starts and stops affect every key on a node. */
 const OF_WHOLE_NODE = new Set(["fault", "peace", "up", "down"]);
 
 export function select() {
@@ -62,5 +62,5 @@ export const wholeRun = () => ({ from: state.runs[0].begin, to: Math.max(...stat
 /** @returns {Span} */
 export const inView = () => ({ from: state.spans[0].from, to: state.spans[state.spans.length - 1].to });
 
-/** Returns the time of the chosen event, or else the middle of the view. */
+/** Returns the time of the selected event, or else the middle of the view. */
 export const moment = () => state.chosen?.step.at ?? Math.round((inView().from + inView().to) / 2);

@@ -1,4 +1,4 @@
-// Draws the strip of the whole run: its faults by name, its traffic, and the part that is in view.
+// The overview strip of the whole run: its faults, its traffic, and the part that is in view.
 
 import { axisOf, LEFT } from "./axis.js";
 import { byId } from "./dom.js";
@@ -14,15 +14,15 @@ let placed = [];
 export const stripAxis = () => axisOf(byId("strip").clientWidth, [wholeRun()]);
 
 /** @param {number} x @param {number} y */
-export const faultAt = (x, y) => placed.find((it) => it.left - 5 <= x && x <= it.right && it.row === Math.floor((y - 4) / ROW));
+export const faultAt = (x, y) => placed.find((label) => label.left - 5 <= x && x <= label.right && label.row === Math.floor((y - 4) / ROW));
 
 /** @param {Run} run @param {Fault} fault */
-const hasFault = (run, fault) => run.faults.some((it) => it.at === fault.at && it.name === fault.name);
+const hasFault = (run, fault) => run.faults.some((other) => other.at === fault.at && other.name === fault.name);
 
 /** @type {{shown?: Run["shown"], scale?: number, counts: Uint32Array}} */
 let traffic = { counts: new Uint32Array() };
 
-/** Counts the messages in each column. Zooming does not change them. @param {Run} run @param {ReturnType<typeof stripAxis>} axis */
+/** Counts the messages in each column. Cached, because zooming does not change the counts. @param {Run} run @param {ReturnType<typeof stripAxis>} axis */
 function trafficOf({ shown, begin, end }, axis) {
   const scale = (axis.x(end) - LEFT) / (end - begin);
   if (traffic.shown !== shown || traffic.scale !== scale) {
@@ -48,7 +48,7 @@ export function drawStrip() {
     if (hasName) ends[row] = right;
     return { run, fault, left: hasName ? left : start, right, row, hasName };
   });
-  const top = 6 + ROW * Math.max(0, ...placed.map((it) => it.row + 1)), height = top + TRAFFIC + 4;
+  const top = 6 + ROW * Math.max(0, ...placed.map((label) => label.row + 1)), height = top + TRAFFIC + 4;
   const { pen } = penOf(byId("strip"), height);
   for (const { run, fault, left, row, hasName } of placed) {
     const y = 4 + row * ROW, start = axis.x(fault.at);

@@ -1,4 +1,4 @@
-// Lets the server of `cartwheel explore` run the scenario with changes, and shows that run beside the original one.
+// What-if runs: asks the `cartwheel explore` server to run the scenario with changes, and shows the result next to the original.
 
 import { button, byId, element, field, list, table } from "./dom.js";
 import { choose, nextDifference, showAround, stepsOfCause } from "./moves.js";
@@ -20,15 +20,15 @@ const SEEDS = 60;
 let explorer;
 /** @type {Change[]} */
 let changes = [];
-/** The event that was chosen when a change was made. @type {WeakMap<Change, typeof state.chosen>} */
+/** The event that was selected when each change was made. @type {WeakMap<Change, typeof state.chosen>} */
 const choices = new WeakMap();
-/** The answers to an earlier round of changes are ignored. */
+/** Incremented with each change, so that responses to earlier changes can be ignored. */
 let round = 0;
 
 /** @param {string} path @param {object} question */
 async function ask(path, question) {
   const response = await fetch(path, { method: "POST", body: JSON.stringify(question) }).catch(() => {
-    throw new Error("The server does not answer. Start `cartwheel explore` again, and open its new address.");
+    throw new Error("The server is not responding. Start `cartwheel explore` again, and open its new address.");
   });
   if (!response.ok) throw new Error(await response.text());
   return response.json();
@@ -54,7 +54,7 @@ export function startExplorer(given) {
   byId("what-if").hidden = false;
   byId("what-if").append(
     element("h2", {}, "What if"),
-    faults.length ? row(menu("fault", "A fault", faults), keyed(takeAway, "Take away", "X"), keyed(moveHere, "Move here", "M")) : "",
+    faults.length ? row(menu("fault", "A fault", faults), keyed(takeAway, "Remove", "X"), keyed(moveHere, "Move here", "M")) : "",
     row(
       menu("node", "A node", run.lanes.slice(0, run.nodes)),
       ...Object.entries({ crash: "Crash", pause: "Pause", cut: "Cut off" }).map(([kind, words]) => button(() => strike(/** @type {"crash"} */ (kind)), {}, words)),
@@ -62,21 +62,21 @@ export function startExplorer(given) {
     ),
     element("p", { id: "status", role: "status" }),
     element("div", { id: "comparison", hidden: "" }, element("div", { id: "results" }),
-      row(keyed(save, "Save", "S"), keyed(nextDifference, "Next difference", "D"), keyed(undo, "Undo", "U"), button(askSeeds, {}, `Ask ${SEEDS} seeds`))),
+      row(keyed(save, "Save", "S"), keyed(nextDifference, "Next difference", "D"), keyed(undo, "Undo", "U"), button(askSeeds, {}, `Run ${SEEDS} seeds`))),
   );
-  // The state of the history would not do: Chromium loses it if the address changes during a reload.
+  // Not `history.state`, which Chromium loses if the URL changes during a reload.
   const earlier = JSON.parse(sessionStorage.getItem(location.pathname) ?? "[]");
   const { spans } = state;
   if (earlier.length) apply(earlier).then(() => ((state.spans = spans), changed()));
   if (!run.cause) return;
-  showWhy("Other seeds are being asked, with and without each fault…");
+  showWhy("Running other seeds with and without each fault…");
   ask("cause", {}).then((cause) => ((run.cause = cause), showWhy())).catch((error) => showWhy(error.message));
 }
 
 /** @type {unknown} */
 let followed;
 
-/** Lets the menus follow the chosen event. */
+/** Updates the menus to match the selected event. */
 export function showWhatIf() {
   if (!explorer) return;
   byId("moment").textContent = seconds(Math.max(0, moment()));
@@ -84,8 +84,8 @@ export function showWhatIf() {
   if (!run || !step || step === followed) return;
   followed = step;
   if (step.lane < run.nodes) field("node").value = String(step.lane);
-  const fault = run.faults.find((it) => it.seq === step.seq);
-  const index = explorer.faults.findIndex((it) => it.at === fault?.at && it.name === fault.name);
+  const fault = run.faults.find((each) => each.seq === step.seq);
+  const index = explorer.faults.findIndex((listed) => listed.at === fault?.at && listed.name === fault.name);
   if (index >= 0) field("fault").value = String(index);
 }
 
@@ -94,8 +94,8 @@ function changeFault(change) {
   showWhatIf();
   if (!explorer?.faults.length) return say("This run has no faults. Press N to add one.");
   const fault = Number(field("fault").value), next = change(fault);
-  if (changes.some((it) => JSON.stringify(it) === JSON.stringify(next))) return say("B has this change already. Choose another fault, or press U to undo.");
-  apply([...changes.filter((it) => !("fault" in it && it.fault === fault)), next]);
+  if (changes.some((made) => JSON.stringify(made) === JSON.stringify(next))) return say("B already has this change. Select another fault, or press U to undo.");
+  apply([...changes.filter((made) => !("fault" in made && made.fault === fault)), next]);
 }
 
 export const takeAway = () => changeFault((fault) => ({ kind: "remove", fault }));
@@ -111,11 +111,11 @@ export async function undo() {
 /** @param {"crash" | "pause" | "cut"} kind */
 function strike(kind) {
   const lasts_ms = Math.round(Number(field("lasts").value) * 1e3);
-  if (!(lasts_ms >= 1 && lasts_ms <= 1e9)) return complain("A fault lasts from 0.001 to 1,000,000 seconds.");
+  if (!(lasts_ms >= 1 && lasts_ms <= 1e9)) return complain("A fault must last from 0.001 to 1,000,000 seconds.");
   apply([...changes, { kind, node: Number(field("node").value) + 1, at_us: Math.max(0, moment()), lasts_ms }]);
 }
 
-/** The outcome comes first, because a run is much faster without a recording. @param {Change[]} next */
+/** Fetches the outcome before the events, because a run is much faster without a recording. @param {Change[]} next */
 async function apply(next) {
   const own = (round += 1), [original] = state.runs;
   next.filter((change) => !choices.has(change)).forEach((change) => choices.set(change, state.chosen));
@@ -128,7 +128,7 @@ async function apply(next) {
     sessionStorage.setItem(location.pathname, JSON.stringify(changes));
     if (state.chosen?.run !== original) state.chosen = undefined;
     showOutcome(outcome);
-    say(outcome ? "The events of B are on their way…" : "");
+    say(outcome ? "Loading the events of B…" : "");
     changed();
     if (!outcome) return;
     /** @type {{events: Packed, cause: Cause | null}} */
@@ -157,15 +157,15 @@ function showDifference() {
   const [original, other] = state.runs;
   markDifferences(state.runs);
   select();
-  if (other.cause) byId("results").append(element("details", {}, element("summary", {}, "Why B fails"), element("ol", {}, ...other.cause.sentences.map((it) => element("li", {}, it.text)))));
+  if (other.cause) byId("results").append(element("details", {}, element("summary", {}, "Why B fails"), element("ol", {}, ...other.cause.sentences.map((sentence) => element("li", {}, sentence.text)))));
   /** @param {"all" | "shown"} which */
-  const firstOf = (which) => state.runs.flatMap((run) => run[which].steps.filter((it) => it.differs).slice(0, 1).map((step) => ({ run, step }))).sort((one, next) => one.step.at - next.step.at)[0];
+  const firstOf = (which) => state.runs.flatMap((run) => run[which].steps.filter((step) => step.differs).slice(0, 1).map((step) => ({ run, step }))).sort((one, next) => one.step.at - next.step.at)[0];
   const first = firstOf("all"), shown = firstOf("shown");
   if (!first) return say("The two runs have the same events.");
   state.firstDifference = first.step.at;
   const ofKey = state.key && shown && shown.step.at > first.step.at ? `, and for ${state.key} at ${seconds(shown.step.at, 6)}` : "";
   say(`The runs first differ at ${seconds(first.step.at, 6)}${ofKey}. They drift apart from there, so one run can pass by chance.`);
-  const alone = original.faults.filter((fault) => !other.faults.some((it) => it.at === fault.at)).flatMap((it) => stepWith(original, it.seq) ?? []);
+  const alone = original.faults.filter((fault) => !other.faults.some((each) => each.at === fault.at)).flatMap((each) => stepWith(original, each.seq) ?? []);
   const later = stepsOfCause(original).filter((step) => step.at >= first.step.at);
   showAround(original, [...alone.slice(0, 1), first.step, (shown ?? first).step, ...later]);
   choose((shown ?? first).run, (shown ?? first).step);
@@ -182,7 +182,7 @@ async function askSeeds() {
     for (let seed = 0; seed < SEEDS && own === round; seed += 1) {
       const fails = await Promise.all([[], changes].map((some) => ask("seed", { changes: some, seed })));
       fails.forEach((hasFailed, index) => (failures[index] += Number(hasFailed)));
-      if (own === round) say(`Of ${seed + 1} seeds, ${failures[0]} are red in A, and ${failures[1]} in B.${seed + 1 < SEEDS ? " …" : ""}`);
+      if (own === round) say(`Of ${seed + 1} seeds, ${failures[0]} fail in A, and ${failures[1]} in B.${seed + 1 < SEEDS ? " …" : ""}`);
     }
   } catch (error) {
     complain(error);

@@ -1,4 +1,4 @@
-// Fills the left column: the cause of a failure or the faults of a green run, and the verdict with all that limits it.
+// The left column: the cause of a failure or the faults of a passing run, and the verdict with its caveats.
 
 import { button, byId, definitions, element, list } from "./dom.js";
 import { choose, chooseSentence, zoomToChosen } from "./moves.js";
@@ -49,7 +49,7 @@ export function showHead(head) {
   );
 }
 
-/** @param {string} [note] A line below the cause, such as the work that still goes on. */
+/** @param {string} [note] A line below the cause, such as a progress message. */
 export function showWhy(note = "") {
   const [run] = state.runs;
   if (!run.cause) {
@@ -73,5 +73,5 @@ export function showWhy(note = "") {
 }
 
 export function markSentence() {
-  byId("why").querySelectorAll("ol button").forEach((it, index) => it.setAttribute("aria-current", String(index === state.sentence)));
+  byId("why").querySelectorAll("ol button").forEach((item, index) => item.setAttribute("aria-current", String(index === state.sentence)));
 }

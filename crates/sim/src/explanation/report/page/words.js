@@ -1,4 +1,4 @@
-// Formats times and lists. All times of the page are microseconds.
+// Formatting of times and counts. All times on the page are in microseconds.
 
 /** @param {number} us @param {number} [digits] */
 export const seconds = (us, digits = 3) => `${(Math.floor(us / 10 ** (6 - digits)) / 10 ** digits).toFixed(digits)} s`;

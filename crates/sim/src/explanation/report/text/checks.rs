@@ -1,4 +1,4 @@
-//! Lists what the judges and oracles have found, and what they have not checked.
+//! Rows for what the checkers and oracles found, and for what they did not check.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::explanation::words::{join, plural};
 const EXAMPLES_MAX: usize = 3;
 const UNFINISHED_MAX: usize = 8;
 
-/// Returns the ruling of each judge and each oracle, with its name.
+/// Returns the name and verdict of each checker and oracle.
 pub(super) fn rulings(report: &Report) -> impl Iterator<Item = (String, &Ruling)> {
     let judges = report.judgement.rulings().map(|(judge, ruling)| (judge.to_string(), ruling));
     judges.chain(report.oracles.iter().map(|(name, ruling)| (name.clone(), ruling)))
@@ -22,31 +22,32 @@ pub(super) fn share(ruling: &Ruling) -> String {
     format!("{} of {}", ruling.violations(), plural(ruling.cases(), "case", "cases"))
 }
 
-/// Returns a row with the counts of the broken checks that the verdict has not counted, if there are any.
+/// Returns a row with the violation counts of the failed checks that the verdict row does not mention, if there are any.
 pub fn broken(report: &Report) -> Vec<String> {
     let leading = verdict::leading_check(report);
-    let others = rulings(report).filter(|(name, it)| it.violations() > 0 && leading.as_ref() != Some(name));
+    let others =
+        rulings(report).filter(|(name, ruling)| ruling.violations() > 0 && leading.as_ref() != Some(name));
     let others = join(others.map(|(name, ruling)| format!("{name} ({})", share(ruling))), ", ");
     let label = if leading.is_some() { "also broken" } else { "broken" };
     Vec::from_iter((!others.is_empty()).then(|| row(label, others)))
 }
 
-/// Returns a row with one violation, which stands in for the cause of a run that has none.
+/// Returns a row with one violation, to show when a run has no cause.
 pub fn example(report: &Report) -> Option<String> {
     rulings(report).find_map(|(_, ruling)| ruling.examples().first()).map(|example| row("example", example))
 }
 
-/// Returns a row with the uses of each exemption, if there are any.
+/// Returns a row with how often each exemption was applied, if any was.
 pub fn exemptions(judgement: &Judgement) -> Option<String> {
     let uses = judgement.exemptions.iter().map(|(exemption, uses)| format!("{uses} {}", exemption.name()));
     (!judgement.exemptions.is_empty()).then(|| row("exemptions", join(uses, ", ")))
 }
 
-/// Returns a row for each judge and each exemption. `lost_writes` is the number of writes that the same runs have lost.
+/// Returns a row for each checker and each exemption. `lost_writes` is the number of writes lost in the same runs.
 pub fn judges(judgement: &Judgement, lost_writes: u64) -> Vec<String> {
     let mut judgement = judgement.clone();
     let mut rows = Vec::new();
-    // `Kept` promises nothing about some writes, so it can hold although they are lost.
+    // `Kept` does not cover all writes, so it can hold even though some were lost.
     if let Some(&Ruling::Held { cases }) = judgement.guarantees.get(&Guarantee::Kept)
         && lost_writes > 0
     {
@@ -67,7 +68,7 @@ pub(super) fn brief(report: &Report) -> Vec<String> {
     };
     let counts = format!("{broken}{held} held, {unchecked} not checked; --details lists them");
     let mut rows = vec![row("checks", counts)];
-    // The figures of a run do not show whether its failed requests were excused.
+    // The metrics alone do not show whether the failed requests were excused.
     let services = report.judgement.service.iter().filter(|(_, ruling)| ruling.violations() > 0);
     rows.extend(services.map(|(service, ruling)| row(&service.to_string(), ruling)));
     rows.extend(exemptions(&report.judgement));
@@ -87,8 +88,9 @@ pub(super) fn details(report: &Report) -> Vec<String> {
         rows.push(row("oracles held", join(with_cases, ", ")));
     }
     rows.extend(report.unchecked_oracles().iter().map(|line| row("not checked", line)));
-    let met = report.expectations.iter().filter(|it| it.holds && !it.restates_a_check());
-    rows.extend(met.map(|it| row("expectation", format!("holds  {}", it.what))));
+    let met =
+        report.expectations.iter().filter(|expectation| expectation.holds && !expectation.restates_a_check());
+    rows.extend(met.map(|expectation| row("expectation", format!("holds  {}", expectation.what))));
     rows.extend(examples(report));
     rows
 }
@@ -96,18 +98,22 @@ pub(super) fn details(report: &Report) -> Vec<String> {
 fn examples(report: &Report) -> Vec<String> {
     let mut rows = Vec::new();
     for (judge, ruling) in report.judgement.convictions() {
-        rows.extend(ruling.examples().iter().take(EXAMPLES_MAX).map(|it| row(&judge.to_string(), it)));
+        rows.extend(
+            ruling.examples().iter().take(EXAMPLES_MAX).map(|example| row(&judge.to_string(), example)),
+        );
     }
     rows.extend(report.lost.iter().take(EXAMPLES_MAX).map(|why| row("lost", format!("{why}."))));
     if let more @ 1.. = report.lost_writes.saturating_sub(EXAMPLES_MAX as u64) {
-        rows.push(row("", format!("... and {more} more (--json names up to {})", Report::EXAMPLES_MAX)));
+        rows.push(row("", format!("... and {more} more (--json lists up to {})", Report::EXAMPLES_MAX)));
     }
     for diverged in report.wrongly_diverged().iter().take(EXAMPLES_MAX) {
         rows.push(row("diverged", format!("{}: {}", diverged.key, describe_copies(diverged))));
     }
-    rows.extend(report.unfinished.iter().take(UNFINISHED_MAX).map(|it| row("unfinished", it)));
+    rows.extend(report.unfinished.iter().take(UNFINISHED_MAX).map(|work| row("unfinished", work)));
     for (promise, broken) in report.violations_by_promise() {
-        rows.extend(broken.examples.iter().take(EXAMPLES_MAX).map(|it| row(&promise.to_string(), it)));
+        rows.extend(
+            broken.examples.iter().take(EXAMPLES_MAX).map(|example| row(&promise.to_string(), example)),
+        );
     }
     rows
 }

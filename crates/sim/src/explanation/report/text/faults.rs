@@ -1,4 +1,4 @@
-//! Lists the faults that a run has injected, and those of its scenario that it has not.
+//! Rows for the faults that a run injected, and for those in its scenario that it did not.
 
 use std::collections::BTreeMap;
 
@@ -7,10 +7,10 @@ use crate::explanation::report::Report;
 use crate::explanation::words::{join, plural};
 use crate::internal::Counter;
 
-/// The number of kinds of faults that a brief report counts one by one.
+/// The maximum number of fault kinds that a brief report counts individually.
 const KINDS_MAX: usize = 12;
 
-/// The number of missed faults that a brief report names.
+/// The maximum number of missed faults that a brief report lists.
 const MISSED_MAX: usize = 2;
 
 pub(super) fn brief(report: &Report) -> Vec<String> {
@@ -22,7 +22,7 @@ pub(super) fn brief(report: &Report) -> Vec<String> {
         rows.push(row("", format!("... and {more} more of the listed faults")));
     }
     if !drawn.is_empty() {
-        rows.push(row("nemesis", format!("left {} of its kinds of faults unused", drawn.len())));
+        rows.push(row("nemesis", format!("left {} of its fault kinds unused", drawn.len())));
     }
     rows
 }
@@ -46,7 +46,7 @@ pub fn injected(counts: &BTreeMap<Counter, u64>) -> String {
     row("faults", if kinds.is_empty() { "none".into() } else { kinds.join(", ") })
 }
 
-/// Works like [`injected`], but cuts a long list short.
+/// Like [`injected`], but truncates a long list.
 pub fn injected_briefly(counts: &BTreeMap<Counter, u64>) -> String {
     let kinds = kinds(counts);
     if kinds.len() <= KINDS_MAX {
@@ -56,19 +56,19 @@ pub fn injected_briefly(counts: &BTreeMap<Counter, u64>) -> String {
     row("faults", format!("{}, and {} other kinds", named.join(", "), others.len()))
 }
 
-/// Rewords a sentence of [`Report::missed_faults`] so that it can stand beside the counts of faults.
+/// Rewords a sentence from [`Report::missed_faults`] so that it does not contradict the fault counts next to it.
 pub fn missed_fault(sentence: &str) -> String {
     unused_kind(sentence)
         .map_or_else(|| sentence.to_owned(), |(kind, reason)| describe_unused(&[kind], reason))
 }
 
-/// The counts include listed faults and the parts of other faults, so a run can have a partition although the nemesis has added none.
+/// The counts include listed faults and the parts of compound faults, so a run can have a partition even though the nemesis added none.
 fn describe_unused(kinds: &[&str], reason: &str) -> String {
     let kinds = join(kinds.iter().map(|kind| format!("`{kind}`")), ", ");
     format!("the nemesis added no {kinds} of its own: {reason}")
 }
 
-/// Returns the kind and the reason if `sentence` is about the nemesis. The released report has only the sentence.
+/// Returns the fault kind and the reason if `sentence` is about the nemesis. They must be parsed out, because the released `Report` has only the sentence.
 fn unused_kind(sentence: &str) -> Option<(&str, &str)> {
     sentence.strip_prefix("the nemesis's ")?.split_once(" never struck: ")
 }
@@ -88,7 +88,7 @@ fn describe(counter: Counter, count: u64) -> String {
     plural(count, &join(many.split(' ').map(singular), " "), &many)
 }
 
-/// In the names of faults, only the plural noun ends in `s`.
+/// Returns the singular of one word of a fault name. In those names, only the plural noun ends in `s`.
 fn singular(word: &str) -> String {
     let endings = [("ies", "y"), ("shes", "sh"), ("s", "")];
     let replaced = endings.iter().find_map(|(many, one)| Some(format!("{}{one}", word.strip_suffix(many)?)));

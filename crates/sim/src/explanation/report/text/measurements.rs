@@ -1,26 +1,26 @@
-//! Formats what a run has measured.
+//! Rows for the measurements of a run.
 
 use super::row;
 use crate::explanation::report::{Measurements, NodeLoad, Quantiles, Report, Requests, percent};
 use crate::explanation::words::{join, milliseconds, plural, seconds};
 use crate::internal::{Counter, Promise};
 
-/// Returns the availability and the latency.
+/// Returns the availability and latency rows.
 pub(super) fn service(report: &Report) -> Vec<String> {
     let mut availability = percent(report.availability);
     if !report.availability.is_nan() {
         let requests = plural(report.operations(), "request", "requests");
         let first = percent(report.first_attempt_availability());
-        availability += &format!(" of {requests}, {first} at the first attempt");
+        availability += &format!(" of {requests}, {first} on the first attempt");
     }
     let mut rows = vec![row("availability", availability)];
     if let missed @ 1.. = report.count_of(Counter::MissedVisits) {
         let visits = plural(missed, "visit", "visits");
-        rows.push(row("", format!("the failures include {visits} that busy clients never began")));
+        rows.push(row("", format!("the failures include {visits} that busy clients never started")));
     }
     if let Some(left @ 1..) = report.measurements.requests_after_duration {
         let requests = plural(left, "request", "requests");
-        rows.push(row("", format!("`duration` ended the run before {requests} of the file")));
+        rows.push(row("", format!("`duration` ended the run before {requests} in the file")));
     }
     rows.push(row("latency", latency("get", &report.gets)));
     rows.push(row("", latency("put", &report.puts)));
@@ -55,10 +55,10 @@ fn mechanisms(report: &Report) -> Vec<String> {
         return vec![row("leaders", format!("{elections}; {conflicts} of a put after a conflict"))];
     }
     let siblings = match report.count_of(Counter::SiblingReads) {
-        0 => "no read met several versions".into(),
+        0 => "no read returned several versions".into(),
         reads => {
             format!(
-                "{} met several versions, at most {}",
+                "{} returned several versions, at most {}",
                 plural(reads, "read", "reads"),
                 report.siblings_max
             )
@@ -99,7 +99,10 @@ fn anomalies(report: &Report) -> Vec<String> {
         measured.read_your_writes_violations.zip(measured.monotonic_reads_violations)
     {
         let gets = plural(writes, "get", "gets");
-        rows.push(row("sessions", format!("{gets} broke read-your-writes, {reads} broke monotonic reads")));
+        rows.push(row(
+            "sessions",
+            format!("{gets} violated read-your-writes, {reads} violated monotonic reads"),
+        ));
     }
     if let removed @ 1.. = report.count_of(Counter::ItemsRemoved) {
         let undone = report.count_of(Counter::RemovalsUndone);
@@ -131,9 +134,9 @@ fn costs(report: &Report) -> Vec<String> {
         }
     };
     let ranges = [
-        range(|it| it.copies, "copy", "copies"),
-        range(|it| it.client_requests, "request of a client", "requests of clients"),
-        range(|it| it.disk_requests, "read or update", "reads and updates"),
+        range(|node| node.copies, "copy", "copies"),
+        range(|node| node.client_requests, "client request", "client requests"),
+        range(|node| node.disk_requests, "read or update", "reads and updates"),
     ];
     rows.push(row("each node", ranges.join(", ")));
     let times = [
@@ -141,7 +144,7 @@ fn costs(report: &Report) -> Vec<String> {
         (measured.converge_us, "to converge"),
         (measured.detect_first_us, "until a node suspects a stopped one"),
         (measured.detect_all_us, "until all do"),
-        (measured.spread_us, "until all know new properties"),
+        (measured.spread_us, "until all have new properties"),
     ];
     let times = times.iter().filter_map(|(us, what)| Some(format!("{} {what}", seconds((*us)? * 1_000))));
     let times = join(times, ", ");

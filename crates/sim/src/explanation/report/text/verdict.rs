@@ -1,4 +1,4 @@
-//! Says in one sentence how a run has ended.
+//! The one-sentence verdict of a run.
 
 use cartwheel_check::{Exemption, Guarantee, Ruling};
 
@@ -13,7 +13,7 @@ use crate::internal::shrink::{Failure, Symptom};
 const EXEMPT_LOSSES: [Exemption; 3] =
     [Exemption::OneValueBucket, Exemption::LastCopyDestroyed, Exemption::RolledBack];
 
-/// Returns the verdict, and the missed expectations that no broken check accounts for.
+/// Returns the verdict row, and a row for each unmet expectation that no failed check accounts for.
 pub fn verdict(report: &Report) -> Vec<String> {
     let is_green = report.verdict == "green";
     let remark = match (is_green, report.expectations_hold) {
@@ -22,18 +22,19 @@ pub fn verdict(report: &Report) -> Vec<String> {
         _ => "",
     };
     let mut rows = vec![row("verdict", format!("{}{remark}: {}", report.verdict, headline(report)))];
-    let missed = report.expectations.iter().filter(|it| !it.holds && !it.restates_a_check());
-    rows.extend(missed.map(|it| row("expectation", format!("FAILS  {}", it.what))));
+    let missed =
+        report.expectations.iter().filter(|expected| !expected.holds && !expected.restates_a_check());
+    rows.extend(missed.map(|expected| row("expectation", format!("FAILS  {}", expected.what))));
     rows
 }
 
-/// Returns the name of the broken check that the verdict describes.
+/// Returns the name of the failed check that the verdict describes.
 pub(super) fn leading_check(report: &Report) -> Option<String> {
     let of_symptom = cause::symptom(report).map(Failure::Symptom);
     Failure::of(report)
         .filter(|failure| *failure == Failure::NotLinearizable)
         .or(of_symptom)
-        .map(|it| it.check(report))
+        .map(|failure| failure.check(report))
 }
 
 fn headline(report: &Report) -> String {
@@ -75,7 +76,7 @@ impl Report {
         if parts.is_empty() { "no check found a violation".into() } else { parts.join(", ") }
     }
 
-    /// Returns `None` if another part of the summary says that writes are missing, or if no check has looked for them.
+    /// Describes what happened to acknowledged writes. Returns `None` if another part of the summary reports missing writes, or if no check looked for them.
     fn describe_writes(&self) -> Option<String> {
         if self.lost_writes > 0 {
             return Some(self.describe_losses());
@@ -88,14 +89,15 @@ impl Report {
         let (writes, is_checked) = match (self.acked_writes, self.puts.succeeded) {
             (0, 0) => return Some("no write was acknowledged".into()),
             (0, changes) => (
-                plural(changes, "acknowledged change", "acknowledged changes") + " of data types",
+                plural(changes, "acknowledged change", "acknowledged changes") + " to data types",
                 rulings().any(|ruling| ruling.cases() > 0),
             ),
             (acked, _) => {
                 (plural(acked, "acknowledged write", "acknowledged writes"), self.has_checked(NO_LOST_ACK))
             }
         };
-        let has_exemption = EXEMPT_LOSSES.iter().any(|it| self.judgement.exemptions.contains_key(it));
+        let has_exemption =
+            EXEMPT_LOSSES.iter().any(|exemption| self.judgement.exemptions.contains_key(exemption));
         let limit = if has_exemption { " outside the exemptions" } else { "" };
         is_checked.then(|| format!("{writes}, none lost{limit}"))
     }
@@ -108,7 +110,7 @@ impl Report {
         format!("{} of {} acknowledged writes {verb} lost", self.lost_writes, self.acked_writes)
     }
 
-    /// Returns `None` if no key is known to differ, but the cluster is not known to have converged either.
+    /// Describes whether the replicas agree. Returns `None` if no key is known to differ but the cluster is not known to have converged either.
     fn describe_replicas(&self) -> Option<String> {
         if self.diverged_keys == 0 {
             let has_converged = matches!(self.oracles.get(CONVERGE), Some(Ruling::Held { .. }));

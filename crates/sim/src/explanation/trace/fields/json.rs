@@ -1,4 +1,4 @@
-//! Gives fields the names and values that they have in a trace. `docs/lab/inspecting.md` lists them.
+//! The JSON names and values of trace fields, as listed in `docs/lab/inspecting.md`.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use super::Field;
 use crate::internal::Fault;
 
 impl Field {
-    /// Some fields are only for causes, and add nothing.
+    /// Adds the field to `object`, unless it exists only for the rules in `cause`.
     pub fn add_to_json(&self, object: &mut BTreeMap<&'static str, Value>) {
         let (name, value) = match self {
             Self::Write(write) => ("write", json!(write)),
@@ -19,7 +19,7 @@ impl Field {
             Self::Dot(dot) => ("dot", json!(dot.to_string())),
             Self::By(nodes) => ("by", names(nodes)),
             Self::Error(error) => ("error", json!(error.to_string())),
-            // As a number, it would lose digits in JavaScript.
+            // A string, because JavaScript would lose digits of such a large number.
             Self::Op(op) => ("op", json!(format!("{:x}", op.0))),
             Self::Purpose(traffic) => ("purpose", json!(traffic.name())),
             Self::Bytes(bytes) => ("bytes", json!(bytes)),
