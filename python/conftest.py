@@ -17,7 +17,7 @@ import pytest
 import cartwheel
 from cartwheel._command import binary
 
-# A shell's background job ignores SIGINT, and so do its children. The tests of Ctrl-C would then never end.
+# A shell's background job ignores SIGINT, and so do its children. The Ctrl-C tests would then hang.
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
@@ -48,14 +48,14 @@ def dev_cluster(directory, *options):
     command = [binary(), "dev", "--data", directory, "--http-port", str(port), *options]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
         try:
-            assert any(line.startswith("ready") for line in process.stdout), "the cluster has not started"
+            assert any(line.startswith("ready") for line in process.stdout), "the cluster did not start"
             yield Cluster(directory, port)
         finally:
             process.terminate()
 
 
 def eventually(attempt):
-    """Nodes learn of changes by gossip."""
+    """Retries `attempt` until it succeeds, because nodes learn about changes through gossip."""
     for _ in range(100):
         with contextlib.suppress(cartwheel.Error):
             return attempt()
@@ -82,7 +82,7 @@ def client(cluster):
 
 @pytest.fixture
 def expect_story(tmp_path):
-    """The test of a mistake passes if the simulator finds it. `pytest -s` prints the story."""
+    """Asserts that the simulator finds a bug. `pytest -s` prints the failure report."""
 
     def expect(app, words, scenario="shopping-cart"):
         with pytest.raises(cartwheel.Failure, match=words) as caught:
@@ -97,7 +97,7 @@ def expect_story(tmp_path):
 
 @pytest.fixture
 def expect_replay():
-    """Another process must repeat the failure from its file."""
+    """Asserts that another process reproduces a failure from its saved file."""
 
     def expect(app, failure):
         program = f"import cartwheel, {app.__module__} as test; cartwheel.fuzz(test.{app.__name__})"
@@ -113,6 +113,6 @@ def expect_replay():
 
 @pytest.fixture
 def deployed(cluster, monkeypatch):
-    """Loads a module anew with the addresses of real nodes, and returns its `app`."""
+    """Reloads a module with the addresses of real nodes, and returns its `app`."""
     monkeypatch.setenv("CARTWHEEL_NODES", ",".join(cluster.nodes))
     return lambda module: runpy.run_module(module)["app"]

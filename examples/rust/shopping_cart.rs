@@ -1,8 +1,8 @@
-//! Two devices change one shopping cart at the same time, without knowing of each other. See examples/README.md.
+//! Two devices change one shopping cart concurrently, unaware of each other. See examples/README.md.
 //!
 //!     cargo run -p cartwheel-client --example shopping-cart -- [--set] [HOST:PORT ...]
 
-#![allow(clippy::print_stdout, reason = "it is a program to look at")]
+#![allow(clippy::print_stdout, reason = "the output is the point of the example")]
 
 use std::collections::BTreeSet;
 
@@ -37,8 +37,7 @@ async fn with_siblings(phone: &Bucket, laptop: &Bucket) -> Result<(), Error> {
     let on_laptop = laptop.get("alice").await?;
     show("both devices see", &on_phone)?;
 
-    // At the same time, the phone adds eggs, and the laptop removes the milk and adds tea. Each write replaces what its device has
-    // read. Neither device has seen the write of the other.
+    // Concurrently, the phone adds eggs, and the laptop removes the milk and adds tea. Each write replaces what its device has read, and neither device has seen the other's write.
     let mut cart = merged(&on_phone)?;
     cart.insert("eggs".to_owned());
     write(phone, &cart, on_phone.context).await?;
@@ -51,8 +50,7 @@ async fn with_siblings(phone: &Bucket, laptop: &Bucket) -> Result<(), Error> {
     let conflict = phone.get("alice").await?;
     show("siblings", &conflict)?;
 
-    // The next reader merges the siblings, and replaces them by one cart. Added items are never lost, but removed items can come
-    // back: in a union of carts, nothing shows that the milk was removed. A set remembers this, see --set.
+    // The next reader merges the siblings and replaces them with a single cart. Added items are never lost, but removed items can come back: a union of carts has no record that the milk was removed. The set data type does; see --set.
     write(phone, &merged(&conflict)?, conflict.context).await?;
     show("merged", &laptop.get("alice").await?)
 }
@@ -75,7 +73,7 @@ fn show(what: &str, object: &Object) -> Result<(), Error> {
     Ok(())
 }
 
-/// The cart is a set, which the store merges.
+/// Stores the cart as a set data type, which the store merges itself.
 async fn with_a_set(phone: &Bucket, laptop: &Bucket) -> Result<(), Error> {
     phone.delete("alice").await?;
     let mut on_phone = phone.set("alice");

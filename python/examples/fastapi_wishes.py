@@ -1,4 +1,4 @@
-"""Keeps wish lists with FastAPI: `uvicorn fastapi_wishes:app`. The routes /v1 have a bug, and /v2 have the mend."""
+"""Wish lists with FastAPI: `uvicorn fastapi_wishes:app`. The /v1 routes have a bug, which /v2 fixes."""
 
 import os
 from contextlib import asynccontextmanager
@@ -31,7 +31,7 @@ class Wish(BaseModel):
 
 
 def newest_list(siblings):
-    # The newest list lacks the wishes that were added at the same time.
+    # The newest list is missing any wishes that were added concurrently.
     return max(siblings, key=lambda wishes: wishes[-1]["added_at"], default=[])
 
 

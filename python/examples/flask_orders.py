@@ -1,4 +1,4 @@
-"""Takes orders with Flask: `flask --app flask_orders run`. The route /v1 has a bug, and /v2 has the mend."""
+"""Orders with Flask: `flask --app flask_orders run`. The /v1 route has a bug, which /v2 fixes."""
 
 import os
 import time
@@ -36,7 +36,7 @@ def save(user, order):
 @app.post("/v1/users/<user>/orders")
 @with_retries
 def place_order(user):
-    # A write that has timed out may have been done, and the next attempt draws another id.
+    # A write that timed out may have been applied, and the next attempt generates a different ID.
     return save(user, new_order()), 201
 
 

@@ -1,4 +1,4 @@
-"""A cart that is merged by union brings removed items back. A set as data type remembers its removals."""
+"""Merging carts by union brings removed items back. The set data type remembers removals."""
 
 import pytest
 
@@ -64,7 +64,7 @@ class Shop(cartwheel.App):
             assert not back, f"removed items are back: {sorted(back)}"
 
 
-class MendedShop(Shop):
+class FixedShop(Shop):
     carts = AsSet
     bucket_types = {"sets": {"datatype": "set"}}
 
@@ -74,7 +74,7 @@ def test_a_union_brings_removed_items_back(expect_story):
 
 
 def test_a_set_keeps_removed_items_out():
-    cartwheel.fuzz(MendedShop, "shopping-cart", seeds=1)
+    cartwheel.fuzz(FixedShop, "shopping-cart", seeds=1)
 
 
 @pytest.mark.parametrize("carts", [ByUnion, AsSet])

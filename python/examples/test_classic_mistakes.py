@@ -53,11 +53,11 @@ class UnionForgetsRemoves(cartwheel.App):
 
 
 class RemovesAreRecorded(UnionForgetsRemoves):
-    """A union is right for data that only grows. So a removed item stays, with a minus."""
+    """A union is correct for data that only grows, so a removed item is kept and negated."""
 
     @cartwheel.visit
     def empty(self, v):
-        cart = v.client.update_json("carts", "alice", lambda siblings: sorted({-abs(it) for it in union(siblings)}))
+        cart = v.client.update_json("carts", "alice", lambda siblings: sorted({-abs(item) for item in union(siblings)}))
         self.removed |= {-item for item in cart}
 
     def check(self, v):
@@ -91,7 +91,7 @@ class RetryUnderSameName(RetryUnderNewName):
 
 
 class NewestTimestampWins(cartwheel.App):
-    """One user saves a profile, each time through any server."""
+    """One user saves a profile repeatedly, each time through an arbitrary server."""
 
     def __init__(self):
         self.user = threading.Lock()
@@ -107,7 +107,7 @@ class NewestTimestampWins(cartwheel.App):
             found = v.client.get("profiles", "alice", pr="all")
             versions = [*found.json_values, [self.stamp(found.json_values), v.id]]
             v.client.put("profiles", "alice", max(versions), found.context, pw="all")
-            # A save that has failed may still take effect.
+            # A failed save may still take effect.
             self.allowed -= {getattr(self, "last", None)}
             self.last = v.id
 
@@ -155,7 +155,7 @@ class ConditionAsLock(cartwheel.App):
 
 
 class ClaimAndVerify(ConditionAsLock):
-    """Of two claims, at least one sees the other on a majority of the homes. Both may lose."""
+    """Of two claims, at least one sees the other on a majority of the primary replicas. Both may lose."""
 
     def has_won(self, v):
         if v.client.get("seats", "1A").values:
@@ -206,9 +206,9 @@ MISTAKES = [
     (FirstSibling, "replaced all that it had read: 2 siblings", AllSiblings),
     (UnionForgetsRemoves, "Neither had read the other's value", RemovesAreRecorded),
     (RetryUnderNewName, "That retry had a new request id", RetryUnderSameName),
-    (NewestTimestampWins, "With right clocks, the run passes", HighestRevisionWins),
+    (NewestTimestampWins, "With correct clocks, the run passes", HighestRevisionWins),
     (FreshContext, "the context of a later read", ContextOfTheCopy),
-    (ConditionAsLock, "it is no lock", ClaimAndVerify),
+    (ConditionAsLock, "it is not a lock", ClaimAndVerify),
     (TimeoutAsNotWritten, "But the write took effect", TimeoutAsUnknown),
     (ReadOwnWrite, "That read was stale", ReadFromHomes),
 ]

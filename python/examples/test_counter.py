@@ -1,4 +1,4 @@
-"""A counter that is read, increased and written loses concurrent increments. A counter as data type does not."""
+"""A read-modify-write counter loses concurrent increments. The counter data type does not."""
 
 import cartwheel
 
@@ -20,12 +20,12 @@ class Blog(cartwheel.App):
         self.confirmed += 1
 
     def check(self, v):
-        # A like that has ended with an error may count or not.
+        # A like that ended with an error may or may not count.
         likes = self.likes(v.client)
         assert self.confirmed <= likes <= self.tried, f"the post has {likes} likes instead of {self.confirmed}"
 
 
-class MendedBlog(Blog):
+class FixedBlog(Blog):
     bucket_types = {"counters": {"datatype": "counter"}}
 
     def add_like(self, client):
@@ -40,4 +40,4 @@ def test_reading_and_writing_loses_likes(expect_story):
 
 
 def test_a_counter_counts_each_like_once():
-    cartwheel.fuzz(MendedBlog, "shopping-cart", seeds=1)
+    cartwheel.fuzz(FixedBlog, "shopping-cart", seeds=1)

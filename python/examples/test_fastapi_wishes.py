@@ -1,4 +1,4 @@
-"""A reader that takes the newest sibling loses wishes. The module under test knows nothing of the simulator."""
+"""A reader that takes the newest sibling loses wishes. The module under test is unaware of the simulator."""
 
 import asyncio
 from pathlib import Path
@@ -34,7 +34,7 @@ class Site(cartwheel.App):
         assert not lost, f"wishes are lost: {sorted(lost)}"
 
 
-class MendedSite(Site):
+class FixedSite(Site):
     version = "v2"
 
 
@@ -43,7 +43,7 @@ def test_the_newest_sibling_loses_wishes(expect_story, expect_replay):
 
 
 def test_a_merge_of_all_siblings_keeps_them():
-    cartwheel.fuzz(MendedSite, SCENARIO, seeds=3)
+    cartwheel.fuzz(FixedSite, SCENARIO, seeds=3)
 
 
 def test_the_same_module_runs_on_real_nodes(deployed):

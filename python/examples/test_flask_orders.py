@@ -1,4 +1,4 @@
-"""A retry that draws a new id places an order twice. The module under test knows nothing of the simulator."""
+"""A retry that generates a new ID places an order twice. The module under test is unaware of the simulator."""
 
 from pathlib import Path
 
@@ -31,7 +31,7 @@ class Shop(cartwheel.App):
         assert self.confirmed <= set(items), "an order is lost"
 
 
-class MendedShop(Shop):
+class FixedShop(Shop):
     version = "v2"
 
 
@@ -40,7 +40,7 @@ def test_a_retry_with_a_new_id_orders_twice(expect_story, expect_replay):
 
 
 def test_a_retry_with_the_same_id_orders_once():
-    cartwheel.fuzz(MendedShop, SCENARIO, seeds=3)
+    cartwheel.fuzz(FixedShop, SCENARIO, seeds=3)
 
 
 def test_the_same_module_runs_on_real_nodes(deployed):

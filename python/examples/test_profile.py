@@ -1,6 +1,6 @@
-"""A reader that takes the first sibling drops the others with its next write. The mend merges them field by field.
+"""A reader that takes the first sibling drops the others with its next write. The fix merges them field by field.
 
-Each field of the profile has the number of the edit that has set it last.
+Each field of the profile holds the number of the edit that last set it.
 """
 
 import cartwheel
@@ -32,7 +32,7 @@ class Site(cartwheel.App):
             assert profile.get(field, 0) >= number, f"edit {number} of {field} is lost"
 
 
-class MendedSite(Site):
+class FixedSite(Site):
     merge = staticmethod(latest_of_each_field)
 
 
@@ -41,4 +41,4 @@ def test_the_first_sibling_loses_edits(expect_story):
 
 
 def test_a_merge_by_field_keeps_all_edits():
-    cartwheel.fuzz(MendedSite, "shopping-cart", seeds=1)
+    cartwheel.fuzz(FixedSite, "shopping-cart", seeds=1)

@@ -1,4 +1,4 @@
-"""Lets one test use either client, and gives it servers that misbehave."""
+"""Helpers that run a test with either client, and servers that misbehave."""
 
 import asyncio
 import contextlib
@@ -48,13 +48,13 @@ def value(body):
 
 @contextlib.contextmanager
 def server(respond):
-    """`respond` gets the last part of a request's path, and returns pieces of bytes. `None` among them hangs up."""
+    """`respond` takes the last segment of a request's path, and returns chunks of bytes. A `None` chunk disconnects."""
 
     class Handler(socketserver.StreamRequestHandler):
         def handle(self):
             with contextlib.suppress(OSError):
                 while line := self.rfile.readline():
-                    headers = dict(it.split(b": ", 1) for it in iter(lambda: self.rfile.readline().strip(), b""))
+                    headers = dict(field.split(b": ", 1) for field in iter(lambda: self.rfile.readline().strip(), b""))
                     self.rfile.read(int(headers.get(b"Content-Length", 0)))
                     for piece in respond(line.split()[1].partition(b"?")[0].rpartition(b"/")[2]):
                         if piece is None:

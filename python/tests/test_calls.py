@@ -1,4 +1,4 @@
-"""Tests the calls of both clients on real nodes, and the examples of the manual."""
+"""Tests both clients against real nodes, and the examples in the manual."""
 
 import gzip
 import inspect
@@ -37,7 +37,7 @@ def test_both_clients_have_the_same_methods():
 
 def test_the_examples_of_the_manual_run(cluster):
     manual = (Path(__file__).parents[2] / "docs/use/python.md").read_text().partition("## Runs and sweeps")[0]
-    blocks = [it for it in re.findall(r"```python\n(.*?)```", manual, re.DOTALL) if "ca_file" not in it]
+    blocks = [block for block in re.findall(r"```python\n(.*?)```", manual, re.DOTALL) if "ca_file" not in block]
     code, clients = re.subn(r"Client\(\[.*?\]\)", "Client(nodes)", "".join(blocks))
     assert clients == 2
     exec(code, {"nodes": cluster.nodes})  # noqa: S102
@@ -58,7 +58,7 @@ def test_a_handle_removes_its_own_adds_and_spares_those_that_it_has_not_seen(con
     assert cart.fetch(r="all") == ["milk"]
 
 
-def test_the_removal_of_an_own_add_takes_no_unseen_add_with_it(client, key):
+def test_removing_an_own_add_keeps_unseen_adds(client, key):
     cart, other = (client.set("b", key, bucket_type="sets") for _ in range(2))
     cart.add("milk")
     cart.fetch()
@@ -75,7 +75,7 @@ def test_the_removal_of_an_own_add_takes_no_unseen_add_with_it(client, key):
     assert other.fetch() == {"cart_set": ["tea"], "new_flag": False, "tags_set": [], "visits_counter": 1}
 
 
-def test_a_repeated_removal_spares_a_later_add(client, key):
+def test_a_retried_removal_spares_a_later_add(client, key):
     cart, request_id = client.set("b", key, bucket_type="sets"), client.new_request_id()
     cart.add("tea")
     cart.remove("tea", request_id=request_id)
@@ -140,7 +140,7 @@ def test_a_counter_of_the_default_type_counts(client, key):
 
 
 def field(number, data):
-    """Encodes a field of protocol buffers, with a length of three bytes."""
+    """Encodes a protocol buffers field with a three-byte length."""
     size = len(data)
     return bytes([number << 3 | 2, size & 127 | 128, size >> 7 & 127 | 128, size >> 14]) + data
 
@@ -158,6 +158,6 @@ def test_any_value_from_protocol_buffers_can_be_read(connect, cluster, key):
             assert node.recv(5, socket.MSG_WAITALL)[4] == 12
         contents = connect(cluster.nodes).get("b", key).contents
         assert len(contents) == siblings
-        for it in contents:
-            assert (it.value, it.content_type, it.content_encoding, it.omitted) == (b"v", "süß", "br", 5)
-            assert (len(it.meta["long"]), it.meta["raw"], it.meta["twice"]) == (200_000, "\udcff\udc85", "a, \\n")
+        for got in contents:
+            assert (got.value, got.content_type, got.content_encoding, got.omitted) == (b"v", "süß", "br", 5)
+            assert (len(got.meta["long"]), got.meta["raw"], got.meta["twice"]) == (200_000, "\udcff\udc85", "a, \\n")

@@ -1,4 +1,4 @@
-"""Runs the same uses of the client against real nodes and in a simulation, and tests its retries."""
+"""Runs the same client calls against real nodes and in a simulation, and tests retries."""
 
 import os
 import socket
@@ -27,7 +27,7 @@ def objects(client):
     found = client.get("b", key, r=3)
     assert sorted(found.values) == [binary, b"text"]
     assert (found.homes, nothing.homes) == (3, 2)
-    [content] = [it for it in found.contents if it.value == binary]
+    [content] = [sibling for sibling in found.contents if sibling.value == binary]
     assert (content.meta, content.indexes) == ({"colour": "grün"}, {"n_int": [1, 20], "t_bin": ["x y"]})
     with pytest.raises(cartwheel.Siblings):
         _ = found.value
@@ -145,10 +145,10 @@ def test_in_a_simulation(use, tmp_path):
     assert cartwheel.fuzz(Once, {**QUIET, "workload": workload}, seeds=1, failures=tmp_path).visits["setup"] == 1
 
 
-def test_a_dead_node_is_passed_over_and_a_silent_one_leaves_a_write_in_doubt(cluster):
+def test_a_dead_node_is_skipped_and_a_silent_one_leaves_a_write_in_doubt(cluster):
     with socket.socket() as closed, socket.create_server(("127.0.0.1", 0)) as silent:
         closed.bind(("127.0.0.1", 0))
-        dead, mute = (f"127.0.0.1:{it.getsockname()[1]}" for it in (closed, silent))
+        dead, mute = (f"127.0.0.1:{sock.getsockname()[1]}" for sock in (closed, silent))
         with pytest.raises(cartwheel.Unreachable) as caught:
             cartwheel.Client(dead).put("b", "doubt", "x")
         assert not caught.value.may_be_done
@@ -161,7 +161,7 @@ def test_a_dead_node_is_passed_over_and_a_silent_one_leaves_a_write_in_doubt(clu
         assert client.get("b", "doubt").values == [b"x"]
 
 
-def test_a_paused_node_holds_a_simulated_client_up_once(tmp_path: Path) -> None:
+def test_a_paused_node_delays_a_simulated_client_once(tmp_path: Path) -> None:
     class Writer(cartwheel.App):
         client_options = {"attempt_timeout": 1}
         waits = 0

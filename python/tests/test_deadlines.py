@@ -1,4 +1,4 @@
-"""Tests how a call spends its time, and what it remembers, in a world whose clock is a number."""
+"""Tests how a call spends its time, and what it remembers, in a world with a fake clock."""
 
 import contextvars
 
@@ -40,9 +40,9 @@ class SlowNodes:
 
 def test_the_read_and_the_write_of_a_call_share_its_timeout():
     for call in [
-        lambda it: it.update_json("b", "k", len),
-        lambda it: it.delete("b", "k"),
-        lambda it: it.set("b", "k", bucket_type="sets").remove("x"),
+        lambda client: client.update_json("b", "k", len),
+        lambda client: client.delete("b", "k"),
+        lambda client: client.set("b", "k", bucket_type="sets").remove("x"),
     ]:
         world = SlowNodes(3)
         with pytest.raises(cartwheel.TimedOut) as caught:

@@ -1,4 +1,4 @@
-"""Tests what `fuzz` tells about applications that misbehave."""
+"""Tests what `fuzz` reports about misbehaving applications."""
 
 import signal
 import ssl
@@ -51,7 +51,7 @@ def test_a_failure_is_replayed_from_its_file_and_from_its_seed(failure, monkeypa
     assert threading.active_count() == 1
 
 
-def test_the_first_request_that_differs_is_named(failure):
+def test_the_first_request_that_differs_is_reported(failure):
     story = str(failure(lambda v: (v.client.get("b", "k"), v.client.put("b", "k", ssl.RAND_bytes(8).hex()))))
     assert "not deterministic" in story and "first run:" in story and "go #1  writes" in story
     assert "test_fuzz.py:" in story
@@ -102,7 +102,7 @@ cartwheel.fuzz(Busy, {SMALL}, seeds=10**9, workers=2)
 
 
 def test_ctrl_c_ends_a_campaign():
-    """The pipes end only when the simulator and the worker have ended too."""
+    """The pipes only close once the simulator and the worker have exited too."""
     with subprocess.Popen([sys.executable, "-c", ENDLESS], stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         process.stdout.readline()
         process.send_signal(signal.SIGINT)

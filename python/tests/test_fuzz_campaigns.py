@@ -35,10 +35,10 @@ def test_the_shards_share_the_seeds(monkeypatch):
     assert cartwheel.fuzz(app_of(write), CALM, 3) == shards[1]
 
 
-def test_a_budget_ends_the_search_and_fresh_seeds_are_named():
-    assert "the time was up before the other 999" in cartwheel.fuzz(app_of(write), CALM, 1000, seconds=1e-9).text
+def test_a_budget_ends_the_search_and_fresh_seeds_are_reported():
+    assert "time ran out before the other 999" in cartwheel.fuzz(app_of(write), CALM, 1000, seconds=1e-9).text
     one, other = (cartwheel.fuzz(app_of(write), CALM, 1, fresh_seeds=True) for _ in range(2))
-    assert one.trace_digest != other.trace_digest and "they begin at" in one.text
+    assert one.trace_digest != other.trace_digest and "starting at" in one.text
 
 
 def test_a_saved_failure_runs_first_until_it_is_fixed():
@@ -91,7 +91,7 @@ def test_clients_have_wrong_clocks_only_if_the_scenario_says_so():
 
     cartwheel.fuzz(app_of(go), {**CALM, "clock": {"offset_max": "5s"}}, 1)
     failure = failure_of(app_of(go), {**CALM, "clock": {"client_offset_max": "5s"}})
-    assert "With right clocks" in str(failure) and "client_offset_max" in Path(failure.file).read_text()
+    assert "With correct clocks" in str(failure) and "client_offset_max" in Path(failure.file).read_text()
 
 
 def test_a_cache_of_each_client_shows_its_staleness():
@@ -122,7 +122,7 @@ def test_closures_of_other_names_have_other_instances():
     cartwheel.fuzz(app_of(go), CALM, 1)
 
 
-def test_an_untested_python_is_named_instead_of_the_application(monkeypatch):
+def test_an_untested_python_is_reported_instead_of_the_application(monkeypatch):
     monkeypatch.setattr("cartwheel._app.NEWEST_PYTHON", (3, 10))
     story = str(failure_of(app_of(fails), shrink_seconds=0))
     assert "has not been tested with CPython" in story and "The fault is in the application" not in story
@@ -130,7 +130,7 @@ def test_an_untested_python_is_named_instead_of_the_application(monkeypatch):
 
 def test_bad_limits_are_refused(monkeypatch):
     for options in ({"seconds": 0}, {"shard": (0, 2)}, {"shard": "1/2"}):
-        with pytest.raises(ValueError, match="allowed"):
+        with pytest.raises(ValueError, match="expected"):
             cartwheel.fuzz(app_of(write), **options)
     monkeypatch.setenv("CARTWHEEL_SECONDS", "1m")
     assert "CARTWHEEL_SECONDS" in str(failure_of(app_of(write)))

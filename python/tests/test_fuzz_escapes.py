@@ -1,4 +1,4 @@
-"""Tests that nothing which a run starts, or hands work to, reaches real nodes."""
+"""Tests that nothing that a run starts, or hands work to, can reach real nodes."""
 
 import contextlib
 import gc
@@ -20,7 +20,7 @@ from cartwheel._command import binary
 
 @pytest.fixture
 def address():
-    """A request that escapes the simulation ends at this socket, and fails the test."""
+    """A request that escapes the simulation arrives at this socket, and fails the test."""
     with socket.create_server(("127.0.0.1", 0)) as server:
         yield f"127.0.0.1:{server.getsockname()[1]}"
         server.setblocking(False)

@@ -1,4 +1,4 @@
-"""Tests that ordinary code runs in the simulator as it is. `fuzz` itself fails if two runs of a seed differ."""
+"""Tests that ordinary code runs unchanged in the simulator. `fuzz` itself fails if two runs of a seed differ."""
 
 import asyncio
 import contextlib
@@ -35,7 +35,7 @@ CALM = {
 
 @pytest.fixture
 def address():
-    """A request that escapes the simulation ends at this socket, and fails the test."""
+    """A request that escapes the simulation arrives at this socket, and fails the test."""
     with socket.create_server(("127.0.0.1", 0)) as server:
         yield f"127.0.0.1:{server.getsockname()[1]}"
         server.setblocking(False)
@@ -49,7 +49,7 @@ def fuzz(tmp_path):
         return lambda self, v: function(v)
 
     def run(go, seeds=1, setup=None, check=None, **options):
-        members = {name: method(it) for name, it in {"go": go, "setup": setup, "check": check}.items() if it}
+        members = {name: method(hook) for name, hook in {"go": go, "setup": setup, "check": check}.items() if hook}
         cartwheel.visit(members["go"])
         app = type("Small", (cartwheel.App,), members)
         return cartwheel.fuzz(app, CALM, seeds, failures=tmp_path, **{"shrink_seconds": 0, **options})
@@ -76,7 +76,7 @@ def test_all_clocks_show_the_simulated_time(fuzz):
     def go(v):
         before = [clock() for clock in clocks]
         sleep(2)
-        assert [clock() - it for clock, it in zip(clocks, before, strict=True)] == pytest.approx([2] * 6)
+        assert [clock() - start for clock, start in zip(clocks, before, strict=True)] == pytest.approx([2] * 6)
         for seconds in (0.01, 0.03, 0.25):
             wall, steady = time.time(), monotonic()
             sleep(seconds)
@@ -150,7 +150,7 @@ def test_threads_and_pools_are_simulated(fuzz, address):
         (timer := threading.Timer(1, lambda: results.put(increment(client)))).start()
         assert results.get() and v.now > began + 1
         timer.join()
-        write(v, [it.result() for it in wait([pool.submit(increment, client) for _ in range(4)]).done])
+        write(v, [job.result() for job in wait([pool.submit(increment, client) for _ in range(4)]).done])
 
     with ThreadPoolExecutor(2) as pool:
         pool.submit(int).result()
@@ -314,18 +314,18 @@ def test_no_handler_completes_the_work_of_a_visit_that_has_crashed(fuzz, go):
     assert caught.value.visits == 1 and "crash" in str(caught.value).lower()
 
 
-@pytest.mark.parametrize("go", [lambda v: threading.Event().wait(), lambda v: waits_for_ever()])
-def test_a_deadlock_has_its_place(fuzz, go, monkeypatch):
+@pytest.mark.parametrize("go", [lambda v: threading.Event().wait(), lambda v: waits_forever()])
+def test_a_deadlock_is_located(fuzz, go, monkeypatch):
     monkeypatch.setattr("cartwheel._simulation.run._VISIT_NS_MAX", 10**9)
     with fails("deadlock"):
         fuzz(go)
 
 
-async def waits_for_ever():
+async def waits_forever():
     await asyncio.Event().wait()
 
 
-def test_what_cannot_be_simulated_has_its_place_even_if_the_exception_is_caught(fuzz, address, monkeypatch):
+def test_what_cannot_be_simulated_is_located_even_if_the_exception_is_caught(fuzz, address, monkeypatch):
     def connects(v):
         with contextlib.suppress(BaseException):
             asyncio.run(asyncio.open_connection(*address.split(":")))
@@ -441,5 +441,5 @@ def test_seeds_run_in_other_processes_but_no_fact_of_the_test_is_lost(fuzz, monk
 
 
 def test_a_check_that_returns_false_fails(fuzz):
-    with pytest.raises(cartwheel.Failure, match="has returned False"):
+    with pytest.raises(cartwheel.Failure, match="returned False"):
         fuzz(write, check=lambda v: False)

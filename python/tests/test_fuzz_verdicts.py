@@ -1,4 +1,4 @@
-"""Tests that a failure is never hidden, that correct code is not blamed, and that "why" names the cause."""
+"""Tests that a failure is never hidden, that correct code is not blamed, and that "why" identifies the cause."""
 
 import asyncio
 import contextlib
@@ -90,7 +90,7 @@ def test_a_request_within_a_transaction_of_sqlite_is_not_blamed(story, tmp_path)
     assert "cannot be simulated" in text and "a native lock" in text
 
 
-def test_a_cache_of_a_module_is_named(story):
+def test_a_cache_of_a_module_is_reported(story):
     @functools.cache
     def price():
         return cartwheel.Client().get("prices", "tea").value
@@ -117,7 +117,7 @@ class Recording(cartwheel.App):
         assert self.added <= cart
 
 
-def test_why_accuses_no_key_that_the_check_does_not_depend_on(why):
+def test_why_blames_no_key_that_the_check_does_not_depend_on(why):
     class Shop(Recording):
         @cartwheel.visit
         def go(self, v):
@@ -129,7 +129,7 @@ def test_why_accuses_no_key_that_the_check_does_not_depend_on(why):
     assert "carts/k" in text and "visitors" not in text
 
 
-def test_why_accuses_no_key_whose_siblings_are_all_there(why):
+def test_why_blames_no_key_whose_siblings_are_all_there(why):
     def go(v):
         add(v, "items")
         v.client.update_json("counts", "k", lambda siblings: max(siblings, default=0) + 1)
@@ -141,7 +141,7 @@ def test_why_accuses_no_key_whose_siblings_are_all_there(why):
     assert "counts/k" in text and "items/k" not in text
 
 
-def test_why_names_an_expiry(why):
+def test_why_reports_an_expiry(why):
     def go(v):
         v.client.put("b", str(v.id), "x", ttl=1)
         v.sleep(2)
@@ -150,7 +150,7 @@ def test_why_names_an_expiry(why):
     assert "it had expired" in why(app_of(go))
 
 
-def test_why_names_a_plain_overwrite(why):
+def test_why_reports_a_plain_overwrite(why):
     class Shop(Recording):
         @cartwheel.visit
         def go(self, v):
@@ -160,7 +160,7 @@ def test_why_names_a_plain_overwrite(why):
     assert "and so replaced" in why(Shop)
 
 
-def test_why_names_a_refused_write(why):
+def test_why_reports_a_refused_write(why):
     class Shop(Recording):
         @cartwheel.visit
         def go(self, v):
@@ -171,7 +171,7 @@ def test_why_names_a_refused_write(why):
     assert "The node refused it, and stored nothing" in why(Shop)
 
 
-def test_why_names_a_crash_between_two_writes(why):
+def test_why_reports_a_crash_between_two_writes(why):
     def check(self, v):
         assert read(v, "debits") == read(v, "credits")
 
@@ -179,7 +179,7 @@ def test_why_names_a_crash_between_two_writes(why):
     assert "to debits/k" in text and "Without crashes, the run passes" in text
 
 
-def test_why_names_a_retried_increment(why):
+def test_why_reports_a_retried_increment(why):
     class Likes(cartwheel.App):
         bucket_types = {"counters": {"datatype": "counter"}}
         likes = 0

@@ -93,14 +93,14 @@ def test_a_stopped_campaign_writes_what_it_has(sent, tmp_path):
     assert rows.startswith('{"run":0,')
 
 
-def test_a_seed_that_does_not_end_is_named(tmp_path):
+def test_a_seed_that_does_not_end_is_reported(tmp_path):
     text = command("sim", "list", "--show", "two-sites").stdout
     (tmp_path / "long.toml").write_text(text.replace('duration = "12s"', 'duration = "500h"'))
     arguments = ["fuzz", "--scenario=long.toml", "--seeds=7..8"]
     assert stop_after_first_line(arguments, "stderr", tmp_path, signal.SIGINT).count("seed 7 has not ended") == 2
 
 
-def test_a_damaged_file_of_the_corpus_is_named_and_skipped(tmp_path):
+def test_a_damaged_file_of_the_corpus_is_reported_and_skipped(tmp_path):
     (tmp_path / "half.toml").write_bytes(b"name = '\xff")
     assert "half.toml" in command("fuzz", "--scenario=tie-by-arrival", "--seeds=1", "--corpus", tmp_path).stderr
 
@@ -108,5 +108,5 @@ def test_a_damaged_file_of_the_corpus_is_named_and_skipped(tmp_path):
 def test_the_job_for_kubernetes_has_valid_arguments(tmp_path):
     job = yaml.safe_load((Path(__file__).parents[2] / "deploy/campaigns/job.yaml").read_text())
     [container] = job["spec"]["template"]["spec"]["containers"]
-    arguments = [it.replace("$(JOB_COMPLETION_INDEX)", "0").replace("50m", "0s") for it in container["args"]]
+    arguments = [arg.replace("$(JOB_COMPLETION_INDEX)", "0").replace("50m", "0s") for arg in container["args"]]
     assert json.loads(command(*arguments, cwd=tmp_path).stdout)["stopped_by"] == "budget"

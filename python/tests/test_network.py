@@ -1,4 +1,4 @@
-"""Tests both clients against servers that are slow or are no nodes, and through forks and interruptions."""
+"""Tests both clients against servers that are slow or are not nodes, and across forks and interruptions."""
 
 import asyncio
 import itertools
@@ -15,17 +15,17 @@ from clients import both_clients, response, server, value
 import cartwheel
 
 CALLS = [
-    lambda it: it.ping(),
-    lambda it: it.get("b", "k"),
-    lambda it: it.put("b", "k", "v"),
-    lambda it: it.put("b", None, "v"),
-    lambda it: it.delete("b", "k", "AA=="),
-    lambda it: it.counter("b", "k", bucket_type="t").fetch(),
-    lambda it: it.counter("b", "k", bucket_type="t").increment(),
-    lambda it: it.keys("b"),
-    lambda it: list(it.query("b", "a_int", 1)),
-    lambda it: it.props("b"),
-    lambda it: it.set_props("b", {}),
+    lambda client: client.ping(),
+    lambda client: client.get("b", "k"),
+    lambda client: client.put("b", "k", "v"),
+    lambda client: client.put("b", None, "v"),
+    lambda client: client.delete("b", "k", "AA=="),
+    lambda client: client.counter("b", "k", bucket_type="t").fetch(),
+    lambda client: client.counter("b", "k", bucket_type="t").increment(),
+    lambda client: client.keys("b"),
+    lambda client: list(client.query("b", "a_int", 1)),
+    lambda client: client.props("b"),
+    lambda client: client.set_props("b", {}),
 ]
 SIBLINGS = b"X-Riak-Vclock: AA==\r\nContent-Type: multipart/mixed; boundary=B\r\n"
 NO_ANSWERS = {
@@ -127,7 +127,7 @@ def test_tasks_share_few_connections_and_cancelled_ones_disturb_nobody(monkeypat
         return await asyncio.gather(*[client.get("b", str(key)) for key in range(30)])
 
     with server(respond) as node:
-        assert [int(it.value) for it in asyncio.run(main(cartwheel.AsyncClient(node)))] == list(range(30))
+        assert [int(found.value) for found in asyncio.run(main(cartwheel.AsyncClient(node)))] == list(range(30))
     assert len(connections) <= 3
 
 

@@ -1,4 +1,4 @@
-"""Tests what the client sends to nodes that fail. A script takes the place of the network."""
+"""Tests what the client sends to nodes that fail. A script stands in for the network."""
 
 import queue
 import threading
@@ -58,7 +58,7 @@ def test_a_failed_node_gets_no_request_until_it_has_answered_a_ping() -> None:
 
 
 @pytest.mark.parametrize(("request_id", "numbers"), [(None, [None, None, "1", "2"]), ("7" * 32, [None] * 4)])
-def test_attempts_in_doubt_are_counted_for_a_drawn_id(request_id: str | None, numbers: list[str | None]) -> None:
+def test_attempts_in_doubt_are_counted_for_a_generated_id(request_id: str | None, numbers: list[str | None]) -> None:
     for write in [cartwheel.Client.put, cartwheel.Client.delete]:
         world = Script(cartwheel.Unreachable, cartwheel.Broken, cartwheel.TimedOut)
         write(world.client, "b", "k", "value or context", request_id=request_id)
@@ -71,7 +71,8 @@ def test_the_id_of_a_numbered_write_serves_no_other_value_or_context() -> None:
         world.client.put("b", "k", "v")
     for value, context in [("v", None), ("other", None), ("v", "other")]:
         world.client.put("b", "k", value, context, request_id=caught.value.request_id)
-    assert [it == caught.value.request_id for it in world.headers("X-Cartwheel-Request-Id")] == [True] * 5 + [False] * 2
+    sent_ids = world.headers("X-Cartwheel-Request-Id")
+    assert [sent_id == caught.value.request_id for sent_id in sent_ids] == [True] * 5 + [False] * 2
 
 
 def test_reads_before_writes_limit_what_fallbacks_may_fill() -> None:
@@ -101,7 +102,7 @@ def test_the_last_node_that_can_be_reached_gets_the_whole_timeout() -> None:
         (None, b"degraded: the store failed; ask another node", cartwheel.Overloaded, False),
     ],
 )
-def test_the_code_of_an_error_outranks_its_text(
+def test_the_code_of_an_error_overrides_its_text(
     code: str | None, body: bytes, kind: type[cartwheel.Error], may_be_done: bool
 ) -> None:
     class Failing(RealWorld):

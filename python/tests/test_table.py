@@ -1,4 +1,4 @@
-"""Runs the table of cases through both clients, on real nodes and in the simulator. The table describes its format."""
+"""Runs the conformance cases through both clients, on real nodes and in the simulator. See `conformance/cases.toml`."""
 
 import asyncio
 import inspect
@@ -23,19 +23,19 @@ KINDS = (cartwheel.NoSuchType, cartwheel.NotPresent, cartwheel.ConditionFailed, 
 
 def expand(value, number):
     if isinstance(value, dict):
-        return {name: expand(it, number) for name, it in value.items()}
+        return {name: expand(item, number) for name, item in value.items()}
     if isinstance(value, list):
-        return [expand(it, number) for it in value]
+        return [expand(item, number) for item in value]
     if not isinstance(value, str):
         return value
     if "<x" in value:
-        return re.sub(rb"<x(..)>", lambda it: bytes([int(it[1], 16)]), value.encode())
-    return re.sub(r"<(\w+)\*(\d+)>", lambda it: it[1] * int(it[2]), value.replace("<i>", str(number)))
+        return re.sub(rb"<x(..)>", lambda match: bytes([int(match[1], 16)]), value.encode())
+    return re.sub(r"<(\w+)\*(\d+)>", lambda match: match[1] * int(match[2]), value.replace("<i>", str(number)))
 
 
 def comparable(value):
-    """Makes text equal to its bytes, and keeps `True` apart from 1."""
-    return json.dumps(value, sort_keys=True, default=lambda it: it.decode(errors="surrogateescape"))
+    """Makes text compare equal to its bytes, and distinguishes `True` from 1."""
+    return json.dumps(value, sort_keys=True, default=lambda raw: raw.decode(errors="surrogateescape"))
 
 
 def kind_of(error):
@@ -51,7 +51,7 @@ async def result(returned):
 
 
 class Case:
-    """Has a method for each call of the table. `at` binds a method of the client to the bucket of the step."""
+    """Has a method for each call in the table. `at` binds a client method to the step's bucket."""
 
     def __init__(self, client, bucket):
         self.client, self.bucket = client, bucket
@@ -92,7 +92,7 @@ class Case:
         return len(answer) if is_counted else answer
 
     async def nodes_agree(self):
-        """The client asks the three nodes in turns."""
+        """Relies on the client querying the three nodes round-robin."""
         return len({comparable(await self.answer("props")) for _ in range(3)}) == 1
 
     def ping(self, _):
@@ -127,7 +127,7 @@ class Case:
         return at("update", "k", lambda values: b"".join(sorted(values)) + append.encode())
 
     def update_json(self, at, append):
-        return at("update_json", "k", lambda lists: [*sorted(it for items in lists for it in items), append])
+        return at("update_json", "k", lambda lists: [*sorted(item for items in lists for item in items), append])
 
     async def keys(self, at):
         return sorted(await result(at("keys")))
@@ -166,7 +166,7 @@ class Case:
 
 
 async def run_table(client, sleep):
-    """Returns the differences of each case. All cases share one wait."""
+    """Returns the differences for each case. All cases share a single wait."""
     differences, waiting = {}, []
     for number, (name, steps) in enumerate(CASES.items()):
         case = Case(client, f"{type(client).__name__[0]}{number:03}")

@@ -1,9 +1,8 @@
-//! Does what the built-in carts do, as an application. `bench/applications.py` compares their speeds. The argument is the number of
-//! seeds.
+//! The built-in cart workload, written as an application so that `bench/applications.py` can compare their speed. Takes the number of seeds as its argument.
 
 use std::collections::BTreeSet;
 
-// The built-in carts run with this allocator too.
+// Same allocator as the built-in workload.
 use cartwheel_allocator as _;
 use cartwheel_app::App;
 

@@ -35,7 +35,7 @@ use crate::program::{CHECK, SETUP, Subject};
 use crate::run::{Outcome, Variation, run};
 use crate::story::Story;
 
-/// This variable names a shrunk file or a seed, which then replaces the seeds of a test.
+/// The environment variable that selects a shrunk file or a seed to run instead of the test's seeds.
 const REPLAY: &str = "CARTWHEEL_REPLAY";
 
 const WHY_TIME_MAX: Duration = Duration::from_secs(20);
@@ -43,12 +43,12 @@ const WHY_TIME_MAX: Duration = Duration::from_secs(20);
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Settings {
-    /// A file, a built-in name, or [`hostile::NAME`].
+    /// A file, the name of a built-in scenario, or [`hostile::NAME`].
     pub scenario: PathBuf,
     pub seeds: Range<u64>,
-    /// Whether the test has not chosen `seeds`, so that a budget may go beyond them.
+    /// Whether the test left `seeds` at its default, in which case a time budget may extend the range.
     pub has_default_seeds: bool,
-    /// Whether `seeds` is moved to a random start.
+    /// Whether to shift `seeds` to a random start.
     pub has_fresh_seeds: bool,
     /// The time budget for the search.
     pub seconds: Option<f64>,
@@ -57,36 +57,36 @@ pub struct Settings {
     pub threads: usize,
     pub failures: PathBuf,
     pub shrink_seconds: f64,
-    /// The shrunk file gets this name.
+    /// The name of the test, which is also used for the shrunk file.
     pub test: String,
-    /// The words of the command that runs the test again.
+    /// The command line that reruns the test.
     pub command: Vec<String>,
     #[serde(skip)]
     pub flaw: Option<Flaw>,
 }
 
-/// A seed has failed, or the campaign could check nothing. [`Display`](fmt::Display) gives the whole story.
+/// A failed campaign: either a seed failed, or nothing could be checked. [`Display`](fmt::Display) prints the full report.
 #[derive(Clone, Default, Serialize)]
 #[non_exhaustive]
 pub struct Failure {
-    /// The story says what happened, whose fault it is, and how to replay it.
+    /// The failure report: what happened, whether the store or the application is at fault, and how to replay the run.
     pub story: String,
     /// The lowest seed that fails.
     pub seed: Option<u64>,
-    /// The number of visits in the story, without the setup and the check.
+    /// The number of visits in the reported run, not counting the setup and the check.
     pub visits: usize,
-    /// The shrunk scenario, for `CARTWHEEL_REPLAY`.
+    /// The path of the shrunk scenario, for use with `CARTWHEEL_REPLAY`.
     pub file: Option<PathBuf>,
-    /// The digest of the run that the story tells.
+    /// The trace digest of the reported run.
     pub trace_digest: Option<String>,
 }
 
 struct Campaign<'a> {
     subject: &'a dyn Subject,
     settings: &'a Settings,
-    /// `None`: each seed draws its own.
+    /// `None` if each seed generates its own scenario.
     scenario: Option<Scenario>,
-    /// The time that a long setup takes without faults.
+    /// The duration of the setup without faults. Only measured if the setup is long.
     setup_ns: OnceLock<u64>,
     types: Vec<(String, Props)>,
     progress: Progress,
@@ -117,12 +117,12 @@ pub fn fuzz(subject: &dyn Subject, settings: &Settings) -> Result<Summary, Box<F
     Ok(summary)
 }
 
-/// Runs the failures that this test has saved, and returns their number if all pass now.
+/// Reruns this test's saved failures, and returns their number if they all pass.
 fn run_saved(subject: &dyn Subject, settings: &Settings) -> Result<u64, Box<Failure>> {
     let mut passed = 0;
     for seed in saved::seeds(settings) {
         let file = saved::path(settings, seed);
-        // The application may have lost a visit since.
+        // The file may refer to a visit that has since been removed from the application.
         match Campaign::new(subject, settings, &file) {
             Ok(campaign) => {
                 if let Some(failure) = campaign.run_file(&file)?.1 {
@@ -130,7 +130,7 @@ fn run_saved(subject: &dyn Subject, settings: &Settings) -> Result<u64, Box<Fail
                 }
                 passed += 1;
             }
-            Err(why) => progress::print(&format!("{} is skipped, and can be deleted: {why}", file.display())),
+            Err(why) => progress::print(&format!("skipping {}, which can be deleted: {why}", file.display())),
         }
     }
     Ok(passed)
@@ -144,14 +144,14 @@ fn check_visits(subject: &dyn Subject) -> Result<(), String> {
     for (index, name) in visits.iter().enumerate() {
         if [SETUP, CHECK].contains(&&**name) || visits[..index].contains(name) {
             return Err(format!(
-                "a visit has the name {name:?}; allowed: a name of its own, but not `setup` or `check`"
+                "invalid visit name {name:?}: it must be unique, and cannot be `setup` or `check`"
             ));
         }
     }
     Ok(())
 }
 
-/// Returns the bucket types.
+/// Validates `scenario` against the application, and returns the application's bucket types.
 fn check(subject: &dyn Subject, scenario: &Scenario) -> Result<Vec<(String, Props)>, String> {
     let visits = &subject.definition().visits;
     if let Some(unknown) = scenario.app_visit.iter().find(|visit| !visits.contains(&visit.name)) {
@@ -210,9 +210,9 @@ impl<'a> Campaign<'a> {
         self.progress.of_seed(seed, || run(subject, &self.types, scenario, seed, story, None))
     }
 
-    /// Runs a seed twice, and fails if the runs differ.
-    fn tell(&self, scenario: &Scenario, seed: u64) -> Result<Outcome, Box<Failure>> {
-        let [mut first, second] = [(); 2].map(|()| self.run(scenario, seed, Story::told()));
+    /// Runs a seed twice while recording its story, and fails if the runs differ.
+    fn run_twice(&self, scenario: &Scenario, seed: u64) -> Result<Outcome, Box<Failure>> {
+        let [mut first, second] = [(); 2].map(|()| self.run(scenario, seed, Story::recording()));
         let is_same =
             first.report.trace_digest == second.report.trace_digest && Kind::of(&first) == Kind::of(&second);
         match first.story.first_difference(&second.story) {
@@ -223,7 +223,7 @@ impl<'a> Campaign<'a> {
             }
             None => Err(self.not_deterministic(seed, None, false)),
             Some((difference, ticket)) => {
-                let third = self.run(scenario, seed, Story::told());
+                let third = self.run(scenario, seed, Story::recording());
                 let has_settled = second.story.first_difference(&third.story).is_none();
                 let place = ticket.and_then(|ticket| self.place_of(scenario, seed, ticket));
                 let place =
@@ -237,35 +237,35 @@ impl<'a> Campaign<'a> {
         self.run(scenario, seed, Story::locating(request)).story.place
     }
 
-    /// `has_settled` says that a third run is like the second.
+    /// `has_settled` is whether a third run matched the second.
     fn not_deterministic(&self, seed: u64, difference: Option<String>, has_settled: bool) -> Box<Failure> {
         let advice = if has_settled {
-            "A third run is like the second, so the first one has left something behind, such as a cache or a lazy value of a module. Clear \
-             that at the start of each run, or keep it in the state of the run."
+            "A third run matches the second, so the first one left state behind, such as a cache or a \
+             lazily initialized global. Clear it at the start of each run, or keep it in the run's state."
         } else {
             self.subject.advice_on_determinism()
         };
         let difference = difference
-            .unwrap_or_else(|| "No request was seen to differ, but the runs end differently.\n".into());
+            .unwrap_or_else(|| "No request differs, but the runs have different outcomes.\n".into());
         let story = format!(
             "The application is not deterministic: two runs of seed {seed} differ, so no failure could be replayed. {difference}\n{advice}"
         );
         Box::new(Failure { story, seed: Some(seed), ..Failure::default() })
     }
 
-    /// If the setup turns out to be long, the drawn scenarios leave it more time from now on.
+    /// Runs the first seed. If the setup turns out to be long, generated scenarios allow it more time from then on.
     fn run_first(&self, seed: u64) -> Result<Outcome, Box<Failure>> {
-        let first = self.tell(&self.scenario_of(seed), seed)?;
+        let first = self.run_twice(&self.scenario_of(seed), seed)?;
         if self.scenario.is_some()
             || !self.subject.definition().has_setup
             || !hostile::is_long(first.setup_ns)
         {
             return Ok(first);
         }
-        // All shards and all replays of a seed must measure the same time.
+        // Measure with a fixed seed, so that all shards and replays get the same result.
         let calm = self.run(&Scenario { fault: Vec::new(), ..self.scenario_of(0) }, 0, Story::default());
         self.setup_ns.get_or_init(|| calm.setup_ns.unwrap_or(0));
-        self.tell(&self.scenario_of(seed), seed)
+        self.run_twice(&self.scenario_of(seed), seed)
     }
 
     fn search(&self, plan: &Plan) -> Result<Summary, Box<Failure>> {
@@ -302,7 +302,7 @@ impl<'a> Campaign<'a> {
             }
             work(self.subject, Runner::Main);
         });
-        // A worker may have put its seed back after all others had ended.
+        // A worker may have returned its seed after all the others finished.
         work(self.subject, Runner::Main);
         let failing = queue().failing;
         let Some(seed) = failing else {
@@ -312,7 +312,7 @@ impl<'a> Campaign<'a> {
                 .checked(self.subject.definition());
         };
         let scenario = self.scenario_of(seed);
-        let outcome = self.tell(&scenario, seed)?;
+        let outcome = self.run_twice(&scenario, seed)?;
         Err(if Kind::of(&outcome).is_some() {
             self.explain(&scenario, &outcome)
         } else {
@@ -323,7 +323,7 @@ impl<'a> Campaign<'a> {
     fn explain(&self, scenario: &Scenario, first: &Outcome) -> Box<Failure> {
         let seed = first.report.seed;
         let kind = Kind::of(first);
-        self.progress.set(format!("seed {seed} fails, and is being shrunk"));
+        self.progress.set(format!("shrinking failing seed {seed}"));
         let mut trial = |candidate: &Scenario, seed| {
             let outcome = self.run(candidate, seed, Story::default());
             (Kind::of(&outcome) == kind, outcome.report)
@@ -332,14 +332,14 @@ impl<'a> Campaign<'a> {
         let budget = Duration::try_from_secs_f64(self.settings.shrink_seconds).unwrap_or(Duration::MAX);
         let may_continue = || began.elapsed() < budget;
         let (small, runs) =
-            application::shrink(first.spelled_out.clone(), first.report.clone(), &mut trial, &may_continue);
-        let outcome = match self.tell(&small, small.seed.unwrap_or(seed)) {
+            application::shrink(first.expanded.clone(), first.report.clone(), &mut trial, &may_continue);
+        let outcome = match self.run_twice(&small, small.seed.unwrap_or(seed)) {
             Ok(outcome) if Kind::of(&outcome) == kind => outcome,
             Ok(_) => return self.not_deterministic(seed, None, false),
             Err(failure) => return failure,
         };
-        let was = counted(first.spelled_out.app_visit.len(), "visit");
-        let more = if may_continue() { "" } else { ", until the time for it was up" };
+        let was = counted(first.expanded.app_visit.len(), "visit");
+        let more = if may_continue() { "" } else { ", until the time limit" };
         let head = format!(
             "Seed {seed} of {} fails after {was}. It was shrunk in {runs} runs{more}.",
             scenario.name
@@ -362,9 +362,9 @@ impl<'a> Campaign<'a> {
             comment.lines().map(|line| format!("# {}\n", line.replace(char::is_control, " "))).collect();
         let text = self.settings.owner.comment() + &comment + "\n" + &small.to_file_for_application();
         let written = saved::write(&path, &text);
-        written.map_err(|error| format!("{}: cannot write it: {error}", path.display()))?;
+        written.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
         self.read_back(&path, outcome)
-            .map_err(|why| format!("WARNING       {} DOES NOT REPEAT THE RUN: {why}", path.display()))?;
+            .map_err(|why| format!("WARNING       {} DOES NOT REPRODUCE THE RUN: {why}", path.display()))?;
         Ok(path)
     }
 
@@ -374,8 +374,8 @@ impl<'a> Campaign<'a> {
         let again = self
             .progress
             .of_seed(seed, || run(self.subject, &self.types, &copy, seed, Default::default(), None));
-        match [&again, outcome].map(|it| &it.report.trace_digest) {
-            [found, wanted] if found != wanted => Err(format!("its digest is {found}, and not {wanted}")),
+        match [&again, outcome].map(|outcome| &outcome.report.trace_digest) {
+            [found, wanted] if found != wanted => Err(format!("its digest is {found}, expected {wanted}")),
             _ if Kind::of(&again) != Kind::of(outcome) => Err("it does not fail in the same way".into()),
             _ => Ok(()),
         }
@@ -394,25 +394,25 @@ impl<'a> Campaign<'a> {
         Ok(Summary::of(outcome, &plan))
     }
 
-    /// Runs the scenario of this campaign, which comes from `file`, with the seed that it names.
+    /// Runs this campaign's scenario, which was loaded from `file`, with the seed recorded in it.
     fn run_file(&self, file: &Path) -> Result<(Outcome, Option<Box<Failure>>), Box<Failure>> {
         let scenario = self.scenario_of(1);
-        let outcome = self.progress.during(|| self.tell(&scenario, scenario.seed.unwrap_or(1)))?;
+        let outcome = self.progress.during(|| self.run_twice(&scenario, scenario.seed.unwrap_or(1)))?;
         let failure = Kind::of(&outcome).map(|_| {
             let is_as_written =
                 std::fs::read_to_string(file).is_ok_and(|text| text.contains(&outcome.report.trace_digest));
-            let how = if is_as_written {
+            let digest_note = if is_as_written {
                 "again, with the same digest"
             } else {
-                "with a digest that it does not name"
+                "with a different digest than it records"
             };
-            self.failure(&format!("{} fails {how}.", file.display()), &outcome, Some(file))
+            self.failure(&format!("{} fails {digest_note}.", file.display()), &outcome, Some(file))
         });
         Ok((outcome, failure))
     }
 
     fn failure(&self, head: &str, outcome: &Outcome, file: Option<&Path>) -> Box<Failure> {
-        let Outcome { spelled_out: run, report, story, .. } = outcome;
+        let Outcome { expanded: run, report, story, .. } = outcome;
         let visits = run.app_visit.len();
         let size = format!(
             "{} and {} on {}",
@@ -437,7 +437,7 @@ impl<'a> Campaign<'a> {
     }
 
     fn why(&self, outcome: &Outcome) -> Cause {
-        let scenario = &outcome.spelled_out;
+        let scenario = &outcome.expanded;
         let report = &outcome.report;
         let kind = Kind::of(outcome);
         let mut cause = Cause::default();
@@ -457,7 +457,7 @@ impl<'a> Campaign<'a> {
                 why::explain(outcome, who, &repeat, &mut cause);
             }
         }
-        // An application can be slow, and may have been shrunk for too short a time.
+        // Limit the time: an application can be slow, and shrinking may have stopped early.
         let end = Instant::now() + WHY_TIME_MAX;
         let effort =
             Effort { seeds: None, threads: self.settings.threads, may_continue: &|| Instant::now() < end };
@@ -480,7 +480,7 @@ impl fmt::Display for Failure {
     }
 }
 
-/// `unwrap` shows the story as it is meant to be read.
+/// Same as `Display`, so that `unwrap` prints a readable report.
 impl fmt::Debug for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.story)

@@ -1,4 +1,4 @@
-//! Draws the errors of the clients' wall clocks.
+//! Randomly generated offsets for the clients' wall clocks.
 
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::streams::Draws;
@@ -6,7 +6,7 @@ use serde::Serialize;
 
 const JUMPS_MAX: usize = 1_000;
 
-/// The wall clock of one client: each entry has a time of the run, and the error from then on, in nanoseconds.
+/// One client's wall clock. Each entry is a simulated time and the clock's offset from then on, both in nanoseconds.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Clock(Vec<(u64, i64)>);
 
@@ -25,19 +25,19 @@ impl Clock {
         Self(errors)
     }
 
-    /// Returns by how much the clock is ahead at `now_ns`.
+    /// Returns how far ahead the clock is at `now_ns`.
     pub fn error_ns(&self, now_ns: u64) -> i64 {
         let count = self.0.partition_point(|(at_ns, _)| *at_ns <= now_ns);
         self.0[..count].last().map_or(0, |(_, error_ns)| *error_ns)
     }
 
-    /// Returns each time between the two at which the clock jumps.
+    /// Returns the times in the given interval at which the clock jumps.
     pub fn jumps(&self, after_ns: u64, until_ns: u64) -> impl Iterator<Item = u64> {
         self.0.iter().map(|(at_ns, _)| *at_ns).filter(move |at_ns| after_ns < *at_ns && *at_ns <= until_ns)
     }
 }
 
-/// Returns words such as `1.250 s ahead`.
+/// Formats an offset, for example as `1.250 s ahead`.
 pub fn error_in_words(error_ns: i64) -> String {
     format!("{:.3} s {}", error_ns.unsigned_abs() as f64 / 1e9, if error_ns < 0 { "behind" } else { "ahead" })
 }

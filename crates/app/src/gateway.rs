@@ -1,7 +1,6 @@
-//! Serves the requests of an application as a node's servers would, on the simulated cluster.
+//! Serves an application's requests on the simulated cluster, as a node's servers would.
 //!
-//! The steps of a request are those of `cartwheel_riak::serve`. Each step for a key travels from the client to the node and back, so a
-//! request of several steps takes a little longer than on a real node.
+//! A request goes through the steps in `cartwheel_riak::serve`. Each step that accesses a key makes a round trip between the client and the node, so a multi-step request takes slightly longer than on a real node.
 
 mod freshness;
 mod http;
@@ -29,7 +28,7 @@ use self::validity::KeysOfActors;
 use crate::program::{Definition, Reply, Request};
 use crate::story::{Story, shown_values};
 
-/// A ticket with this bit belongs to the timeout of a request.
+/// The ticket bit that marks a request's timeout.
 const TIMEOUT: Ticket = 1 << 62;
 
 pub struct InvalidRequest {
@@ -38,10 +37,10 @@ pub struct InvalidRequest {
     pub why: String,
 }
 
-/// Makes a run differ from an earlier one in a single request, to see whether that matters. The request does not reach the cluster.
+/// A substitute result for a single request, used to test whether a failure depends on it. The request never reaches the cluster.
 #[derive(Clone, Debug)]
 pub struct Replacement {
-    /// The number of gets and puts before this one. Its further attempts are replaced too.
+    /// The number of gets and puts before this one. Its retries are replaced too.
     pub index: usize,
     pub result: Result<Answer, ClientError>,
     pub after_ns: u64,
@@ -49,14 +48,14 @@ pub struct Replacement {
 
 pub struct Gateway<'a> {
     pub first_invalid: Option<InvalidRequest>,
-    /// The run takes the counts of each client from here.
+    /// Request counts by client, which the run drains.
     pub traffic: BTreeMap<usize, Traffic>,
     definition: &'a Definition,
     keys_of_actors: KeysOfActors,
     n: u8,
     requests: BTreeMap<Ticket, Served>,
-    /// These replies come when their tickets are woken.
-    on_their_way: BTreeMap<Ticket, Reply>,
+    /// Replies that are delivered when their tickets are woken.
+    replies_in_flight: BTreeMap<Ticket, Reply>,
     acknowledged: Acknowledged,
     executions: usize,
     replacement: Option<Replacement>,
@@ -68,17 +67,17 @@ struct Served {
     node: u32,
     questions: Rc<SimulatedNode>,
     steps: Pin<Box<dyn Future<Output = Reply>>>,
-    /// The last step for a key.
+    /// The latest step that accessed a key.
     call: Option<(CallId, Key)>,
     is_writing: bool,
     has_reached_node: bool,
-    /// The versions that were acknowledged when the present read began.
+    /// The versions that had been acknowledged when the current read started.
     expected: Vec<Version>,
-    /// The result of the present step if that is replaced. It comes when the ticket is woken.
+    /// The substitute result of the current step, if any. Delivered when the ticket is woken.
     replaced: Option<Result<Answer, ClientError>>,
 }
 
-/// Returns whether the cluster has done what `input` belongs to, or has refused it because of the data.
+/// Returns whether `input` reports that the cluster performed the operation, or rejected it because of the data.
 fn is_answer(input: &AppInput) -> bool {
     use ClientError::{Invalid, Refused, SiblingsTooLarge, Unfit};
     matches!(
@@ -100,7 +99,7 @@ impl<'a> Gateway<'a> {
             keys_of_actors: KeysOfActors::default(),
             n,
             requests: BTreeMap::new(),
-            on_their_way: BTreeMap::new(),
+            replies_in_flight: BTreeMap::new(),
             acknowledged: Acknowledged::default(),
             executions: 0,
             replacement,
@@ -108,9 +107,9 @@ impl<'a> Gateway<'a> {
         }
     }
 
-    /// Returns whether nobody waits for a request or sleeps.
+    /// Returns whether no request or sleep is pending.
     pub fn is_idle(&self) -> bool {
-        self.requests.is_empty() && self.on_their_way.is_empty()
+        self.requests.is_empty() && self.replies_in_flight.is_empty()
     }
 
     pub fn send(
@@ -162,10 +161,10 @@ impl<'a> Gateway<'a> {
             cluster.abandon(*call);
         }
         story.abandon(cluster.now_ns(), ticket);
-        self.on_their_way.remove(&ticket).is_some() || served.is_some()
+        self.replies_in_flight.remove(&ticket).is_some() || served.is_some()
     }
 
-    /// Returns the reply that reaches its client now, if there is one.
+    /// Returns the reply that reaches its client now, if any.
     pub fn handle(
         &mut self,
         cluster: &mut Cluster<'_, '_>,
@@ -184,7 +183,7 @@ impl<'a> Gateway<'a> {
             {
                 (ticket, Answered::Executed(result.map(|answer| serve::Reply { answer, homes: self.n })))
             }
-            AppInput::Woken(ticket) => return Some((ticket, self.on_their_way.remove(&ticket)?)),
+            AppInput::Woken(ticket) => return Some((ticket, self.replies_in_flight.remove(&ticket)?)),
             AppInput::Executed(ticket, result) => {
                 story.end_execution(cluster.now_ns(), ticket, &result);
                 match result {
@@ -222,7 +221,7 @@ impl<'a> Gateway<'a> {
         let served = self.requests.get(&ticket)?;
         let (_, key) = served.call.as_ref()?;
         self.keys_of_actors.learn(key, &answer);
-        // The node may have stopped while its response was on the way.
+        // The node may have stopped while its response was in flight.
         let status =
             std::iter::once(served.node).chain(0..self.n.into()).find_map(|node| cluster.status(node));
         if served.is_writing {
@@ -271,7 +270,7 @@ impl<'a> Gateway<'a> {
         Some(())
     }
 
-    /// Runs the steps of a request until one has to wait. It returns the reply only if the last step has brought it to the client.
+    /// Runs the steps of a request until one has to wait. Returns the reply only if the last step already included the trip back to the client.
     fn advance(&mut self, cluster: &mut Cluster<'_, '_>, story: &mut Story, ticket: Ticket) -> Option<Reply> {
         loop {
             let served = self.requests.get_mut(&ticket)?;
@@ -331,7 +330,7 @@ impl<'a> Gateway<'a> {
         None
     }
 
-    /// Returns `None` if the request cannot reach its node. Then its client is refused, or waits in vain.
+    /// Returns `None` if the request cannot reach its node. The client then gets a connection error, or no reply at all.
     fn round_trip_ns(&mut self, cluster: &mut Cluster<'_, '_>, ticket: Ticket) -> Option<u64> {
         let served = self.requests.get_mut(&ticket)?;
         match cluster.link(served.client, served.node) {
@@ -347,7 +346,7 @@ impl<'a> Gateway<'a> {
 
     fn reply_after(&mut self, cluster: &mut Cluster<'_, '_>, ticket: Ticket, ns: u64, reply: Reply) {
         self.requests.remove(&ticket);
-        self.on_their_way.insert(ticket, reply);
+        self.replies_in_flight.insert(ticket, reply);
         cluster.wake(ticket, ns);
     }
 }

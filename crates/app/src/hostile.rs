@@ -1,61 +1,60 @@
-//! Draws the default scenario of a seed: a few outages, most of them longer than a client waits, with bursts of visits around them.
+//! Generates the default scenario for a seed: a few outages, most of them longer than a client's timeout, with bursts of visits around them.
 //!
-//! Visits cost CPU time, and waiting costs little. So the scenario lists its visits, and puts them where an outage begins and ends. No
-//! fault destroys data, so the store must keep all its guarantees.
+//! Visits cost CPU time, whereas waiting is cheap. So the scenario lists its visits explicitly, and clusters them at the start and end of each outage. No fault destroys data, so the store must keep all its guarantees.
 
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::streams::Draws;
 
-/// A test can name these scenarios like a built-in one.
+/// The name under which a test can select these scenarios, as it would a built-in one.
 pub const NAME: &str = "hostile";
 
 const MS: u64 = 1_000;
 const SECOND: u64 = 1_000 * MS;
-/// The setup has this time without faults, unless it is known to need more.
+/// The fault-free time reserved for the setup, unless it is known to need more.
 const CALM_US_MIN: u64 = 5 * SECOND;
-/// By default, a node waits for 5 s, and a client for 30 s.
+/// Outage lengths, chosen around the default timeouts: 5 s for a node and 30 s for a client.
 const OUTAGES_US: [u64; 8] =
     [300 * MS, 3 * SECOND, 12 * SECOND, 25 * SECOND, 35 * SECOND, 35 * SECOND, 45 * SECOND, 130 * SECOND];
 
 /// All times are in microseconds.
-struct Drawing<'a> {
+struct Generator<'a> {
     draws: Draws,
     names: &'a [String],
     nodes: u64,
     clients: u64,
-    /// The most visits of one client in one burst.
+    /// The maximum number of visits per client in one burst.
     burst_max: u64,
     faults: Vec<String>,
     /// The time and the client of each visit.
     visits: Vec<(u64, u64)>,
 }
 
-/// `names` are the visits of the application, of which there must be one at least. Its setup takes about `setup_ns`.
+/// `names` lists the application's visits and must not be empty. `setup_ns` is the approximate duration of its setup.
 pub fn scenario(seed: u64, names: &[String], setup_ns: u64) -> Scenario {
     let mut draws = Draws::from(!seed);
     let nodes = pick(&mut draws, &[3, 4, 5, 5]);
     let clients = draws.between(2, 4);
     let burst_max = pick(&mut draws, &[2, 3, 3, 4, 4, 12]);
-    let mut drawing =
-        Drawing { draws, names, nodes, clients, burst_max, faults: Vec::new(), visits: Vec::new() };
+    let mut generator =
+        Generator { draws, names, nodes, clients, burst_max, faults: Vec::new(), visits: Vec::new() };
     let mut now = (setup_ns / 500).next_multiple_of(SECOND).max(CALM_US_MIN);
-    drawing.burst(now);
-    for _ in 0..drawing.draws.between(1, 3) {
-        let begin = now + drawing.draws.between(200 * MS, 3 * SECOND);
-        let lasts = pick(&mut drawing.draws, &OUTAGES_US);
+    generator.burst(now);
+    for _ in 0..generator.draws.between(1, 3) {
+        let begin = now + generator.draws.between(200 * MS, 3 * SECOND);
+        let lasts = pick(&mut generator.draws, &OUTAGES_US);
         now = begin + lasts;
-        drawing.outage(begin, lasts);
-        let just_before = begin - drawing.draws.below(15 * MS);
-        let during = drawing.draws.between(begin, now);
+        generator.outage(begin, lasts);
+        let just_before = begin - generator.draws.below(15 * MS);
+        let during = generator.draws.between(begin, now);
         for at in [just_before, during, now] {
-            drawing.burst(at);
+            generator.burst(at);
         }
     }
-    let text = drawing.text(now + 3 * SECOND);
-    Scenario::parse_for_application(NAME, &text).expect("a drawn scenario is valid")
+    let text = generator.text(now + 3 * SECOND);
+    Scenario::parse_for_application(NAME, &text).expect("a generated scenario is valid")
 }
 
-/// Returns whether a setup that has taken `setup_ns` in one run may need more than the least calm time in another. `None`: it has failed.
+/// Returns whether a setup that took `setup_ns` in one run might exceed the minimum fault-free time in another. `setup_ns` is `None` if the setup failed.
 pub fn is_long(setup_ns: Option<u64>) -> bool {
     setup_ns.is_none_or(|setup_ns| setup_ns / 1_000 > CALM_US_MIN / 4)
 }
@@ -64,7 +63,7 @@ fn pick<T: Copy>(draws: &mut Draws, choices: &[T]) -> T {
     choices[draws.index(choices.len())]
 }
 
-impl Drawing<'_> {
+impl Generator<'_> {
     fn burst(&mut self, begin: u64) {
         let pause_max = pick(&mut self.draws, &[MS, 10 * MS, 10 * MS, 100 * MS]);
         for client in 1..=self.clients {
@@ -84,10 +83,10 @@ impl Drawing<'_> {
         let each =
             |nodes: &[u64], keys: &str| nodes.iter().map(|node| format!(", node = {node}{keys}")).collect();
         let (kind, faults): (&str, Vec<String>) = match self.draws.below(13) {
-            // Both sides go on, with siblings and stale reads.
+            // Both sides stay available, which causes siblings and stale reads.
             0..=3 => ("partition", vec![format!(", side = {side:?}")]),
             4 => ("one_way", vec![format!(", from = {others:?}, to = {side:?}")]),
-            // Reads work, and writes take effect although they time out.
+            // Reads succeed, and writes take effect despite timing out.
             5 | 6 => ("disk_stall", each(&all, ", what = 'syncs'")),
             7 => ("drop_acks", vec![format!(", from = {all:?}, to = {all:?}")]),
             8 => ("power_cut", vec![String::new()]),
@@ -123,7 +122,7 @@ impl Drawing<'_> {
                 "client_offset_max = '1m'\nclient_jump_every = '10s'",
             ],
         );
-        // In a zone, a partition also cuts clients off, and loses their responses.
+        // With a zone, a partition also cuts off clients and drops their responses.
         let zone = pick(&mut self.draws, &["", "", "zone = [{ name = 'site' }]"]);
         format!(
             "name = '{NAME}'

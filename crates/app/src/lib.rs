@@ -1,7 +1,6 @@
-//! Tests an application's own code against a simulated Cartwheel cluster, with the faults of any scenario.
+//! Tests your application code against a simulated Cartwheel cluster with injected faults.
 //!
-//! The functions of the application take an ordinary [`cartwheel_client::Client`], and stay as they are. A failure is shrunk to a few
-//! visits, and told with their values. `docs/use/testing.md` is the manual.
+//! The code under test takes an ordinary [`cartwheel_client::Client`] and needs no changes. Describe the test with an [`App`]: each *visit* is one action of a simulated client, and may make several requests. A failing run is shrunk to a few visits and reported with the values that they read and wrote. See `docs/use/testing.md` for the manual.
 //!
 //! ```
 //! use std::cell::Cell;
@@ -9,7 +8,7 @@
 //! use cartwheel_app::App;
 //! use cartwheel_client::{Client, Error};
 //!
-//! /// The highest of concurrent counts hides the others.
+//! /// Buggy: taking the highest sibling loses concurrent clicks.
 //! async fn count_click(client: &Client) -> Result<u64, Error> {
 //!     let add_one = |counts: Vec<u64>| counts.into_iter().max().unwrap_or(0) + 1;
 //!     client.bucket("stats").update_json("clicks", add_one).await
@@ -27,7 +26,7 @@
 //!     });
 //! # let directory = tempfile::tempdir().unwrap();
 //! # let app = app.failures(directory.path());
-//! // `run` would panic with the story.
+//! // `run` would panic with the failure report.
 //! let failure = app.try_run().unwrap_err();
 //! assert_eq!(failure.visits, 2, "{failure}");
 //! ```

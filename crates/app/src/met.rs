@@ -1,4 +1,4 @@
-//! Names what the code of an application can meet, so that a summary can say what it never has.
+//! The conditions that application code can encounter, so that a summary can list those it never did.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,16 +11,16 @@ pub enum Met {
     Broken,
     Overloaded,
     ConditionFailed,
-    /// A write has failed, and may have been done. This comes in addition to the kind of its error.
+    /// A write failed but may have been applied. Counted in addition to the error itself.
     UnknownOutcome,
     Siblings,
-    /// A read lacks a write that was acknowledged before it began.
+    /// A read missed a write that was acknowledged before the read started.
     StaleRead,
     Crash,
 }
 
 impl Met {
-    /// Each kind, with its name for programs and its words for a summary.
+    /// Each condition, with its machine-readable name and its label in a summary.
     pub const ALL: [(Self, &str, &str); 10] = [
         (Self::TimedOut, "timed_out", "timeout"),
         (Self::QuorumUnmet, "quorum_unmet", "unmet quorum"),

@@ -1,7 +1,6 @@
-//! Simulates an application that runs in another process, in lock step over lines of JSON. The Python package is the other side.
+//! Simulates an application that runs in another process, exchanging JSON lines in lockstep. The Python package implements the other side.
 //!
-//! The application sends a `Greeting`. Then it gets one line at a time, and answers each with a list of `Step`s, until a line has
-//! the result of the campaign. Bytes travel as the text of Latin-1.
+//! The application sends a `Greeting`. It then receives one line at a time and answers each with a list of `Step`s, until a line carries the result of the campaign. Bytes are encoded as Latin-1 text.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -21,17 +20,17 @@ use crate::program::{
     Action, Definition, Ending, Event, Mistake, Program, Reply, Request, Start, Subject, Task,
 };
 
-/// The client reads none of these headers, and each of them would cost it time.
+/// Headers that the client ignores, omitted to save it parsing time.
 const UNREAD: [&str; 4] = ["etag", "last-modified", "link", "vary"];
 
 #[derive(Deserialize)]
 struct Greeting {
     definition: Definition,
     settings: Settings,
-    /// Each further process has two inherited descriptors: one to read from it, and one to write to it. It sends no greeting.
+    /// Two inherited file descriptors per worker process: one to read from it and one to write to it. Workers send no greeting.
     #[serde(default)]
     workers: Vec<[u32; 2]>,
-    /// The application understands `Line::Finish`.
+    /// Whether the application supports `Line::Finish`.
     #[serde(default)]
     finishes: bool,
 }
@@ -40,7 +39,7 @@ struct Greeting {
 #[serde(tag = "kind", rename_all = "snake_case")]
 enum Line<'a> {
     Start {
-        /// The true wall clock shows this time when `now_ns` is 0.
+        /// The true wall-clock time at which `now_ns` is 0.
         epoch_ns: u64,
         #[serde(flatten)]
         start: &'a Start,
@@ -63,7 +62,7 @@ enum Line<'a> {
         ticket: Ticket,
         outcome: &'static str,
     },
-    /// This ends each run. It also asks a worker whether it takes part.
+    /// Ends each run. Also used to check that a worker is available.
     Finish,
     Passed {
         text: String,
@@ -100,7 +99,7 @@ struct Process {
     pipes: Mutex<Pipes>,
     workers: Vec<Self>,
     finishes: bool,
-    /// A worker has none, because the campaign can go on without it.
+    /// `None` for a worker, because the campaign can continue without it.
     on_error: Option<fn(&str) -> !>,
     has_quit: AtomicBool,
 }
@@ -111,7 +110,7 @@ struct Pipes {
     buffer: Vec<u8>,
 }
 
-/// The lines travel over standard input and output. A run cannot go on without its application, so `on_error` must end this process.
+/// Runs a campaign over standard input and output. A run cannot continue without its application, so `on_error` must exit this process.
 pub fn serve(on_error: fn(&str) -> !) {
     let mut pipes = Pipes::new(io::stdin(), io::stdout());
     let Greeting { definition, settings, workers, finishes } =
@@ -156,9 +155,9 @@ impl Pipes {
     fn receive<T: serde::de::DeserializeOwned>(&mut self) -> Result<T, String> {
         self.buffer.clear();
         match self.input.read_until(b'\n', &mut self.buffer) {
-            Ok(0) | Err(_) => Err("the application has ended".into()),
+            Ok(0) | Err(_) => Err("the application has exited".into()),
             Ok(_) => serde_json::from_slice(&self.buffer)
-                .map_err(|error| format!("a line of the application is invalid: {error}")),
+                .map_err(|error| format!("the application sent an invalid line: {error}")),
         }
     }
 }
@@ -196,7 +195,7 @@ impl Subject for Process {
     }
 
     fn advice_on_determinism(&self) -> &'static str {
-        "Python's own clocks and random numbers are simulated, so the likely cause is a native library with its own. Pass it a seed, an id \
+        "Python's own clocks and random numbers are simulated, so the likely cause is a native library with its own. Pass it a seed, an ID \
          or the time from Python, such as `random.getrandbits(32)`. The application may also keep state that each run changes, such as a \
          counter in a module, or depend on the addresses of objects."
     }

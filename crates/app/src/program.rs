@@ -1,4 +1,4 @@
-//! Defines what passes between the simulator and the code of an application, in any language. Clients and nodes are counted from 0.
+//! The language-independent interface between the simulator and application code. Clients and nodes are numbered from 0.
 
 use bytes::Bytes;
 use cartwheel_sim::internal::application::Ticket;
@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 use crate::clocks::Clock;
 use crate::met::Met;
 
-/// These two tasks run once, as visits of the first client: before all others, and after the cluster has converged.
+/// The setup and the check each run once, as visits of the first client: the setup before all other visits, and the check after the cluster has converged.
 pub const SETUP: &str = "setup";
 pub const CHECK: &str = "check";
 
@@ -19,9 +19,9 @@ pub struct Definition {
     pub has_check: bool,
     #[serde(default)]
     pub allows_invalid_requests: bool,
-    /// The name and the properties of each type, as Riak's JSON has them.
+    /// The name and properties of each bucket type, in Riak's JSON format.
     pub bucket_types: Vec<(String, Map<String, Value>)>,
-    /// The reason why a mistake may not be the fault of the application, such as an interpreter that was not tested.
+    /// Why a failure might not be the application's fault, such as an untested interpreter.
     #[serde(default)]
     pub caveat: Option<String>,
 }
@@ -32,11 +32,11 @@ pub struct Start {
     pub seed: u64,
     /// The nodes that each client knows.
     pub nodes: Vec<Vec<u32>>,
-    /// The wall clock of each client. The setup and the check have the true time.
+    /// Each client's wall clock. The setup and the check see the true time.
     pub clocks: Vec<Clock>,
-    /// When the program sends this request, it names its [place](Action::Place). That is too slow for all requests.
+    /// The request whose [source location](Action::Place) the program should report. Doing so for every request would be too slow.
     pub locate: Option<Ticket>,
-    /// If this is `false`, no visit crashes, even if the test asks for crashes.
+    /// If `false`, no visit crashes, even if the test enables crashes.
     pub allows_crashes: bool,
 }
 
@@ -46,25 +46,25 @@ pub trait Subject: Sync {
     /// Creates the application for one run.
     fn start(&self, start: &Start) -> Box<dyn Program + '_>;
 
-    /// Says why two runs can differ in this language, and what to do.
+    /// Returns the likely causes of nondeterminism in this language, and how to fix them.
     fn advice_on_determinism(&self) -> &'static str;
 
-    /// Returns further processes of the application. Each runs seeds of the search beside this one.
+    /// Returns additional processes of the application, which run seeds in parallel with this one.
     fn workers(&self) -> Vec<&dyn Subject> {
         Vec::new()
     }
 
-    /// A worker can quit at any time. Its last run then says nothing.
+    /// Returns whether this worker has quit, which it may do at any time. The result of its last run is then meaningless.
     fn has_quit(&self) -> bool {
         false
     }
 }
 
 pub trait Program {
-    /// Lets the application run until all its visits wait.
+    /// Runs the application until all its visits are waiting.
     fn step(&mut self, now_ns: u64, event: Event) -> Vec<Action>;
 
-    /// Tears the application down, and returns its mistake in doing so. No step follows.
+    /// Tears the application down, and returns any failure in doing so. No step may follow.
     fn finish(&mut self) -> Option<Mistake>;
 }
 
@@ -92,21 +92,21 @@ pub enum Action {
         request: Request,
         timeout_ns: Option<u64>,
     },
-    /// No reply comes for this request or sleep.
+    /// Cancels a request or sleep, which then gets no reply.
     Abandon(Ticket),
     Sleep(Ticket, u64),
     Note {
         client: usize,
         text: String,
     },
-    /// A client has given a request up.
+    /// A client has stopped retrying a request.
     Met {
         client: usize,
         met: Met,
     },
-    /// The application has sent the request to locate from this file and line.
+    /// The file and line from which the application sent the request in `Start::locate`.
     Place(String),
-    /// A task has failed beside the visits.
+    /// A background task failed.
     Fail(Mistake),
     End {
         client: usize,
@@ -120,13 +120,13 @@ pub enum Request {
     Connect,
     Frame(Bytes),
     Http(Box<http::Request<Bytes>>),
-    /// No server can parse this request of HTTP.
+    /// An HTTP request that no server can parse.
     Malformed(http::StatusCode),
 }
 
 #[derive(Debug)]
 pub enum Reply {
-    /// The sleep is over, or the connection is made.
+    /// The sleep has ended, or the connection is established.
     Done,
     #[cfg_attr(not(feature = "rust"), expect(dead_code, reason = "Python speaks only HTTP"))]
     Frames(Bytes),
@@ -140,9 +140,9 @@ pub enum Reply {
 #[serde(rename_all = "snake_case")]
 pub enum Ending {
     Done,
-    /// The visit has not caught an error of the client.
+    /// The visit ended with an unhandled client error.
     Error(String),
-    /// The test has asked for crashes, and one has ended the visit between two requests.
+    /// An injected crash stopped the visit between two requests.
     Crashed,
     Failed(Mistake),
 }
@@ -150,7 +150,7 @@ pub enum Ending {
 /// A failed assertion, a panic or an exception.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Mistake {
-    /// The file and the line. Two mistakes at the same place count as the same failure.
+    /// The file and line. Two failures at the same location count as the same failure.
     pub place: String,
     pub message: String,
 }

@@ -1,4 +1,4 @@
-//! Runs an application once: creates its bucket types, and then begins its setup, its visits and its check.
+//! A single run of an application: creates its bucket types, then runs its setup, visits and check.
 
 use std::collections::BTreeMap;
 
@@ -19,46 +19,46 @@ use crate::program::{
 };
 use crate::story::{Story, one_line};
 
-/// No program gets as far as these tickets.
+/// Internal tickets, far above any that a program uses.
 const PREPARATION: Ticket = 1 << 61;
 const WATCH: Ticket = PREPARATION + 1;
 
 const SECOND_NS: u64 = 1_000_000_000;
 const POLL_NS: u64 = 10_000_000;
-/// Faults can keep nodes from learning of the bucket types. After this time, the visits begin as soon as the types exist.
+/// Faults can keep nodes from learning about the bucket types. After this time, the visits start as soon as the types exist.
 const PREPARATION_NS_MAX: u64 = 3 * SECOND_NS;
 const VISIT_NS_MAX: u64 = 600 * SECOND_NS;
-/// Tasks go on for this time after the last visit, and after the check. One that writes for ever would keep the copies from agreeing.
+/// How long background tasks keep running after the last visit, and after the check. A task that writes forever would keep the replicas from converging.
 const BACKGROUND_NS_MAX: u64 = 10 * SECOND_NS;
 
 pub struct Outcome {
     pub report: Report,
-    /// This scenario lists the visits and the faults of the run.
-    pub spelled_out: Scenario,
-    /// The first mistake, and the visit that made it.
+    /// The scenario, expanded into the run's explicit visits and faults.
+    pub expanded: Scenario,
+    /// The first failure, and the visit in which it occurred.
     pub mistake: Option<(String, Mistake)>,
-    /// If that mistake is an invalid request, this has the name of the visit, and the request.
+    /// The visit's name and the request, if that failure is an invalid request.
     pub invalid: Option<(String, Ticket)>,
-    /// The time at which the setup was done.
+    /// When the setup completed.
     pub setup_ns: Option<u64>,
     pub tallies: BTreeMap<String, Tally>,
     pub story: Story,
 }
 
-/// The visits of one name.
+/// Totals for all visits with the same name.
 #[derive(Clone, Debug, Default)]
 pub struct Tally {
     pub done: u64,
-    /// An error of the client has ended these visits.
+    /// The number of visits that ended with a client error.
     pub errors: u64,
     pub crashes: u64,
     pub traffic: Traffic,
     pub first_error: Option<String>,
-    /// The requests that their clients have given up, whether or not the visits caught the errors.
+    /// Requests that failed after all retries, whether or not the visit handled the error.
     pub met: BTreeMap<Met, u64>,
 }
 
-/// Makes a run differ from the one that its scenario and seed give, to see what a failure depends on.
+/// A deviation from the run that the scenario and seed determine, used to find out what a failure depends on.
 #[derive(Clone, Debug, Default)]
 pub enum Variation {
     #[default]
@@ -75,15 +75,15 @@ struct Run<'a> {
     founders: u32,
     clocks: Vec<Clock>,
     types: &'a [(String, Props)],
-    /// The time since which the visits wait for the nodes to agree, and whether the setup is still to come.
+    /// When the visits started waiting for the nodes to agree, and whether the setup has yet to run.
     waiting: Option<(u64, bool)>,
-    /// The visit of each busy client, and the time of its start.
+    /// The current visit of each busy client, and its start time.
     tasks: BTreeMap<usize, (Task, u64)>,
-    /// The requests of each client count for the visit that it has begun last.
+    /// The visit that each client started last, to which its requests are attributed.
     latest_tasks: BTreeMap<usize, Task>,
     last_end_ns: u64,
     setup_ns: Option<u64>,
-    /// While the tasks in the background stand still, their inputs wait here for the check.
+    /// Inputs for paused background tasks, buffered until the check starts.
     held: Option<Vec<AppInput>>,
     /// The last request of the setup or the check, if it was invalid.
     may_be_caught: Option<InvalidRequest>,
@@ -93,7 +93,7 @@ struct Run<'a> {
     tallies: BTreeMap<String, Tally>,
 }
 
-/// `types` are the bucket types of the subject.
+/// `types` are the subject's bucket types.
 pub fn run(
     subject: &dyn Subject,
     types: &[(String, Props)],
@@ -133,17 +133,17 @@ pub fn run(
         tallies: BTreeMap::new(),
     };
     let mut observers = Observers::default();
-    observers.on_recording = on_recording.map(|it| it as _);
-    let (report, spelled_out) = application::run(scenario, seed, &mut run, observers);
+    observers.on_recording = on_recording.map(|callback| callback as _);
+    let (report, expanded) = application::run(scenario, seed, &mut run, observers);
     if let Some(Mistake { place, message }) = run.program.finish() {
         run.fail("teardown".into(), &place, message);
     }
     (0..clients).for_each(|client| run.count_traffic(client));
     let Run { mistake, invalid, setup_ns, tallies, story, .. } = run;
-    Outcome { report, spelled_out, mistake, invalid, setup_ns, tallies, story }
+    Outcome { report, expanded, mistake, invalid, setup_ns, tallies, story }
 }
 
-/// A client knows the founders of its zone, or else all. Each client begins with another one.
+/// Returns the nodes that each client knows: the founding members in its zone, or all of them if its zone has none. The list is rotated so that clients start with different nodes.
 fn known_nodes(scenario: &Scenario) -> Vec<Vec<u32>> {
     let sites = scenario.sites();
     let founders = 0..scenario.cluster.nodes;
@@ -200,7 +200,7 @@ impl Application for Run<'_> {
                 );
             }
             AppInput::Converged
-                if self.definition.has_check && self.tallies.get(SETUP).is_none_or(|it| it.done > 0) =>
+                if self.definition.has_check && self.tallies.get(SETUP).is_none_or(|tally| tally.done > 0) =>
             {
                 self.begin(cluster, once(CHECK));
                 self.held.take().into_iter().flatten().for_each(|input| self.handle(cluster, input));
@@ -208,7 +208,7 @@ impl Application for Run<'_> {
             input if let Some(held) = &mut self.held => held.push(input),
             input => {
                 let reply = self.gateway.handle(cluster, &mut self.story, input);
-                self.judge_requests(cluster);
+                self.check_requests(cluster);
                 if let Some((ticket, reply)) = reply.filter(|_| self.mistake.is_none()) {
                     self.step(cluster, Event::Reply(ticket, reply));
                 }
@@ -218,7 +218,7 @@ impl Application for Run<'_> {
 }
 
 impl Run<'_> {
-    /// Takes the next step towards the first visits. It returns whether the setup must begin now.
+    /// Takes the next step in preparing for the first visits. Returns `true` if the setup should start now.
     fn prepare(&mut self, cluster: &mut Cluster<'_, '_>) -> bool {
         let Some((since_ns, needs_setup)) = self.waiting else { return false };
         let serving =
@@ -266,9 +266,9 @@ impl Run<'_> {
     fn watch(&mut self, cluster: &mut Cluster<'_, '_>) {
         let late = self.tasks.values().find(|(_, began_ns)| cluster.now_ns() > began_ns + VISIT_NS_MAX);
         if let Some((task, _)) = late {
-            let message = "it has not ended after ten simulated minutes. It repeats a request for ever, or it waits for something \
+            let message = "it has not ended after ten simulated minutes. It retries a request forever, or waits for something \
                            that is not simulated, such as a thread or a socket of its own";
-            self.story.note(cluster.now_ns(), task.client, || "still runs".into());
+            self.story.note(cluster.now_ns(), task.client, || "is still running".into());
             self.fail(task.label(), "its time limit", message.into());
         }
         let are_visits_over = self.waiting.is_none() && self.tasks.is_empty() && !cluster.may_begin_visits();
@@ -293,9 +293,8 @@ impl Run<'_> {
         }
     }
 
-    /// An invalid request fails the run before a visit can swallow the error. The setup and the check are the test's own code, which may
-    /// expect it.
-    fn judge_requests(&mut self, cluster: &Cluster<'_, '_>) {
+    /// Fails the run on an invalid request, before a visit can swallow the error. The setup and the check are test code, which may expect the error.
+    fn check_requests(&mut self, cluster: &Cluster<'_, '_>) {
         let Some(request) = self.gateway.first_invalid.take() else { return };
         if self.tasks.get(&request.client).is_some_and(|(task, _)| [SETUP, CHECK].contains(&&*task.name)) {
             self.may_be_caught = Some(request);
@@ -330,7 +329,7 @@ impl Run<'_> {
                         request,
                         timeout_ns.map(|ns| ns.min(2 * VISIT_NS_MAX)),
                     );
-                    self.judge_requests(cluster);
+                    self.check_requests(cluster);
                 }
                 Action::Abandon(ticket) => _ = self.gateway.abandon(cluster, &mut self.story, ticket),
                 Action::Sleep(ticket, ns) => self.gateway.sleep(cluster, ticket, ns.min(2 * VISIT_NS_MAX)),
@@ -388,7 +387,7 @@ impl Run<'_> {
             }
         }
         match &*task.name {
-            // The setup may have changed properties. If a fault has ended it, the visits would lack what it prepares.
+            // The setup may have changed properties, so wait for the nodes to agree again. If a fault aborted the setup, the visits would run without its data, so they never start.
             SETUP if is_done => {
                 self.setup_ns = Some(cluster.now_ns());
                 self.waiting = Some((cluster.now_ns(), false));

@@ -1,4 +1,4 @@
-//! Defines an application in Rust: its visits, and how it is tested.
+//! The builder for testing an application written in Rust.
 
 mod crashes;
 mod executor;
@@ -29,16 +29,14 @@ const DEFAULT_SEEDS: Range<u64> = 0..100;
 type Teardown<S> = Box<dyn Fn(&S) + Sync>;
 type Function<S> = Box<dyn Fn(Rc<Visit>, Rc<S>) -> LocalBoxFuture<'static, Result<(), Error>> + Sync>;
 
-/// The visits of an application, and what must hold after them. `S` is what the test remembers during a run.
+/// A test of an application: its visits, and the checks that must pass afterwards. `S` is the state that the test keeps during a run.
 ///
-/// Each client of the scenario makes one visit after the other, and draws each at random. An error of the client that a visit returns
-/// ends that visit, and is counted. A panic fails the run, also in a spawned task. So do an invalid request, [`Error::Siblings`] and
-/// [`Error::Value`].
+/// A *visit* is one action of a simulated client, and may make several requests. Each client in the scenario performs visits one at a time, picking each at random. If a visit returns a client error, that visit ends and the error is counted. A panic fails the run, even in a spawned task. So do invalid requests, [`Error::Siblings`] and [`Error::Value`].
 ///
 /// ```
 /// use std::cell::RefCell;
 ///
-/// // Each visit writes a key of its own. The state of a run is the list of those that were acknowledged.
+/// // Each visit writes a different key. The state lists the keys whose writes were acknowledged.
 /// let app = cartwheel_app::App::new(RefCell::<Vec<String>>::default)
 ///     .visit("order", async |v, orders| {
 ///         let order = v.id().to_string();
@@ -54,7 +52,7 @@ type Function<S> = Box<dyn Fn(Rc<Visit>, Rc<S>) -> LocalBoxFuture<'static, Resul
 ///     });
 /// app.fuzz("tie-by-arrival", 0..1);
 /// ```
-#[must_use = "nothing runs before `fuzz`"]
+#[must_use = "an `App` does nothing until `run` or `fuzz` is called"]
 pub struct App<S> {
     new_state: Box<dyn Fn() -> S + Sync>,
     functions: Vec<(String, Function<S>)>,
@@ -72,7 +70,7 @@ pub struct App<S> {
 }
 
 impl<S: 'static> App<S> {
-    /// Each run gets a new state from `new_state`. All its visits share it, so use `Cell` or `RefCell` for what they change.
+    /// Creates a test that calls `new_state` at the start of each run. All visits in a run share the state, so use `Cell` or `RefCell` for anything that they modify.
     pub fn new(new_state: impl Fn() -> S + Sync + 'static) -> Self {
         Self {
             new_state: Box::new(new_state),
@@ -91,7 +89,7 @@ impl<S: 'static> App<S> {
         }
     }
 
-    /// Adds a kind of visit. Stories show its name.
+    /// Adds a kind of visit. `name` appears in failure reports.
     pub fn visit(
         mut self,
         name: &str,
@@ -101,7 +99,7 @@ impl<S: 'static> App<S> {
         self.with(name, visit)
     }
 
-    /// Runs once before all visits, for example to store first values or to set properties.
+    /// Adds a function that runs once before all visits, for example to store initial values or set properties.
     pub fn setup(
         mut self,
         setup: impl AsyncFn(&Visit, &S) -> Result<(), Error> + Send + Sync + 'static,
@@ -110,8 +108,9 @@ impl<S: 'static> App<S> {
         self.with(SETUP, setup)
     }
 
-    /// Runs once after all faults have ended and all copies agree. Stories call it `check`. An error fails the run too. Several
-    /// checks run one after the other, and so do several setups.
+    /// Adds a check that runs once, after all faults have ended and all replicas have converged.
+    ///
+    /// Failure reports call it `check`. Unlike in a visit, a client error fails the run. Multiple checks run sequentially, as do multiple setups.
     pub fn finally(
         mut self,
         check: impl AsyncFn(&Visit, &S) -> Result<(), Error> + Send + Sync + 'static,
@@ -120,7 +119,7 @@ impl<S: 'static> App<S> {
         self.with(CHECK, check)
     }
 
-    /// Runs after each run, also one that has failed, to release what its state holds. It cannot use a client.
+    /// Adds a function that releases the state's resources after each run, even a failed one. It cannot use a client.
     pub fn teardown(mut self, teardown: impl Fn(&S) + Sync + 'static) -> Self {
         self.teardowns.push(Box::new(teardown));
         self
@@ -146,111 +145,112 @@ impl<S: 'static> App<S> {
         self
     }
 
-    /// Gives the clients the timeouts and retries that the application has in production. TLS and users have no effect.
+    /// Configures the clients, for example with the application's production timeouts and retries. TLS and user settings have no effect.
     pub fn client(self, client: Builder) -> Self {
         Self { client, ..self }
     }
 
-    /// Lets a visit crash with this `probability` before each of its requests but the first. This finds updates of several keys that
-    /// are left half done. The future of the visit is dropped, and the tasks that it has spawned go on. The setup and the check never
-    /// crash.
+    /// Crashes a visit with the given `probability` before each of its requests except the first, to find multi-key updates that can be left half-finished.
+    ///
+    /// A crash drops the visit's future, but tasks that it spawned keep running. The setup and the check never crash.
     ///
     /// # Panics
     ///
-    /// It panics unless `probability` is from 0 to 1.
+    /// Panics if `probability` is not between 0 and 1.
     #[track_caller]
     pub fn crashes(self, probability: f64) -> Self {
         assert!(
             (0.0..=1.0).contains(&probability),
-            "crashes is {probability}; allowed: a probability from 0 to 1"
+            "crashes is {probability}; expected a probability from 0 to 1"
         );
         Self { crashes: probability, ..self }
     }
 
-    /// Gives the application the errors of its invalid requests, like any others. By default, the first such request fails the run.
+    /// Returns the errors of invalid requests to the application like any other error. By default, the first invalid request fails the run.
     pub fn allow_invalid_requests(mut self) -> Self {
         self.definition.allows_invalid_requests = true;
         self
     }
 
-    /// Plants a bug in all nodes, to show that the judges find it.
+    /// Enables a planted bug on all nodes, to show that the checkers find it.
     #[doc(hidden)]
     pub fn flaw(self, flaw: Flaw) -> Self {
         Self { flaw: Some(flaw), ..self }
     }
 
-    /// Sets the number of seeds that run at the same time. By default, all cores are used. The number does not affect the result.
+    /// Sets how many seeds run in parallel, which does not affect the result. Defaults to the number of cores.
     pub fn threads(self, threads: usize) -> Self {
         Self { threads, ..self }
     }
 
-    /// Sets the directory for the shrunk scenario. The default is `fuzz-failures`.
+    /// Sets the directory in which shrunk scenarios are saved. Defaults to `fuzz-failures`.
     pub fn failures(self, directory: impl Into<PathBuf>) -> Self {
         Self { failures: directory.into(), ..self }
     }
 
-    /// Sets the maximum time for shrinking. The default is one minute.
+    /// Sets the time limit for shrinking. Defaults to one minute.
     pub fn shrink_for(self, shrink: Duration) -> Self {
         Self { shrink, ..self }
     }
 
-    /// Begins no further seed after this time. `CARTWHEEL_SECONDS` overrides it. Shrinking has [its own time](Self::shrink_for).
+    /// Sets a time budget, after which no new seed is started. `CARTWHEEL_SECONDS` overrides it. Shrinking has [its own limit](Self::shrink_for).
     pub fn budget(self, budget: Duration) -> Self {
         Self { budget: Some(budget), ..self }
     }
 
-    /// Runs only one in `shards` of the seeds. `CARTWHEEL_SHARD`, such as `2/4`, overrides it.
+    /// Splits the seeds into `shards` parts and runs only part number `shard`. `CARTWHEEL_SHARD`, such as `2/4`, overrides this.
     ///
     /// # Panics
     ///
-    /// It panics unless `shard` is from 1 to `shards`.
+    /// Panics if `shard` is not between 1 and `shards`.
     #[track_caller]
     pub fn shard(self, shard: u64, shards: u64) -> Self {
-        assert!((1..=shards).contains(&shard), "shard {shard} of {shards}; allowed: 1 to {shards}");
+        assert!((1..=shards).contains(&shard), "shard {shard} of {shards}; expected 1 to {shards}");
         Self { shard: Some((shard, shards)), ..self }
     }
 
-    /// Moves the seeds to a random start, so that each campaign tries new ones. `CARTWHEEL_SEEDS=fresh` does the same.
+    /// Shifts the seeds to a random start, so that each campaign tries new ones. Equivalent to `CARTWHEEL_SEEDS=fresh`.
     pub fn fresh_seeds(self) -> Self {
         Self { has_fresh_seeds: true, ..self }
     }
 
-    /// Runs the application with 100 seeds, or with as many as its [budget](Self::budget) allows. Each seed draws a short scenario with
-    /// long outages, stale reads and wrong clocks. [`fuzz`](Self::fuzz) knows these scenarios as `"hostile"`.
+    /// Runs the application with 100 seeds, or as many as its [budget](Self::budget) allows.
+    ///
+    /// Each seed generates a short scenario with long outages, stale reads and clock skew. To use these scenarios with [`fuzz`](Self::fuzz), pass `"hostile"`.
     ///
     /// # Panics
     ///
-    /// It panics with the shrunk story if a seed fails.
+    /// Panics with a report of the shrunk run if a seed fails.
     #[track_caller]
     pub fn run(&self) -> Summary {
         expect_summary(self.try_run())
     }
 
-    /// Runs the application like [`run`](Self::run).
+    /// Like [`run`](Self::run), but returns a failure instead of panicking.
     ///
     /// # Errors
     ///
-    /// It fails like [`try_fuzz`](Self::try_fuzz).
+    /// See [`try_fuzz`](Self::try_fuzz).
     #[track_caller]
     pub fn try_run(&self) -> Result<Summary, Box<Failure>> {
         self.campaign(Path::new(hostile::NAME), None)
     }
 
-    /// Runs the application with each of `seeds`, on the cluster and with the faults of `scenario`: a file, or a built-in name.
+    /// Runs the application once per seed, with the cluster and faults of `scenario`, which is a file or the name of a built-in scenario.
     ///
     /// # Panics
     ///
-    /// It panics with the shrunk story if a seed fails.
+    /// Panics with a report of the shrunk run if a seed fails.
     #[track_caller]
     pub fn fuzz(&self, scenario: impl AsRef<Path>, seeds: Range<u64>) -> Summary {
         expect_summary(self.try_fuzz(scenario, seeds))
     }
 
-    /// Runs the application like [`fuzz`](Self::fuzz).
+    /// Like [`fuzz`](Self::fuzz), but returns a failure instead of panicking.
     ///
     /// # Errors
     ///
-    /// It fails if a seed does, if the application is not deterministic, if a visit never succeeds, or if no request reaches the cluster.
+    /// Fails if a seed fails, the application is not deterministic, a visit never succeeds, or no request reaches the cluster.
     #[track_caller]
     pub fn try_fuzz(&self, scenario: impl AsRef<Path>, seeds: Range<u64>) -> Result<Summary, Box<Failure>> {
         self.campaign(scenario.as_ref(), Some(seeds))
@@ -258,7 +258,7 @@ impl<S: 'static> App<S> {
 
     #[track_caller]
     fn campaign(&self, scenario: &Path, seeds: Option<Range<u64>>) -> Result<Summary, Box<Failure>> {
-        // Rust's tests run on threads with their names.
+        // The test harness names each thread after its test.
         let test = std::thread::current().name().filter(|name| *name != "main").map(str::to_owned);
         let package = std::env::var("CARGO_PKG_NAME").into_iter().flat_map(|name| ["-p".into(), name]);
         let command = match &test {
@@ -296,7 +296,7 @@ impl<S: 'static> App<S> {
         };
         panics::install_hook();
         let guard = simulation::Campaign::begin();
-        // The caller may be within a runtime of tokio, and each run needs its own.
+        // Use a new thread: the caller may be inside a tokio runtime, and each run needs its own.
         let result = std::thread::scope(|scope| {
             let thread = std::thread::Builder::new().name(simulation::RUN_THREAD.into());
             thread.spawn_scoped(scope, || fuzz(self, &settings)).expect("a thread can be started").join()
@@ -329,7 +329,7 @@ impl<S: 'static> Subject for App<S> {
     }
 
     fn advice_on_determinism(&self) -> &'static str {
-        "It may read the wall clock, draw random numbers of its own, follow the order of a hash table, or keep state from one run to \
+        "It may read the wall clock, generate its own random numbers, iterate over a hash table, or keep state from one run to \
          the next. Take times from the visit's `wall_clock`, and random numbers from its `random`."
     }
 }

@@ -1,4 +1,4 @@
-//! Tells what the visits of a run have asked and got, with their values.
+//! The story of a run: a timeline of the visits' requests and responses, with their values.
 
 mod accesses;
 
@@ -18,33 +18,33 @@ pub use self::accesses::Access;
 use crate::clocks::error_in_words;
 use crate::program::{SETUP, Task};
 
-/// A longer story loses its middle.
+/// The middle of a longer story is omitted.
 const LINES_MAX: usize = 60;
 const SETUP_LINES_MAX: usize = 8;
 const SIBLINGS_MAX: usize = 6;
 const VALUE_LETTERS_MAX: usize = 100;
 
-/// Most runs need no story, and then all methods do nothing.
+/// Most runs do not record a story, in which case the methods do nothing.
 #[derive(Debug, Default)]
 pub struct Story {
-    /// The application is asked for the place of this request.
+    /// The request whose source location the application should report.
     pub locate: Option<Ticket>,
     pub place: Option<String>,
-    is_told: bool,
+    is_recorded: bool,
     /// The tickets of the requests, in the order of their lines.
     tickets: Vec<Ticket>,
     lines: Vec<Line>,
-    /// The line of each running request, and whether it is a read.
+    /// The line of each request in flight, and whether it is a read.
     open: BTreeMap<Ticket, (usize, bool)>,
-    /// The present visit of each client.
+    /// The current visit of each client.
     labels: BTreeMap<usize, String>,
     /// Each attempt of a get or a put.
     pub accesses: Vec<Access>,
-    /// The visits that have crashed, with the times.
+    /// The visits that crashed, and when.
     pub crashes: Vec<(String, u64)>,
-    /// Sentences about the wrong clocks of visits.
+    /// Descriptions of the visits' clock offsets.
     pub clocks: Vec<String>,
-    /// The place of each running request among the accesses.
+    /// The index in `accesses` of each request in flight.
     open_accesses: BTreeMap<Ticket, usize>,
 }
 
@@ -53,13 +53,13 @@ struct Line {
     at_ns: u64,
     who: String,
     text: String,
-    /// The whole request, of which the text shows only a part. A note has none.
+    /// The full request, of which `text` only shows a part. `None` for a note.
     request: Option<(Option<RequestId>, Option<ClientOp>)>,
 }
 
 impl Story {
-    pub fn told() -> Self {
-        Self { is_told: true, ..Self::default() }
+    pub fn recording() -> Self {
+        Self { is_recorded: true, ..Self::default() }
     }
 
     pub fn locating(ticket: Ticket) -> Self {
@@ -67,14 +67,14 @@ impl Story {
     }
 
     pub fn note_failed_task(&mut self, at_ns: u64) {
-        if self.is_told {
+        if self.is_recorded {
             self.lines.push(Line { at_ns, who: "a task".into(), text: "FAILS".into(), request: None });
         }
     }
 
-    /// The wall clock of the task is ahead by `error_ns`.
+    /// `error_ns` is how far ahead the task's wall clock is.
     pub fn begin_task(&mut self, at_ns: u64, task: &Task, error_ns: i64) {
-        if self.is_told {
+        if self.is_recorded {
             self.labels.insert(task.client, task.label());
         }
         if error_ns != 0 {
@@ -96,7 +96,7 @@ impl Story {
     }
 
     pub fn note(&mut self, at_ns: u64, client: usize, text: impl FnOnce() -> String) {
-        if self.is_told {
+        if self.is_recorded {
             let who = self.labels.get(&client).cloned().unwrap_or_default();
             self.lines.push(Line { at_ns, who, text: one_line(&text()), request: None });
         }
@@ -110,7 +110,7 @@ impl Story {
         key: &Key,
         op: &ClientOp,
     ) {
-        if !self.is_told {
+        if !self.is_recorded {
             return;
         }
         let text = match op {
@@ -140,7 +140,7 @@ impl Story {
 
     pub fn begin_listing(&mut self, at_ns: u64, place: (Ticket, usize, u32), query: &Query) {
         let text = match query {
-            _ if !self.is_told => return,
+            _ if !self.is_recorded => return,
             Query::Buckets { .. } => "lists the buckets".to_owned(),
             Query::Keys { bucket, .. } => format!("lists the keys of {}", bytes_in_words(&bucket.name)),
             Query::Index { bucket, field, .. } => {
@@ -189,7 +189,7 @@ impl Story {
         self.end_request(ticket, || match result {
             Ok(entries) if entries.is_empty() => "nothing".into(),
             Ok(entries) => {
-                bytes_in_words(&Vec::from_iter(entries.iter().map(|it| &it.key[..])).join(&b", "[..]))
+                bytes_in_words(&Vec::from_iter(entries.iter().map(|entry| &entry.key[..])).join(&b", "[..]))
             }
             Err(error) => error.to_string(),
         });
@@ -211,7 +211,7 @@ impl Story {
         });
         let mut own = self.lines.clone();
         let of_setup = own.iter().take_while(|line| line.who == SETUP).count();
-        // The end of a setup that has failed must stay.
+        // Keep the end of a failed setup.
         if of_setup > SETUP_LINES_MAX + 1 && of_setup < own.len() {
             own[SETUP_LINES_MAX].text = format!("({} more lines)", of_setup - SETUP_LINES_MAX);
             own.drain(SETUP_LINES_MAX + 1..of_setup);
@@ -231,10 +231,10 @@ impl Story {
     pub fn first_difference(&self, other: &Self) -> Option<(String, Option<Ticket>)> {
         let tickets = &other.tickets;
         let [one, other] =
-            [self, other].map(|story| Vec::from_iter(story.lines.iter().filter(|it| it.request.is_some())));
+            [self, other].map(|story| Vec::from_iter(story.lines.iter().filter(|line| line.request.is_some())));
         let index = (0..one.len().max(other.len())).find(|index| one.get(*index) != other.get(*index))?;
         let [first, second] = [one, other]
-            .map(|lines| lines.get(index).map_or("  no further request".into(), |line| line.text(0)));
+            .map(|lines| lines.get(index).map_or("  no more requests".into(), |line| line.text(0)));
         let hidden = if first == second {
             "\nThey differ in the request id, the metadata, the options, or the end of a long value."
         } else {
@@ -254,14 +254,14 @@ impl Line {
     }
 }
 
-/// Names the options that differ from those of the bucket.
+/// Describes the options that override the bucket's defaults.
 fn options_in_words(op: &ClientOp) -> String {
     let (names, quorums, n, is_sloppy, is_conditional) = match op {
-        ClientOp::Get(it) => (["r", "pr"], [Some(it.r), it.pr], it.n, it.sloppy, false),
-        ClientOp::Put { options: it, .. }
-        | ClientOp::Update { options: it, .. }
-        | ClientOp::Merge { options: it, .. } => {
-            (["w", "pw"], [Some(it.w), it.pw], it.n, it.sloppy, it.condition.is_some())
+        ClientOp::Get(options) => (["r", "pr"], [Some(options.r), options.pr], options.n, options.sloppy, false),
+        ClientOp::Put { options: options, .. }
+        | ClientOp::Update { options: options, .. }
+        | ClientOp::Merge { options: options, .. } => {
+            (["w", "pw"], [Some(options.w), options.pw], options.n, options.sloppy, options.condition.is_some())
         }
     };
     let quorum = |(name, quorum)| match quorum {
@@ -279,7 +279,7 @@ fn options_in_words(op: &ClientOp) -> String {
     if options.is_empty() { String::new() } else { format!(" ({})", options.join(", ")) }
 }
 
-/// Returns the number of values that a client gets to see.
+/// Returns the number of values that a client sees.
 pub fn shown_values(answer: &Answer) -> usize {
     let shown = answer.clone().shown_to_client(RequestId(0));
     shown.siblings.versions().iter().filter(|version| version.value != Value::Tombstone).count()
@@ -319,7 +319,7 @@ fn bytes_in_words(bytes: &[u8]) -> String {
     }
 }
 
-/// Escapes control characters, so that the values of users can neither break lines nor drive the terminal.
+/// Escapes control characters, so that user values can neither break lines nor control the terminal.
 pub fn one_line(text: &str) -> String {
     text.chars()
         .map(|letter| if letter.is_control() { letter.escape_debug().to_string() } else { letter.into() })

@@ -1,4 +1,4 @@
-//! Tests what a campaign tells about applications that misbehave, and that the whole client works in a simulation.
+//! Tests what a campaign reports about misbehaving applications, and that every client feature works in a simulation.
 
 #[path = "campaigns/escapes.rs"]
 mod escapes;
@@ -19,7 +19,7 @@ use cartwheel_app::{App, Failure, Summary, Visit};
 use cartwheel_client::{Client, Content, Props, RequestId};
 use tempfile::TempDir;
 
-/// `rest` continues the section `[cluster]`.
+/// `rest` is appended to the `[cluster]` section.
 fn scenario(directory: &TempDir, rest: &str) -> PathBuf {
     let path = directory.path().join("small.toml");
     let workload = "workload.cart = { clients = 3, carts = 2, think.exponential.mean = '40ms' }";
@@ -91,7 +91,7 @@ fn the_store_is_not_blamed_for_any_kind_of_request() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn the_wall_clock_is_named_with_the_first_request_that_differs() {
+fn reading_the_wall_clock_is_reported_with_the_first_differing_request() {
     let app = App::new(|| ()).visit("stamp", async |v, ()| {
         v.client().bucket("b").get("k").await?;
         v.client().bucket("b").put("k", format!("{:?}", SystemTime::now())).await.map(drop)
@@ -102,7 +102,7 @@ fn the_wall_clock_is_named_with_the_first_request_that_differs() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn a_bucket_that_keeps_one_value_is_named_as_the_cause_of_a_loss() {
+fn a_single_value_bucket_is_reported_as_the_cause_of_a_loss() {
     let app = App::new(|| ()).visit("add", async |v, ()| {
         v.client().bucket("b").update("k", |_| v.id().to_string()).await.map(drop)
     });
@@ -115,7 +115,7 @@ fn a_bucket_that_keeps_one_value_is_named_as_the_cause_of_a_loss() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn the_settings_of_a_bucket_type_are_named_too() {
+fn bucket_type_settings_are_reported_too() {
     let with = |props: Props| {
         let add = async |v: &Visit, (): &()| {
             v.client().bucket_type("t").bucket("b").update("k", |_| v.id().to_string()).await.map(drop)
@@ -166,7 +166,7 @@ fn timers_and_tasks_of_tokio_run_in_simulated_time() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn a_visit_that_waits_for_the_outside_is_told_so() {
+fn waiting_for_something_unsimulated_is_reported() {
     let connects = App::new(|| ()).visit("connect", async |_, ()| {
         _ = tokio::net::TcpListener::bind("127.0.0.1:0").await;
         Ok(())
@@ -190,19 +190,19 @@ fn a_visit_that_never_succeeds_does_not_pass() {
 }
 
 #[test]
-fn a_filled_get_shows_its_one_home_and_no_delete_rests_on_it() {
+fn a_sloppy_read_reports_one_home_and_is_not_used_for_a_delete() {
     let app = App::new(|| Cell::new(0))
-        .visit("delete", async |v, filled| {
+        .visit("delete", async |v, sloppy_reads| {
             let bucket = v.client().bucket("b");
             let key = format!("k{}", v.id());
             if bucket.get(key.clone()).await?.homes == Some(1) && v.now() < Duration::from_millis(1_400) {
-                filled.update(|count| count + 1);
+                sloppy_reads.update(|count| count + 1);
                 assert!(bucket.delete(key).timeout(Duration::from_millis(500)).await.is_err());
             }
             Ok(())
         })
-        .finally(async |_, filled| {
-            assert!(filled.get() > 0);
+        .finally(async |_, sloppy_reads| {
+            assert!(sloppy_reads.get() > 0);
             Ok(())
         });
     let crashes = [3, 4]

@@ -18,7 +18,7 @@ use crate::put::Put;
 /// # let cluster = cartwheel_client::testing::TestCluster::start(1).await?;
 /// # let client = cluster.client();
 /// let carts = client.bucket("carts");
-/// // Neither writer has read the key, so both values stay.
+/// // Neither writer has read the key, so both values are kept as siblings.
 /// carts.put("alice", "milk").await?;
 /// carts.put("alice", "tea").await?;
 /// let cart = carts.get("alice").await?;
@@ -44,7 +44,7 @@ pub struct BucketType {
 }
 
 impl BucketType {
-    /// Returns a handle without sending a request, so it does not check that this type exists.
+    /// Returns a handle for a bucket of this type. Sends no request, so it does not check that the type exists.
     pub fn bucket(&self, name: impl Into<Bytes>) -> Bucket {
         Bucket::new(self.client.clone(), Some(self.name.clone()), name.into())
     }
@@ -57,20 +57,20 @@ impl BucketType {
 
 impl Bucket {
     pub(crate) fn new(client: Client, bucket_type: Option<Bytes>, name: Bytes) -> Self {
-        // Riak's clients omit the bucket type if it is `default`, so this client does the same.
-        Self { client, bucket_type: bucket_type.filter(|it| it.as_ref() != b"default"), name }
+        // Omit the `default` bucket type, as Riak's clients do.
+        Self { client, bucket_type: bucket_type.filter(|type_name| type_name.as_ref() != b"default"), name }
     }
 
     pub(crate) fn within(&self, timeout: Option<Duration>) -> Self {
         Self { client: self.client.within(timeout), ..self.clone() }
     }
 
-    /// The name does not include the type, so buckets of different types can have the same name.
+    /// Returns the bucket's name, without its type. Buckets of different types can have the same name.
     pub fn name(&self) -> &Bytes {
         &self.name
     }
 
-    /// Returns the name of the bucket's type. It is `default` for a bucket from [`Client::bucket`].
+    /// Returns the name of the bucket's type, which is `default` for a bucket from [`Client::bucket`].
     pub fn bucket_type(&self) -> &[u8] {
         self.bucket_type.as_deref().unwrap_or(b"default")
     }
@@ -85,8 +85,7 @@ impl Bucket {
         Put::new(self.clone(), Some(key.into()), &content.into())
     }
 
-    /// Writes a value under a new key, which the node generates. [`PutResponse::key`](crate::PutResponse::key) returns
-    /// the key.
+    /// Creates a request that writes a value under a new key, which the node generates and returns in [`PutResponse::key`](crate::PutResponse::key).
     pub fn put_new(&self, content: impl Into<Content>) -> Put {
         Put::new(self.clone(), None, &content.into())
     }
@@ -95,7 +94,7 @@ impl Bucket {
     ///
     /// # Errors
     ///
-    /// [`Error::Value`]: `value` cannot be represented as JSON.
+    /// Returns [`Error::Value`] if `value` cannot be serialized as JSON.
     pub fn put_json<T: Serialize + ?Sized>(&self, key: impl Into<Bytes>, value: &T) -> Result<Put, Error> {
         Ok(self.put(key, Content::json(value)?))
     }

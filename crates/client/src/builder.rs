@@ -7,7 +7,7 @@ use crate::error::Error;
 use crate::node::Node;
 use crate::tls::Tls;
 
-/// These defaults hold only while another node is left to try.
+/// These defaults only apply while there is another node left to try.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -23,9 +23,9 @@ pub(crate) struct Limits {
     pub allows_real_nodes: bool,
 }
 
-/// Creates a [`Client`]. The defaults of all settings suit most programs.
+/// A builder for a [`Client`]. The defaults suit most programs.
 #[derive(Clone, Debug)]
-#[must_use = "nothing is connected before `connect`"]
+#[must_use = "a builder does nothing until `connect` or `build` is called"]
 pub struct Builder {
     limits: Limits,
     tls: Option<Tls>,
@@ -54,14 +54,13 @@ impl Default for Builder {
 }
 
 impl Builder {
-    /// Lets the client reach its real nodes from a thread or a subprocess while `cartwheel-app` simulates an application. By default,
-    /// such a request fails with [`Error::Setup`]. In a visit, the client is still simulated.
+    /// Allows the client to reach its real nodes from another thread or a subprocess while `cartwheel-app` is simulating an application. By default, such requests fail with [`Error::Setup`]. Within a visit, the client is always simulated.
     pub fn allow_real_nodes(mut self) -> Self {
         self.limits.allows_real_nodes = true;
         self
     }
 
-    /// Sets the maximum number of connections to each node. Further requests wait for a free connection. The default is 64.
+    /// Sets the maximum number of connections to each node. Additional requests wait for a free connection. The default is 64.
     pub fn connections_max(mut self, connections: usize) -> Self {
         self.limits.connections_max = connections;
         self
@@ -73,36 +72,31 @@ impl Builder {
         self
     }
 
-    /// Sets the time limit for connecting to a node, including TLS and authentication. After that, the client tries another
-    /// node. A node that has failed must also answer a ping in this time before it is used again. The default is 2 s, but
-    /// holds only while another node is left to try.
+    /// Sets the timeout for connecting to a node, including TLS and authentication, after which the client tries another node. A failed node must also answer a ping within this time before it is used again. The default is 2 s, and only applies while there is another node left to try.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.limits.connect_timeout = Some(timeout);
         self
     }
 
-    /// Sets how long a node may be silent before the client sends the request again. Each byte that is sent or received restarts
-    /// this time. The default is 10 s, but holds only while another node is left to try.
+    /// Sets how long a node may be silent before the client retries the request. Every byte sent or received resets the timer. The default is 10 s, and only applies while there is another node left to try.
     pub fn attempt_timeout(mut self, timeout: Duration) -> Self {
         self.limits.attempt_timeout = Some(timeout);
         self
     }
 
-    /// Sets the time limit for a call, including all its requests and attempts. The timeout of an individual request
-    /// overrides it. The default is 30 s.
+    /// Sets the timeout for a call, including all its requests and retries. Individual requests can override it. The default is 30 s.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.limits.timeout = timeout;
         self
     }
 
-    /// Sets how often a request is sent at most, including the first attempt. The minimum is 1. The default is 4.
+    /// Sets the maximum number of attempts per request, including the first. Must be at least 1. The default is 4.
     pub fn attempts(mut self, attempts: u32) -> Self {
         self.limits.attempts = attempts;
         self
     }
 
-    /// Sets the pause before a request is sent again. The pause doubles with each attempt, and a random part of up to one half
-    /// is subtracted. There is no pause if another node can take the request at once. The default is 50 ms.
+    /// Sets the delay before a retry. It doubles with each attempt, and is reduced by up to half at random. There is no delay if another node can take the request immediately. The default is 50 ms.
     pub fn backoff(mut self, pause: Duration) -> Self {
         self.limits.backoff = pause;
         self
@@ -122,20 +116,21 @@ impl Builder {
         self
     }
 
-    /// Sets whether the nodes remember the [`RequestId`](crate::RequestId)s of writes. Cartwheel's nodes do, and `true` is the
-    /// default. Set it to `false` for Riak's nodes: the client then does not repeat an update of a counter, or a put whose key
-    /// the node generates, once a node may have received it.
+    /// Sets whether the nodes deduplicate writes by their [`RequestId`](crate::RequestId). Cartwheel nodes do, so the default is `true`.
+    ///
+    /// Set it to `false` for Riak nodes. The client then does not retry a counter update, or a put with a generated key, once a node may have received it.
     pub fn named_writes(mut self, named: bool) -> Self {
         self.named_writes = named;
         self
     }
 
-    /// Creates the client, and checks that one of `nodes` responds. Each node is given as `host:port`; the usual port is 8087.
-    /// The client distributes its requests over all nodes, and uses the others if one fails.
+    /// Creates the client, and checks that one of `nodes` responds.
+    ///
+    /// Each node is given as `host:port`; the usual port is 8087. The client spreads its requests over all nodes, and fails over to the others if one fails.
     ///
     /// # Errors
     ///
-    /// The function fails with [`Error::Setup`] if a setting is invalid, and otherwise like [`Client::ping`].
+    /// Returns [`Error::Setup`] if a setting is invalid. Otherwise fails like [`Client::ping`].
     pub async fn connect<N>(self, nodes: impl IntoIterator<Item = N>) -> Result<Client, Error>
     where
         N: Into<String>,
@@ -149,7 +144,7 @@ impl Builder {
     ///
     /// # Errors
     ///
-    /// The function fails with [`Error::Setup`] if a setting is invalid.
+    /// Returns [`Error::Setup`] if a setting is invalid.
     pub fn build<N: Into<String>>(self, nodes: impl IntoIterator<Item = N>) -> Result<Client, Error> {
         let setup = |what: &str| Err(Error::Setup(what.to_owned()));
         let credentials = match (self.tls, self.user) {

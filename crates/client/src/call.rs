@@ -1,21 +1,13 @@
-//! Sends a request until a node responds: selects the nodes, and decides whether and when to repeat an attempt.
+//! The retry loop: selects a node for each attempt, and decides whether and when to retry.
 //!
 //! A *read* may be sent to any node, any number of times.
 //!
-//! A *write* carries a [`RequestId`](crate::RequestId), which the node remembers after it has executed the write. If an
-//! attempt was sent and no response came, the write is *in doubt*: the node may have executed it. The next step depends
-//! on the write:
+//! A *write* carries a [`RequestId`](crate::RequestId), which a node remembers after applying the write. If an attempt was sent but got no response, the write is *in doubt*: the node may have applied it. What happens next depends on the write:
 //!
-//! - If the nodes recognize the write by its id, or if executing it twice does no harm, the client sends it to the same
-//!   node again. If that node cannot be reached, or stays silent until the attempt times out, the client sends the
-//!   write to another node. Increments of counters count once at any node. The worst result of an object's put is a
-//!   second sibling with the same value.
-//! - Otherwise the client does not repeat the write, and fails with [`Fate::Unknown`]. An example is an increment at
-//!   Riak's nodes, which ignore ids.
+//! - If the nodes recognize the write by its ID, or applying it twice is harmless, the client retries on the same node. If that node is unreachable, or stays silent until the attempt times out, the client tries another node. Counter increments count once on any node. At worst, an object put creates a second sibling with the same value.
+//! - Otherwise the client does not retry, and fails with [`Fate::Unknown`]. An example is an increment on Riak nodes, which ignore IDs.
 //!
-//! If the client has drawn the id of a put or a delete itself, each attempt says how many earlier ones are in doubt. The nodes
-//! then let it replace those, even if they turn up after the value was deleted. So such a write also leaves a node at which it has
-//! failed twice, because that node may be cut off from its peers.
+//! If the client generated the ID of a put or delete itself, each attempt carries the number of earlier attempts that are in doubt. The nodes let it supersede those, even if they arrive after the value was deleted. Such a write therefore also moves on from a node on which it has failed twice, because that node may be cut off from its peers.
 
 use std::io;
 use std::sync::Arc;
@@ -37,19 +29,19 @@ use crate::error::{Error, Fate};
 use crate::node::{Lease, Node};
 use crate::simulation::random_bytes;
 
-/// Defines where a request may be sent again after an attempt that a node may have executed.
+/// Where a request may be retried after an attempt that a node may have executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RetryPolicy {
-    /// Any node may get the request again, because it changes nothing.
+    /// On any node, because the request changes nothing.
     Read,
-    /// The same node gets the request again. If it cannot be reached or does not respond, another node gets it.
+    /// On the same node, or on another if that one is unreachable or does not respond.
     PreferSameNode,
-    /// No node may get the request again, because a second execution could do harm.
+    /// Nowhere, because executing the request twice could do harm.
     Never,
 }
 
-/// Encodes a request for the attempt that follows so many in doubt.
-type Repetition = Box<dyn Fn(u32) -> Bytes + Send + Sync>;
+/// Encodes a retry, given the number of earlier attempts that are in doubt.
+type EncodeRetry = Box<dyn Fn(u32) -> Bytes + Send + Sync>;
 
 fn encode(message: &impl CodedMessage) -> Bytes {
     let mut frame = BytesMut::new();
@@ -59,35 +51,35 @@ fn encode(message: &impl CodedMessage) -> Bytes {
 
 pub(crate) struct Call {
     frame: Bytes,
-    /// `None`: all attempts are the same.
-    repetition: Option<Repetition>,
+    /// `None` if all attempts are identical.
+    encode_retry: Option<EncodeRetry>,
     retry: RetryPolicy,
-    /// The time limit for all attempts together. `None`: the client's default applies.
+    /// The timeout for all attempts combined, or `None` to use the client's default.
     pub timeout: Option<Duration>,
 }
 
 impl Call {
     pub fn new<M: CodedMessage>(message: &M, retry: RetryPolicy, timeout: Option<Duration>) -> Self {
-        Self { frame: encode(message), repetition: None, retry, timeout }
+        Self { frame: encode(message), encode_retry: None, retry, timeout }
     }
 
-    /// Numbers the attempts. No other put or delete may have the id of this one, because a numbered attempt would replace it.
+    /// Numbers the attempts. No other put or delete may use the same ID, because a numbered attempt would supersede it.
     pub fn number_attempts<M: CodedMessage>(&mut self, message: impl Fn(u32) -> M + Send + Sync + 'static) {
-        self.repetition = Some(Box::new(move |in_doubt| encode(&message(in_doubt))));
+        self.encode_retry = Some(Box::new(move |in_doubt| encode(&message(in_doubt))));
     }
 
     fn frame(&self, in_doubt: u32) -> Bytes {
-        match &self.repetition {
-            Some(repetition) if in_doubt > 0 => repetition(in_doubt),
+        match &self.encode_retry {
+            Some(encode_retry) if in_doubt > 0 => encode_retry(in_doubt),
             _ => self.frame.clone(),
         }
     }
 
     pub fn without_body(code: u8) -> Self {
-        Self { frame: encode_empty(code).freeze(), repetition: None, retry: RetryPolicy::Read, timeout: None }
+        Self { frame: encode_empty(code).freeze(), encode_retry: None, retry: RetryPolicy::Read, timeout: None }
     }
 
-    /// Returns what is known about the data if an attempt was sent and no response came.
+    /// Returns the fate of an attempt that was sent but got no response.
     pub fn fate(&self) -> Fate {
         if self.retry == RetryPolicy::Read { Fate::NotDone } else { Fate::Unknown }
     }
@@ -95,16 +87,15 @@ impl Call {
 
 type Failure = (Error, FailureKind);
 
-/// Classifies a failed attempt by what may follow it.
+/// The kind of a failed attempt, which determines whether and where to retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FailureKind {
-    /// The request would fail again, so the client gives up.
+    /// The request would fail again, so it is not retried.
     Permanent,
-    /// Any node may get the request again.
+    /// The request may be retried on any node.
     NotExecuted,
     MaybeExecuted,
-    /// No response came in time, or one of the wrong kind. The node may have executed the request, but a retry need not stay
-    /// with it.
+    /// The response timed out or had the wrong type. The node may have executed the request, but a retry does not have to use the same node.
     NoResponse,
 }
 
@@ -143,11 +134,11 @@ impl ClientInner {
             ));
             let is_in_doubt = matches!(kind, FailureKind::MaybeExecuted | FailureKind::NoResponse);
             in_doubt += u32::from(is_in_doubt && call.retry != RetryPolicy::Read);
-            let may_leave = call.repetition.is_some() && in_doubt > 1;
+            let may_leave = call.encode_retry.is_some() && in_doubt > 1;
             let must_stay =
                 kind == FailureKind::MaybeExecuted && call.retry == RetryPolicy::PreferSameNode && !may_leave;
             pinned_node = must_stay.then_some(index);
-            // The client gives the nodes some time to recover, unless another one is available.
+            // Give the nodes some time to recover, unless another one is available.
             let has_other_node = !must_stay
                 && (attempt as usize) < self.nodes.len()
                 && self.nodes.iter().any(|node| node.backoff().is_zero());
@@ -167,7 +158,7 @@ impl ClientInner {
         }
     }
 
-    /// `silences` counts the earlier attempts whose node was silent or unreachable.
+    /// Returns the timeouts for an attempt. `silences` counts the earlier attempts whose node was silent or unreachable.
     fn patience(&self, deadline: Deadline, attempt: u32, silences: usize) -> Patience {
         let has_other_node = |tried: usize| attempt < self.limits.attempts && tried < self.nodes.len();
         Patience {
@@ -180,9 +171,7 @@ impl ClientInner {
         }
     }
 
-    /// Selects the node for the next attempt: the available node with the fewest requests, in turns if several have
-    /// equally many. It selects `avoid` only if no other node is available. If no node is available, it selects the one
-    /// that has failed least. The other failed nodes get their pings.
+    /// Selects the node for the next attempt: the available node with the fewest requests in flight, with ties broken round-robin. Selects `avoid` only if no other node is available. If none is, selects the node with the shortest backoff. Also pings the other failed nodes that are due.
     fn choose_node(&self, avoid: Option<usize>) -> usize {
         let count = self.nodes.len();
         let first = self.selections.fetch_add(1, Ordering::Relaxed) % count;
@@ -197,8 +186,7 @@ impl ClientInner {
         chosen
     }
 
-    /// Returns the pause after an attempt. The pause doubles with each attempt. A random part of it is subtracted, so
-    /// that clients that failed at the same time do not all return at the same time.
+    /// Returns the delay after an attempt: exponential backoff with jitter, so that clients that failed together do not all retry together.
     fn pause(&self, attempt: u32) -> Duration {
         let longest = self.limits.backoff.saturating_mul(1 << attempt.saturating_sub(1).min(8));
         let [random] = random_bytes();

@@ -1,4 +1,4 @@
-//! Defines the client, and its requests that belong to no bucket.
+//! The client, and the requests that do not belong to a bucket.
 
 use std::fmt;
 use std::sync::atomic::AtomicUsize;
@@ -35,26 +35,26 @@ use crate::request_id::RequestId;
 #[derive(Clone)]
 pub struct Client {
     pub(crate) inner: Arc<ClientInner>,
-    /// This is set in the copy that a call with several requests makes for itself.
+    /// Set on the clone that a multi-request call uses, so that its requests share a deadline.
     deadline: Option<Deadline>,
 }
 
 pub(crate) struct ClientInner {
     pub nodes: Vec<Arc<Node>>,
     pub limits: Limits,
-    /// This is true if the nodes remember the ids of writes.
+    /// Whether the nodes deduplicate writes by their ID.
     pub named_writes: bool,
-    /// Each selection advances this counter, so that nodes with equal load take turns.
+    /// Incremented on each selection, so that equally loaded nodes take turns.
     pub selections: AtomicUsize,
 }
 
-/// A node's description of itself.
+/// A node's name and version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ServerInfo {
-    /// The name of the node that responded. It can be any of the client's nodes.
+    /// The name of the node that responded, which can be any of the client's nodes.
     pub node: String,
-    /// The release of Riak whose protocol the node implements.
+    /// The Riak release whose protocol the node implements.
     pub version: String,
 }
 
@@ -63,12 +63,12 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// The function fails if no node responds.
+    /// Fails if no node responds.
     pub async fn connect<N: Into<String>>(nodes: impl IntoIterator<Item = N>) -> Result<Self, Error> {
         Builder::default().connect(nodes).await
     }
 
-    /// Use this instead of [`connect`](Self::connect) to change limits, or to set TLS and a user.
+    /// Returns a builder, for changing limits or configuring TLS and a user.
     pub fn builder() -> Builder {
         Builder::default()
     }
@@ -91,16 +91,16 @@ impl Client {
         BucketType { client: self.clone(), name: name.into() }
     }
 
-    /// Succeeds as soon as any one of the nodes responds, so other nodes may still be down.
+    /// Checks that at least one node responds. Other nodes may still be down.
     ///
     /// # Errors
     ///
-    /// It fails if no node responds.
+    /// Fails if no node responds.
     pub async fn ping(&self) -> Result<(), Error> {
         self.request_ack(&Call::without_body(code::PING_REQ), code::PING_RESP).await
     }
 
-    /// The new client tries each request only once.
+    /// Returns a client that only uses node `index`, and never retries.
     #[cfg(feature = "testing")]
     pub(crate) fn with_single_node(&self, index: usize) -> Self {
         let ClientInner { nodes, limits, named_writes, .. } = &*self.inner;
@@ -116,7 +116,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// It fails if no node responds.
+    /// Fails if no node responds.
     pub async fn server_info(&self) -> Result<ServerInfo, Error> {
         let response: RpbGetServerInfoResp =
             self.request(&Call::without_body(code::GET_SERVER_INFO_REQ)).await?;
@@ -129,7 +129,7 @@ impl Client {
         self.inner.nodes.iter().map(|node| node.idle()).collect()
     }
 
-    /// Returns a client whose requests all end within `timeout` from now, or within the default.
+    /// Returns a client whose requests share a deadline: `timeout` from now, or the default timeout.
     pub(crate) fn within(&self, timeout: Option<Duration>) -> Self {
         Self { inner: Arc::clone(&self.inner), deadline: Some(self.deadline(timeout)) }
     }
@@ -152,7 +152,7 @@ impl Client {
         result.inspect_err(crate::simulation::note_error)
     }
 
-    /// The response must be a single frame.
+    /// Sends a request whose response is a single frame.
     pub(crate) async fn request_with<T>(
         &self,
         call: &Call,
@@ -172,7 +172,7 @@ impl Client {
         self.request_with(call, |frame| expect_code(&frame, expected)).await
     }
 
-    /// Returns the encoded id for a write. `None`: the nodes do not remember ids.
+    /// Returns the encoded ID for a write, or `None` if the nodes do not use IDs.
     pub(crate) fn write_id(&self, id: Option<RequestId>) -> Option<Bytes> {
         self.inner.named_writes.then(|| id.unwrap_or_else(RequestId::random).to_field())
     }
@@ -194,12 +194,12 @@ fn expect_code(&Frame { code, .. }: &Frame, expected: u8) -> Result<(), String> 
     if code == expected { Ok(()) } else { Err(format!("expected message {expected}, but got {code}")) }
 }
 
-/// A node must name the key that it has generated.
+/// Returns the key of a write. If the request had none, the response must contain the generated key.
 pub(crate) fn written_key(asked: Option<&Bytes>, generated: Option<&Bytes>) -> Result<Bytes, String> {
     asked.or(generated).cloned().ok_or_else(|| "the generated key is missing".to_owned())
 }
 
-/// Closes connections that have been unused for too long. It ends when the client is dropped.
+/// Closes connections that have been idle for too long, until the client is dropped.
 async fn close_idle(client: Weak<ClientInner>) {
     while let Some(inner) = client.upgrade() {
         let pause = inner.limits.idle_timeout / 2;

@@ -1,4 +1,4 @@
-//! Implements a connection to one node. It sends and receives frames, for one request at a time.
+//! A connection to one node, which sends and receives frames for one request at a time.
 
 use std::future::poll_fn;
 use std::io;
@@ -25,7 +25,7 @@ use crate::simulation;
 
 /// A longer response violates the protocol.
 const FRAME_BYTES_MAX: usize = 1 << 30;
-/// If the kernel took megabytes at once, a slow link would look like a silent node.
+/// If the kernel buffered megabytes at once, a slow link would look like a silent node.
 #[cfg(target_os = "linux")]
 const UNSENT_BYTES_MAX: u32 = 32 << 10;
 
@@ -42,11 +42,11 @@ pub(crate) struct Credentials {
 
 #[derive(Debug)]
 pub(crate) enum ConnectError {
-    /// This includes a node that closed the connection.
+    /// Includes the case that the node closed the connection.
     Unreachable(io::Error),
     /// The node would reject this client again.
     Rejected(String),
-    /// For example, too many passwords wait for their check. The node may accept this client later.
+    /// For example, too many password checks are queued. The node may accept this client later.
     Overloaded(String),
     /// The client already uses the maximum number of connections to this node.
     AllInUse,
@@ -58,8 +58,7 @@ impl From<io::Error> for ConnectError {
     }
 }
 
-/// A connection works only where it was opened. A forked process would read the responses of its parent, and a socket wakes its
-/// task only while its own runtime runs.
+/// The process and runtime that opened a connection, which only works there. A forked process would read its parent's responses, and a socket only wakes its task while its own runtime is running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Owner {
     pub process: u32,
@@ -80,7 +79,7 @@ pub(crate) struct Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        // A forked process shares the event queue of its parent. To drop the socket would take it out of that queue.
+        // A forked process shares its parent's event queue, and dropping the socket would deregister it there.
         if self.owner.process != std::process::id() {
             std::mem::forget(self.take_stream());
         }
@@ -88,7 +87,7 @@ impl Drop for Connection {
 }
 
 impl Connection {
-    /// `address` is `host:port`. The function also authenticates, if the node requires it.
+    /// Connects to `address` (`host:port`), and authenticates if there are `credentials`.
     pub async fn open(
         address: &str,
         credentials: Option<&Credentials>,
@@ -129,7 +128,7 @@ impl Connection {
             .map_err(|error| ConnectError::Rejected(format!("{host:?} is not a valid host name: {error}")))?;
         let tls = TlsConnector::from(Arc::clone(&credentials.tls)).connect(name, self.take_stream()).await;
         let tls = tls.map_err(|error| {
-            if error.get_ref().is_some_and(|it| it.is::<rustls::Error>()) {
+            if error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>()) {
                 ConnectError::Rejected(format!("TLS: {error}"))
             } else {
                 ConnectError::Unreachable(error)
@@ -147,7 +146,7 @@ impl Connection {
     async fn expect(&mut self, request: &[u8], expected: u8, patience: Patience) -> Result<(), ConnectError> {
         let Frame { code, body } =
             self.exchange(request, patience).await.map_err(|error| match error.kind() {
-                // With TLS 1.3, a node reports only now that it has rejected the client's certificate.
+                // With TLS 1.3, this is the first point at which a node can report that it rejected the client's certificate.
                 io::ErrorKind::InvalidData => ConnectError::Rejected(format!("TLS: {error}")),
                 _ => ConnectError::Unreachable(error),
             })?;
@@ -169,15 +168,15 @@ impl Connection {
     pub async fn exchange(&mut self, request: &[u8], patience: Patience) -> io::Result<Frame> {
         let began = Instant::now();
         match self.send(request, patience).await {
-            // The slower the link is, the longer the end of the request stays in its buffers.
+            // The slower the link, the longer the tail of the request stays in its buffers.
             Ok(()) => {
-                let silence = patience.silence.map(|it| it.saturating_add(began.elapsed()));
+                let silence = patience.silence.map(|limit| limit.saturating_add(began.elapsed()));
                 self.receive(Patience { silence, ..patience }).await
             }
             Err(error) if error.kind() == io::ErrorKind::TimedOut => Err(error),
-            // A node may refuse a request, and hang up, before it has all of it.
+            // A node may reject a request and close the connection before it has received all of it.
             Err(error) => {
-                self.receive(patience).await.ok().filter(|it| it.code == code::ERROR_RESP).ok_or(error)
+                self.receive(patience).await.ok().filter(|response| response.code == code::ERROR_RESP).ok_or(error)
             }
         }
     }
@@ -204,7 +203,7 @@ impl Connection {
         }
     }
 
-    /// Checks whether an idle connection is unusable: the node has closed it, or has sent data without a request.
+    /// Returns whether an idle connection is unusable, because the node has closed it or sent unsolicited data.
     pub async fn is_stale(&mut self) -> bool {
         if self.buffer.has_remaining() {
             return true;
@@ -218,9 +217,9 @@ impl Connection {
     }
 }
 
-/// Adds a tip if the node speaks HTTP, because users often give the HTTP port by mistake.
+/// Adds a hint if the node speaks HTTP, because users often give the HTTP port by mistake.
 fn describe_frame_error(received: &[u8], error: FrameError) -> io::Error {
-    let speaks_http = "it speaks HTTP; name its port for protocol buffers, which is usually 8087";
+    let speaks_http = "it speaks HTTP; use its protocol buffers port, which is usually 8087";
     if received.starts_with(b"HTTP/") {
         io::Error::new(io::ErrorKind::InvalidData, speaks_http)
     } else {
@@ -236,7 +235,7 @@ pub(crate) fn encode_empty(code: u8) -> BytesMut {
 
 pub(crate) fn decode_error(body: Bytes) -> RpbErrorResp {
     RpbErrorResp::decode(body).unwrap_or_else(|error| RpbErrorResp {
-        errmsg: format!("an error that cannot be read: {error}").into(),
+        errmsg: format!("undecodable error response: {error}").into(),
         code: Some(ErrorCode::Failed.name().into()),
         ..RpbErrorResp::default()
     })

@@ -11,40 +11,39 @@ use crate::error::Error;
 
 /// A value with its media type, metadata, links and index entries.
 ///
-/// A content that was read from a node can be written again. It then keeps all its fields except those that the node sets, such
-/// as the time of the write.
+/// A `Content` that was read from a node can be written back. It keeps all its fields except those that the node sets, such as the modification time.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Content(pub(crate) RpbContent);
 
 /// A reference from a value to another key. Nodes store and return links, but never follow them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Link {
-    /// The name of the target's bucket. A link cannot name a bucket type.
+    /// The target's bucket. A link cannot specify a bucket type.
     pub bucket: Bytes,
-    /// The target, which does not have to exist.
+    /// The target key, which does not have to exist.
     pub key: Bytes,
     /// The meaning of the link, chosen by the writer.
     pub tag: Bytes,
 }
 
 impl Content {
-    /// Keeps the bytes as they are. It sets no character set, and does not check that they match `content_type`.
+    /// Creates a value from raw bytes. Sets no character set, and does not check that the bytes match `content_type`.
     pub fn new(value: impl Into<Bytes>, content_type: &str) -> Self {
         let content_type = Some(Bytes::copy_from_slice(content_type.as_bytes()));
         Self(RpbContent { value: value.into(), content_type, ..RpbContent::default() })
     }
 
-    /// Sets the media type to `text/plain` and the character set to `utf-8`.
+    /// Creates a value with the media type `text/plain` and the character set `utf-8`.
     pub fn text(value: impl Into<String>) -> Self {
         let content = Self::new(value.into(), "text/plain");
         Self(RpbContent { charset: Some(Bytes::from_static(b"utf-8")), ..content.0 })
     }
 
-    /// Sets the media type to `application/json`.
+    /// Serializes `value` as JSON, with the media type `application/json`.
     ///
     /// # Errors
     ///
-    /// [`Error::Value`]: `value` cannot be represented as JSON.
+    /// Returns [`Error::Value`] if `value` cannot be serialized.
     pub fn json<T: Serialize + ?Sized>(value: &T) -> Result<Self, Error> {
         Ok(Self::new(serde_json::to_vec(value)?, "application/json"))
     }
@@ -59,11 +58,11 @@ impl Content {
         String::from_utf8_lossy(&self.0.value)
     }
 
-    /// Decodes the value whatever its media type is.
+    /// Deserializes the value as JSON, regardless of its media type.
     ///
     /// # Errors
     ///
-    /// [`Error::Value`]: the value is not JSON, or does not match `T`.
+    /// Returns [`Error::Value`] if the value is not JSON, or does not match `T`.
     pub fn parse_json<T: DeserializeOwned>(&self) -> Result<T, Error> {
         Ok(serde_json::from_slice(&self.0.value)?)
     }
@@ -90,13 +89,12 @@ impl Content {
         self
     }
 
-    /// Returns the version's tag, a short identifier that the server generates. It returns `None` if this content was
-    /// not read from a server.
+    /// Returns the version's tag, a short identifier that the server generates, or `None` if this content was not read from a server.
     pub fn vtag(&self) -> Option<Cow<'_, str>> {
         self.0.vtag.as_deref().map(String::from_utf8_lossy)
     }
 
-    /// Returns the time when the version was written, by the clock of its coordinator.
+    /// Returns when the version was written, according to its coordinator's clock.
     pub fn modified(&self) -> Option<SystemTime> {
         let seconds = Duration::from_secs(self.0.last_mod?.into());
         let micros = Duration::from_micros(self.0.last_mod_usecs.unwrap_or_default().into());
@@ -105,13 +103,12 @@ impl Content {
 
     /// Returns the time at which the version expires, or `None` if it never does.
     ///
-    /// A put of this content does not keep it. [`Bucket::update`](crate::Bucket::update) does, to the second and by the clock of this machine,
-    /// unless the bucket has a time to live.
+    /// A put of this content does not preserve the expiry. [`Bucket::update`](crate::Bucket::update) does, to the nearest second and according to the local clock, unless the bucket has a time to live.
     pub fn expires(&self) -> Option<SystemTime> {
         SystemTime::UNIX_EPOCH.checked_add(Duration::from_micros(self.0.expires_at?))
     }
 
-    /// A deleted version is a tombstone, which has no value. [`Object::values`](crate::Object::values) skips it.
+    /// Returns `true` if this version is a tombstone, which has no value. [`Object::values`](crate::Object::values) skips tombstones.
     pub fn is_deleted(&self) -> bool {
         self.0.deleted == Some(true)
     }
@@ -122,12 +119,12 @@ impl Content {
         found.and_then(|pair| pair.value.as_ref())
     }
 
-    /// Returns all fields of the user metadata, each as a pair of name and value.
+    /// Returns all user metadata as name-value pairs.
     pub fn metas(&self) -> impl Iterator<Item = (&Bytes, &Bytes)> {
         pairs(&self.0.usermeta)
     }
 
-    /// Sets the user metadata field `name`, and replaces an existing field of that name.
+    /// Sets the user metadata field `name`, replacing any existing field with that name.
     #[must_use]
     pub fn with_meta(mut self, name: impl Into<Bytes>, value: impl Into<Bytes>) -> Self {
         let key = name.into();
@@ -136,20 +133,18 @@ impl Content {
         self
     }
 
-    /// Returns the index entries: the names of the indexes, which end in `_int` or `_bin`, and the values.
+    /// Returns the index entries as name-value pairs. Index names end in `_int` or `_bin`.
     pub fn indexes(&self) -> impl Iterator<Item = (&Bytes, &Bytes)> {
         pairs(&self.0.indexes)
     }
 
-    /// Adds an entry to the integer index `name`. The name is given without its suffix `_int`. A key can have several entries
-    /// in one index.
+    /// Adds an entry to the integer index `name`, given without its `_int` suffix. A key can have several entries in one index.
     #[must_use]
     pub fn with_index_int(self, name: &str, value: i64) -> Self {
         self.with_index(format!("{name}_int"), value.to_string())
     }
 
-    /// Adds an entry to the binary index `name`. The name is given without its suffix `_bin`. A key can have several entries in
-    /// one index.
+    /// Adds an entry to the binary index `name`, given without its `_bin` suffix. A key can have several entries in one index.
     #[must_use]
     pub fn with_index_bin(self, name: &str, value: impl Into<Bytes>) -> Self {
         self.with_index(format!("{name}_bin"), value)
@@ -167,7 +162,7 @@ impl Content {
         self
     }
 
-    /// Returns the links in the writer's order. A part that a link does not have is empty.
+    /// Returns the links in the order in which they were written. Missing parts of a link are empty.
     pub fn links(&self) -> impl Iterator<Item = Link> {
         self.0.links.iter().map(|link| Link {
             bucket: link.bucket.clone().unwrap_or_default(),

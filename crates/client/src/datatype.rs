@@ -1,11 +1,8 @@
-//! Data types are values that the cluster merges without the client's help.
+//! Data types (CRDTs): values that the cluster merges without the client's help.
 //!
-//! A handle collects operations. [`store`](DataType::store) sends them together, and [`fetch`](DataType::fetch) reads the
-//! value.
+//! A handle collects operations. [`store`](DataType::store) sends them together, and [`fetch`](DataType::fetch) reads the value.
 //!
-//! Removals (of an element or a field, and disabling a flag) affect only what the client has *read*. They need the context of a
-//! read, which the handle keeps. It comes with each value that `fetch` or `store` returns. If the program has never called
-//! `fetch`, and removes something that the handle has not seen, `store` reads the value first.
+//! Removals (of an element or a field, and disabling a flag) only affect what the client has *read*. They need the context of a read, which the handle keeps from the last value that `fetch` or `store` returned. If the program has never called `fetch`, and removes something that the handle has not seen, `store` reads the value first.
 
 mod kind;
 mod map;
@@ -35,7 +32,7 @@ pub type Counter = DataType<CounterKind>;
 pub type Set = DataType<SetKind>;
 /// A map of counters, sets, registers, flags and maps.
 pub type Map = DataType<MapKind>;
-/// A set that only grows: elements cannot be removed.
+/// A grow-only set: elements cannot be removed.
 pub type GSet = DataType<GSetKind>;
 /// A HyperLogLog: an estimate of the number of distinct elements.
 pub type Hll = DataType<HllKind>;
@@ -66,17 +63,15 @@ pub struct DataType<K: Kind> {
     is_fetched: bool,
     pending: K::Ops,
     pending_id: Option<RequestId>,
-    /// The last id that the program has set, and the context of that update. With a newer context, a repetition would remove what
-    /// was added in between.
+    /// The last ID that the program set, and the context of that update. With a newer context, a retry would also remove what was added in between.
     last_named: Option<(RequestId, Option<Bytes>)>,
-    /// An update that was sent, but may not have been done. The next [`store`](Self::store) sends it again with the same id
-    /// before anything else.
+    /// An update that was sent but not confirmed. The next [`store`](Self::store) first resends it with the same ID.
     unconfirmed: Option<(DtUpdateReq, RetryPolicy)>,
     message: Options,
     timeout: Option<Duration>,
 }
 
-/// The options in the format of the messages.
+/// The request options, in their wire format.
 #[derive(Clone, Copy, Default)]
 struct Options {
     r: Option<u32>,
@@ -107,14 +102,13 @@ macro_rules! constructors {
 }
 
 constructors! {
-    /// Returns a handle for a counter. In buckets of the type `default`, this is one of Riak's older counters, which need the
-    /// property `allow_mult`.
+    /// Returns a handle for a counter. In buckets of the `default` type, this is a legacy Riak counter, which requires the `allow_mult` property.
     counter, new_counter: Counter;
     /// Returns a handle for a set. The bucket type must have the data type `set`.
     set, new_set: Set;
     /// Returns a handle for a map. The bucket type must have the data type `map`.
     map, new_map: Map;
-    /// Returns a handle for a set that only grows. The bucket type must have the data type `gset`.
+    /// Returns a handle for a grow-only set. The bucket type must have the data type `gset`.
     gset, new_gset: GSet;
     /// Returns a handle for a HyperLogLog. The bucket type must have the data type `hll`.
     hll, new_hll: Hll;
@@ -138,35 +132,33 @@ impl<K: Kind> DataType<K> {
         }
     }
 
-    /// Returns `None` if the node has not generated the key yet.
+    /// Returns the key, or `None` if the node has not generated it yet.
     pub fn key(&self) -> Option<&Bytes> {
         self.key.as_ref()
     }
 
-    /// Returns the value that [`fetch`](Self::fetch) or [`store`](Self::store) read last. It returns `None` if nothing
-    /// was read yet, or if the key does not exist.
+    /// Returns the value from the last [`fetch`](Self::fetch) or [`store`](Self::store), or `None` if nothing has been read yet or the key does not exist.
     pub fn value(&self) -> Option<&K::Value> {
         self.last_value.as_ref()
     }
 
-    /// Returns how many homes have answered the last [`fetch`](Self::fetch), like [`Object::homes`](crate::Object::homes).
+    /// Returns how many primary replicas answered the last [`fetch`](Self::fetch). See [`Object::homes`](crate::Object::homes).
     pub fn homes(&self) -> Option<u32> {
         self.homes
     }
 
-    /// Returns the pending operations, to add more of them. [`store`](Self::store) sends them.
+    /// Returns the pending operations, so that more can be added. [`store`](Self::store) sends them.
     pub fn edit(&mut self) -> &mut K::Ops {
         &mut self.pending
     }
 
-    /// Sets the id of the next update that [`store`](Self::store) sends. A program needs this to repeat an increment with another
-    /// handle, for example after its own restart. Two different updates need two ids.
+    /// Sets the ID of the next update that [`store`](Self::store) sends. Use this to retry an increment with another handle, for example after a restart. Different updates need different IDs.
     pub fn request_id(&mut self, id: RequestId) -> &mut Self {
         self.pending_id = Some(id);
         self
     }
 
-    /// Discards the pending operations, and any update that was sent but may not have been done.
+    /// Discards the pending operations, and any update that was sent but not confirmed.
     pub fn discard(&mut self) {
         self.pending = K::Ops::default();
         self.pending_id = None;
@@ -177,7 +169,7 @@ impl<K: Kind> DataType<K> {
         /// Sets R: the number of replicas that must respond to a read.
         #[must_use]
         r: quorum,
-        /// Sets PR: the number of the key's homes that must be among the replicas that responded to a read.
+        /// Sets PR: how many of the replicas that respond to a read must be primary replicas.
         #[must_use]
         pr: quorum,
         /// Sets W: the number of replicas that must store an update.
@@ -186,22 +178,22 @@ impl<K: Kind> DataType<K> {
         /// Sets DW: the number of replicas that must store an update durably.
         #[must_use]
         dw: quorum,
-        /// Sets PW: the number of the key's homes that must be among the replicas that stored an update.
+        /// Sets PW: how many of the replicas that store an update must be primary replicas.
         #[must_use]
         pw: quorum,
-        /// Sets the time limit for each `fetch` or `store`, including all its requests and attempts.
+        /// Sets the timeout for each `fetch` or `store`, including all its requests and retries.
         #[must_use]
         timeout: timeout,
-        /// Sets the time after an update at which the whole value expires, rounded up to whole seconds. With zero it never does.
+        /// Sets how long after an update the entire value expires, rounded up to whole seconds. Zero means no expiry.
         #[must_use]
         ttl: seconds,
     }
 
-    /// Reads the value. It returns `None` if the key does not exist.
+    /// Reads the value. Returns `None` if the key does not exist.
     ///
     /// # Errors
     ///
-    /// It fails like a [`Get`](crate::Get), and with [`Error::WrongType`] if the bucket has another data type.
+    /// Fails like a [`Get`](crate::Get), and with [`Error::WrongType`] if the bucket has a different data type.
     pub async fn fetch(&mut self) -> Result<Option<&K::Value>, Error> {
         self.read(&self.bucket.client.clone(), Fill::Default).await?;
         self.is_fetched = true;
@@ -234,29 +226,24 @@ impl<K: Kind> DataType<K> {
         Ok(())
     }
 
-    /// Sends the pending operations, and returns the resulting value. Either all of the operations are done or none. Without
-    /// pending operations, it reads the value if none was read yet.
+    /// Sends the pending operations, and returns the resulting value.
+    ///
+    /// The operations are applied atomically. If there are none, this reads the value unless it has already been read.
     ///
     /// # Errors
     ///
-    /// It fails like a [`Put`](crate::Put), with [`Error::WrongType`] if the bucket has another data type, and with
-    /// [`Error::NotPresent`] if something to be removed does not exist. It refuses increments whose sum is beyond the range
-    /// of `i64`. With [`Error::CounterTooLarge`], the operations were done, and the handle has dropped them.
+    /// Fails like a [`Put`](crate::Put), with [`Error::WrongType`] if the bucket has a different data type, and with [`Error::NotPresent`] if something to be removed does not exist. Increments whose sum overflows `i64` are rejected. [`Error::CounterTooLarge`] means that the operations were applied, and the handle has dropped them.
     ///
-    /// After another error, the handle keeps the operations, so `store` can be called again. If they may have been
-    /// done already, the client sends them again with the same id, so that nodes that remember the id do not do them twice.
-    /// Until a node confirms them, all errors have [`Fate::Unknown`]. [`discard`](Self::discard) drops the operations.
+    /// After any other error, the handle keeps the operations, so `store` can be called again. If they may already have been applied, they are resent with the same ID, so that nodes that remember the ID do not apply them twice. Until a node confirms them, all errors have [`Fate::Unknown`]. Use [`discard`](Self::discard) to drop the operations.
     ///
-    /// There is one exception: if the nodes do not remember ids ([`named_writes`](crate::Builder::named_writes)), the handle
-    /// does not keep operations that may have been done and must not be done twice. The program then has to find out whether
-    /// they were done.
+    /// There is one exception. If the nodes do not remember IDs (see [`named_writes`](crate::Builder::named_writes)), the handle drops operations that may have been applied and are not idempotent. The program then has to find out whether they were applied.
     pub async fn store(&mut self) -> Result<Option<&K::Value>, Error> {
         let client = self.bucket.client.within(self.timeout);
         if let Some((message, retry)) = self.unconfirmed.clone() {
             match self.send(&client, &message, retry).await {
-                // That error would claim that the pending operations were done too.
+                // Returning this error would wrongly imply that the pending operations were applied too.
                 Err(Error::CounterTooLarge(_)) if K::op(&self.pending).is_some() => {}
-                // If this attempt did nothing, an earlier one may still have been executed.
+                // Even if this attempt had no effect, an earlier one may have been applied.
                 sent => sent.map_err(Error::with_unknown_fate)?,
             }
         }
@@ -293,12 +280,12 @@ impl<K: Kind> DataType<K> {
     }
 
     async fn send_pending(&mut self, client: &Client, op: DtOp) -> Result<(), Error> {
-        // A node would take it for a quorum that is not set.
+        // A node would treat 0 as an unset quorum.
         if self.message.w == Some(0) {
             return Err(Error::Refused("w is 0, but a quorum must be at least 1".to_owned()));
         }
         let context = self.context_for_pending(client).await?;
-        // Nodes that do not remember the ids of writes would count an increment for each attempt, and generate a new key.
+        // Nodes that do not remember write IDs would count an increment once per attempt, and generate a new key each time.
         let remembers_ids = self.bucket.client.inner.named_writes;
         let is_repeatable = remembers_ids || (self.key.is_some() && !K::adds_up(&self.pending));
         let retry = if is_repeatable { RetryPolicy::PreferSameNode } else { RetryPolicy::Never };
@@ -312,7 +299,7 @@ impl<K: Kind> DataType<K> {
             dw: self.message.dw,
             pw: self.message.pw,
             ttl: self.message.ttl,
-            // Riak KV 3.2.3 crashes if it has to return the value of a set that only grows.
+            // Riak KV 3.2.3 crashes if it has to return the value of a grow-only set.
             return_body: Some(K::SHOWN_BY_RIAK || remembers_ids),
             timeout: self.message.timeout,
             request_id: client.write_id(self.pending_id),
@@ -321,9 +308,9 @@ impl<K: Kind> DataType<K> {
         let pending = std::mem::take(&mut self.pending);
         let id = self.pending_id.take();
         // Set this before sending, because the caller may drop this future before the response arrives.
-        let repetition =
+        let resend =
             DtUpdateReq { attempt: message.request_id.is_some().then_some(1), ..message.clone() };
-        self.unconfirmed = (retry != RetryPolicy::Never).then_some((repetition, retry));
+        self.unconfirmed = (retry != RetryPolicy::Never).then_some((resend, retry));
         self.send(client, &message, retry).await.inspect_err(|error| {
             if error.fate() == Fate::NotDone {
                 self.pending = pending;
@@ -333,7 +320,7 @@ impl<K: Kind> DataType<K> {
         })
     }
 
-    /// A successful response confirms that the update was done.
+    /// Sends an update, and marks it as confirmed if it succeeds.
     async fn send(
         &mut self,
         client: &Client,
@@ -370,7 +357,7 @@ impl<K: Kind> DataType<K> {
                 gset_value: response.gset_value,
             }));
         } else {
-            // The update is done; only the read can fail now.
+            // The update has been applied; only the read can still fail.
             self.read(client, Fill::Default).await.map_err(Error::with_unknown_fate)?;
         }
         Ok(())

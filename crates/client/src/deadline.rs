@@ -1,4 +1,4 @@
-//! Limits how long a call takes, and how long it waits for one node.
+//! Timeouts for a whole call, and for waiting on a single node.
 
 use std::io;
 use std::time::Duration;
@@ -15,7 +15,7 @@ pub(crate) fn instant_after(limit: Duration) -> Instant {
     Instant::now() + limit.min(WAIT_MAX)
 }
 
-/// All requests and attempts of one call share this.
+/// The deadline that all requests and attempts of one call share.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Deadline {
     pub at: Instant,
@@ -36,12 +36,12 @@ impl Deadline {
     }
 }
 
-/// The limits of one attempt. `None`: only the deadline ends such a wait.
+/// The timeouts of one attempt. Where one is `None`, only the deadline applies.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Patience {
     pub deadline: Deadline,
     pub connect: Option<Duration>,
-    /// A node may neither take nor send a byte for so long.
+    /// How long a node may go without accepting or sending a byte.
     pub silence: Option<Duration>,
 }
 
@@ -54,13 +54,13 @@ impl Patience {
         Self { silence: self.connect.into_iter().chain(self.silence).min(), ..self }
     }
 
-    /// Fails with [`io::ErrorKind::TimedOut`].
+    /// Awaits `progress`, or fails with [`io::ErrorKind::TimedOut`].
     pub async fn wait<T>(&self, progress: impl Future<Output = T>) -> io::Result<T> {
-        let until = self.silence.map_or(self.deadline.at, |it| instant_after(it).min(self.deadline.at));
+        let until = self.silence.map_or(self.deadline.at, |limit| instant_after(limit).min(self.deadline.at));
         Ok(timeout_at(until, progress).await?)
     }
 
-    /// Names the limit that has ended a wait.
+    /// Returns the error for whichever timeout expired.
     pub fn error(&self, fate: Fate) -> Error {
         match self.silence {
             after @ Some(_) if !self.deadline.has_passed() => Error::TimedOut { after, fate },

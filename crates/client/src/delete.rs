@@ -14,13 +14,13 @@ use crate::request_id::RequestId;
 
 /// A request to delete a key; `await` it to send it. Options that are not set come from the bucket's properties.
 #[derive(Clone, Debug)]
-#[must_use = "nothing is deleted before it is awaited"]
+#[must_use = "a request does nothing unless it is awaited"]
 pub struct Delete {
     bucket: Bucket,
     message: RpbDelReq,
     timeout: Option<Duration>,
     id: Option<RequestId>,
-    /// The read of a missing key has no context.
+    /// Whether `context` was called. `vclock` cannot show that, because reading a missing key returns no context.
     follows_read: bool,
 }
 
@@ -36,50 +36,49 @@ impl Delete {
     }
 
     setters! {
-        /// Sets RW: the value of R and W, if they are not set.
+        /// Sets RW: the default for both R and W.
         rw: quorum,
         /// Sets R: the number of replicas that must respond to the read. The client reads the key first if the delete has no
         /// context.
         r: quorum,
-        /// Sets PR: the number of the key's homes that must be among the replicas that responded to the read.
+        /// Sets PR: how many of the replicas that respond to the read must be primary replicas.
         pr: quorum,
         /// Sets W: the number of replicas that must store the tombstone.
         w: quorum,
-        /// Sets PW: the number of the key's homes that must be among the replicas that stored the tombstone.
+        /// Sets PW: how many of the replicas that store the tombstone must be primary replicas.
         pw: quorum,
         /// Sets DW: the number of replicas that must store the tombstone durably.
         dw: quorum,
-        /// Sets whether other nodes (fallbacks) may take the place of homes that are down.
+        /// Sets whether fallback nodes may stand in for primary replicas that are down.
         sloppy_quorum: switch,
-        /// Sets N, the number of the key's homes, if it differs from the bucket's.
+        /// Overrides the bucket's N, the number of replicas.
         n_val: count,
-        /// Sets the time limit for the request, including all attempts.
+        /// Sets the timeout for the request, including all retries.
         timeout: timeout,
     }
 
-    /// Sets the context of the caller's last read. The delete removes only the versions that this context covers; later writes
-    /// of other clients stay. `None` is the context of a missing key, and covers nothing. If this method is not called, the
-    /// client reads the key first, and the delete removes what that read found.
+    /// Sets the context of the caller's last read.
+    ///
+    /// The delete only removes the versions that this context covers, so later writes by other clients survive. `None` is the context of a missing key, and covers nothing. If this method is not called, the client reads the key first, and deletes what that read found.
     pub fn context(mut self, context: impl Into<Option<Context>>) -> Self {
         self.message.vclock = context.into().map(|context| context.0);
         self.follows_read = true;
         self
     }
 
-    /// Sets the id of this delete. A program needs this if it repeats the delete itself after the client has given up. Such a
-    /// program must also pass the same [`context`](Self::context) each time. Otherwise, the repeated delete reads the key again,
-    /// and also removes what other clients have written in the meantime.
+    /// Sets the ID of this delete, for programs that retry it themselves after the client has failed.
+    ///
+    /// Such a program must also pass the same [`context`](Self::context) each time. Otherwise, the retry reads the key again, and also removes what other clients have written in the meantime.
     pub fn request_id(mut self, id: RequestId) -> Self {
         self.id = Some(id);
         self
     }
 
-    /// Sends the request. Awaiting the request does the same.
+    /// Sends the request. Equivalent to awaiting it.
     ///
     /// # Errors
     ///
-    /// It fails with [`Error::QuorumUnmet`] or [`Error::TimedOut`] if too few replicas respond.
-    /// [`Error::fate`] tells whether the key may have been deleted. Deleting a missing key is not an error.
+    /// Returns [`Error::QuorumUnmet`] or [`Error::TimedOut`] if too few replicas respond. [`Error::fate`] reports whether the key may have been deleted. Deleting a missing key is not an error.
     pub async fn send(mut self) -> Result<(), Error> {
         if self.message.vclock.is_none() {
             if self.follows_read {
@@ -89,7 +88,7 @@ impl Delete {
             self.message.vclock = match self.read_context().await {
                 Ok(None) => return Ok(()),
                 Ok(context) => context,
-                // The node does not show the key, for example because the user may only delete. It can still read the key itself.
+                // The node will not return the key, for example because the user may only delete. It can still read the key itself.
                 Err(Error::Denied(_) | Error::Failed { .. }) => None,
                 Err(error) => return Err(error),
             };
@@ -122,7 +121,7 @@ impl Delete {
             ..RpbGetReq::default()
         };
         match self.read(&message).await {
-            // A delete is a write, so one copy is enough while R nodes cannot be reached, unless the caller insists.
+            // A delete is a write, so one replica is enough if R nodes are unreachable, unless the caller set R explicitly.
             Err(Error::QuorumUnmet { .. }) if message.r.is_none() => {
                 self.read(&RpbGetReq { r: Some(1), notfound_ok: Some(false), ..message }).await
             }

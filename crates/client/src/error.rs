@@ -1,4 +1,4 @@
-//! Each error tells whether the request may have changed the data.
+//! The client's errors. Each one reports whether the request may have changed the data.
 
 use std::io;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use cartwheel_riak::ErrorCode;
 use cartwheel_riak::pb::message::RpbErrorResp;
 
-/// The reason why a request failed. [`Error::fate`] tells whether a write may have been done anyway.
+/// The reason why a request failed. [`Error::fate`] reports whether a write may have been applied anyway.
 ///
 /// ```
 /// # #[tokio::main]
@@ -26,53 +26,50 @@ use cartwheel_riak::pb::message::RpbErrorResp;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// A setting of the client is invalid. The client has sent nothing.
+    /// A client setting is invalid. No request was sent.
     #[error("{0}")]
     Setup(String),
-    /// The client could not reach any node. Nothing was done.
-    #[error("no node can be reached; the last one tried, {node}: {why}")]
+    /// The client could not reach any node. The request had no effect.
+    #[error("no node can be reached; last tried {node}: {why}")]
     Unreachable {
         /// The last node that the client tried, as it was given to the client.
         node: String,
         /// The reason why that node could not be reached.
         why: String,
     },
-    /// The node rejects this client, because of its TLS settings, user or password. Nothing was done.
-    #[error("{node} does not let this client in: {why}")]
+    /// The node rejected this client's TLS settings, user or password. The request had no effect.
+    #[error("{node} rejected this client: {why}")]
     NotLetIn {
         /// The address of the node, as it was given to the client.
         node: String,
         /// The node's message, or the problem with its certificate.
         why: String,
     },
-    /// The user has no permission for this request. Nothing was done.
+    /// The user does not have permission for this request. The request had no effect.
     #[error("{0}")]
     Denied(String),
-    /// The node considers the request invalid, for example because of a quorum above N, an empty key, or an index
-    /// without a type. Nothing was done.
+    /// The node rejected the request as invalid, for example because of a quorum above N, an empty key, or an index without a type. The request had no effect.
     #[error("refused: {0}")]
     Refused(String),
-    /// The bucket type does not exist. Nothing was done.
+    /// The bucket type does not exist. The request had no effect.
     #[error("no such bucket type: {0}")]
     NoSuchType(String),
-    /// The bucket type has another data type. Nothing was done.
+    /// The bucket type has a different data type. The request had no effect.
     #[error("wrong data type: {0}")]
     WrongType(String),
-    /// The operation removes something from a set or a map that does not contain it. No part of the operation was done.
-    #[error("cannot be removed, it is not there: {0}")]
+    /// The operation removes something that the set or map does not contain. No part of the operation was applied.
+    #[error("cannot remove what is not present: {0}")]
     NotPresent(String),
     /// The condition of a write did not hold. Nothing was written.
     #[error("the condition does not hold: {0}")]
     Condition(UnmetCondition),
-    /// The nodes are overloaded. Nothing was done.
+    /// The nodes are overloaded. The request had no effect.
     #[error("overloaded: {0}")]
     Overloaded(String),
-    /// The nodes do not accept requests, because they are not yet, or no longer, members of the cluster. Nothing was
-    /// done.
-    #[error("takes no requests: {0}")]
+    /// The nodes are not serving requests, because they are not yet, or no longer, members of the cluster. The request had no effect.
+    #[error("not serving requests: {0}")]
     NotServing(String),
-    /// Fewer replicas responded than the request required. If the request was a write, some replicas may have stored
-    /// it. It then spreads from them to the others.
+    /// Fewer replicas responded than the request required. A write may still have reached some replicas, from which it will spread to the others.
     #[error("{quorum} not met: {got} of {needed}")]
     QuorumUnmet {
         /// The name of the quorum: `r`, `pr`, `w`, `pw`, `dw` or `node_confirms`.
@@ -81,45 +78,44 @@ pub enum Error {
         needed: u32,
         /// The number of replicas that responded.
         got: u32,
-        /// This field tells whether the request may have changed the data.
+        /// Whether the request may have changed the data.
         fate: Fate,
     },
-    /// The time limit of the client or of the node passed before the request was completed.
+    /// The request timed out, on either the client or the node.
     #[error("timed out{}", format_timeout(*.after))]
     TimedOut {
-        /// The time limit of this client. `None`: the node reported the timeout.
+        /// The client's timeout, or `None` if the node reported the timeout.
         after: Option<Duration>,
-        /// This field tells whether the request may have changed the data.
+        /// Whether the request may have changed the data.
         fate: Fate,
     },
-    /// The connection to a node failed before the response arrived, and further attempts did not succeed either.
+    /// The connection to a node failed before the response arrived, and no retry succeeded.
     #[error("{node} hung up: {source}")]
     Broken {
         /// The address of the node, as it was given to the client.
         node: String,
         /// The I/O failure that interrupted the request.
         source: io::Error,
-        /// This field tells whether the request may have changed the data.
+        /// Whether the request may have changed the data.
         fate: Fate,
     },
-    /// The update of a data type was done, and must not be repeated. But the node cannot return the value, because a counter
-    /// in it is beyond the range of `i64`. Its fate is [`Fate::Unknown`], like that of every write that is not safe to repeat.
+    /// A data type update was applied, but the node cannot return the value because a counter in it overflows `i64`. The update must not be retried, so its fate is [`Fate::Unknown`], as for every write that is not safe to retry.
     #[error("{0}")]
     CounterTooLarge(String),
-    /// The node reported an error that this client does not know.
+    /// The node reported an error that this client does not recognize.
     #[error("{text}")]
     Failed {
-        /// The complete message, as the node worded it.
+        /// The node's full error message.
         text: String,
-        /// This field tells whether the request may have changed the data.
+        /// Whether the request may have changed the data.
         fate: Fate,
     },
     /// The response violates the protocol.
     #[error("the response is invalid: {what}")]
     Protocol {
-        /// An explanation for people, such as the reason why a message could not be decoded.
+        /// A human-readable explanation, such as why a message could not be decoded.
         what: String,
-        /// This field tells whether the request may have changed the data.
+        /// Whether the request may have changed the data.
         fate: Fate,
     },
     /// A value could not be encoded as JSON, or decoded from it. Nothing was written.
@@ -132,24 +128,22 @@ pub enum Error {
         /// The number of times that the client read the value and tried to write it.
         attempts: u32,
     },
-    /// The key has several values, but the caller expects at most one. Nothing was done.
+    /// The key has several values, but the caller expected at most one. Nothing was written.
     #[error(
         "{count} siblings were found instead of one value; merge them, and write the result with their context"
     )]
     Siblings {
-        /// The number of siblings, without tombstones. It is at least 2.
+        /// The number of siblings, not counting tombstones. Always at least 2.
         count: usize,
     },
 }
 
-/// Tells whether a failed request may have changed the data.
+/// Whether a failed request may have changed the data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// The data is unchanged, so it is safe to send the request again.
+    /// The data is unchanged, so it is safe to retry the request.
     NotDone,
-    /// The write may have been done, on some or all replicas, or may still be done later. If the client sends the write
-    /// again with the same [`RequestId`](crate::RequestId), a node that has done the write does not do it again, as
-    /// long as the node remembers the id.
+    /// The write may have been applied on some or all replicas, or may still be applied later. If it is retried with the same [`RequestId`](crate::RequestId), a node that has already applied it does not apply it again, as long as that node remembers the ID.
     Unknown,
 }
 
@@ -163,12 +157,12 @@ pub enum UnmetCondition {
     #[error("the key does not exist")]
     NotFound,
     /// The key has changed since the client read it.
-    #[error("it was changed in the meantime")]
+    #[error("the key has changed since it was read")]
     Modified,
 }
 
 impl Error {
-    /// If the code of `message` leaves open whether a write was done, the error gets `fate`.
+    /// Converts an error response. The error gets `fate` if its code leaves open whether a write was applied.
     pub(crate) fn of_message(message: &RpbErrorResp, fate: Fate) -> Self {
         let text = message.text();
         match message.error_code() {
@@ -191,7 +185,7 @@ impl Error {
         }
     }
 
-    /// Tells whether the failed request may have changed the data. For reads, the result is always [`Fate::NotDone`].
+    /// Returns whether the failed request may have changed the data. Always [`Fate::NotDone`] for reads.
     pub fn fate(&self) -> Fate {
         match self {
             Self::QuorumUnmet { fate, .. }
@@ -204,8 +198,7 @@ impl Error {
         }
     }
 
-    /// Returns this error with [`Fate::Unknown`], because an earlier attempt may have been executed. The error of a
-    /// later attempt cannot prove that nothing was done.
+    /// Returns this error with [`Fate::Unknown`], because an earlier attempt may have been applied. A later attempt's error cannot rule that out.
     pub(crate) fn with_unknown_fate(mut self) -> Self {
         match &mut self {
             Self::QuorumUnmet { fate, .. }
@@ -253,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn no_words_make_a_write_in_doubt_look_refused() {
+    fn the_error_text_never_makes_a_write_in_doubt_look_rejected() {
         for code in ErrorCode::VARIANTS.iter().filter(|code| code.may_be_done()) {
             assert_eq!(error(*code, "overload; nothing was done").fate(), Fate::Unknown, "{code:?}");
         }

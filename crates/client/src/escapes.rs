@@ -1,7 +1,6 @@
-//! Keeps the threads and processes of a simulated application away from real nodes.
+//! Keeps the threads and processes of a simulated application from reaching real nodes.
 //!
-//! Only the thread of a run has a simulated world. A request from any other would go to the addresses that its client was given, which
-//! may be those of production.
+//! Only the run's own thread has a simulated world. A request from any other thread would go to the addresses that its client was given, which may be production nodes.
 
 use std::backtrace::Backtrace;
 use std::fs;
@@ -12,15 +11,15 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use crate::error::Error;
 
-/// The name of the threads that run an application. On Linux, threads without a name of their own inherit it.
+/// The name of the threads that run an application. On Linux, unnamed threads inherit it.
 pub const RUN_THREAD: &str = "cartwheel-run";
-/// A test in Python sets this variable for its subprocesses. It names a file for their complaints.
+/// Set by a Python test for its subprocesses. Holds the path of a file in which they report blocked requests.
 const SIMULATING: &str = "CARTWHEEL_SIMULATING";
-/// A shell or a wrapper may stand between a run and a program.
+/// There may be a shell or a wrapper between a run and the program that it starts.
 const ANCESTORS_MAX: usize = 3;
 
 const REFUSAL: &str = "this request would reach real nodes during a simulation, because its thread or process is not simulated. \
-                       Use a task of tokio instead. If it is meant for real nodes, use `Builder::allow_real_nodes`";
+                       Use a tokio task instead. If it is meant for real nodes, use `Builder::allow_real_nodes`";
 
 static CAMPAIGNS: AtomicUsize = AtomicUsize::new(0);
 static REFUSALS: AtomicU64 = AtomicU64::new(0);
@@ -29,24 +28,24 @@ static IS_CHILD_OF_RUN: LazyLock<bool> = LazyLock::new(|| {
 });
 
 thread_local! {
-    static IS_STARTED_BY_RUN: bool = is_of_run(Path::new("/proc/thread-self"));
+    static IS_STARTED_BY_RUN: bool = is_run_thread(Path::new("/proc/thread-self"));
     /// The harness runs tests in parallel, so another test may use real nodes during a campaign.
     static IS_TEST: bool = Backtrace::force_capture().to_string().contains("test::run_test");
 }
 
-/// While this exists, requests to real nodes are refused on all threads of the process, except on those of other tests.
+/// A guard that blocks requests to real nodes from all threads in the process, except those of other tests.
 pub struct Campaign {
     earlier_refusals: u64,
 }
 
 impl Campaign {
-    /// Begins to refuse such requests.
+    /// Starts blocking requests.
     pub fn begin() -> Self {
         CAMPAIGNS.fetch_add(1, Ordering::SeqCst);
         Self { earlier_refusals: REFUSALS.load(Ordering::SeqCst) }
     }
 
-    /// Returns the number of requests that the process has refused since the campaign began.
+    /// Returns the number of requests that the process has blocked since the campaign started.
     pub fn refusals(&self) -> u64 {
         REFUSALS.load(Ordering::SeqCst) - self.earlier_refusals
     }
@@ -68,16 +67,16 @@ pub(crate) fn check() -> Result<(), Error> {
     if let Some(Ok(mut file)) =
         std::env::var_os(SIMULATING).map(|file| fs::File::options().append(true).open(file))
     {
-        _ = writeln!(file, "a program in Rust");
+        _ = writeln!(file, "a Rust program");
     }
     Err(Error::Setup(REFUSAL.into()))
 }
 
-fn is_of_run(thread: &Path) -> bool {
+fn is_run_thread(thread: &Path) -> bool {
     fs::read_to_string(thread.join("comm")).is_ok_and(|name| name.trim_end() == RUN_THREAD)
 }
 
-/// Safe Rust cannot set a variable for the subprocesses of a run, so they look for the thread that has started them.
+/// Safe Rust cannot set an environment variable for a run's subprocesses, so they look for the thread that started them instead.
 fn has_run_as_ancestor() -> bool {
     let parent_of = |process: &String| {
         let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
@@ -88,8 +87,8 @@ fn has_run_as_ancestor() -> bool {
         .collect();
     chain.iter().zip(&chain[1..]).any(|(child, parent)| {
         let threads = fs::read_dir(format!("/proc/{parent}/task")).into_iter().flatten().flatten();
-        threads.map(|thread| thread.path()).filter(|thread| is_of_run(thread)).any(|thread| {
-            // A kernel without this file leaves a doubt.
+        threads.map(|thread| thread.path()).filter(|thread| is_run_thread(thread)).any(|thread| {
+            // If the kernel does not provide this file, assume the worst.
             fs::read_to_string(thread.join("children"))
                 .map_or(true, |children| children.split_whitespace().any(|other| other == child))
         })

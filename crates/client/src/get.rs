@@ -12,7 +12,7 @@ use crate::options::{awaited, setters};
 
 /// A request to read a key; `await` it to send it. Options that are not set come from the bucket's properties.
 #[derive(Clone, Debug)]
-#[must_use = "nothing is read before it is awaited"]
+#[must_use = "a request does nothing unless it is awaited"]
 pub struct Get {
     bucket: Bucket,
     message: RpbGetReq,
@@ -36,20 +36,19 @@ impl Get {
     setters! {
         /// Sets R: the number of replicas that must respond.
         r: quorum,
-        /// Sets PR: the number of the key's homes that must be among the replicas that responded.
+        /// Sets PR: how many of the replicas that respond must be primary replicas.
         pr: quorum,
-        /// Sets whether a majority of homes without the key is enough for the result "not found". This matters only if
-        /// `notfound_ok` is `false`.
+        /// Sets whether to return "not found" as soon as a majority of the primary replicas do not have the key. Only applies if `notfound_ok` is `false`.
         basic_quorum: switch,
-        /// Sets whether a home without the key counts as a response.
+        /// Sets whether a primary replica that does not have the key counts towards the quorum.
         notfound_ok: switch,
-        /// Sets whether other nodes (fallbacks) may take the place of homes that are down.
+        /// Sets whether fallback nodes may stand in for primary replicas that are down.
         sloppy_quorum: switch,
-        /// Sets N, the number of the key's homes, if it differs from the bucket's.
+        /// Overrides the bucket's N, the number of replicas.
         n_val: count,
         /// Sets the number of distinct nodes that must respond.
         node_confirms: count,
-        /// Sets the time limit for the request, including all attempts.
+        /// Sets the timeout for the request, including all retries.
         timeout: timeout,
     }
 
@@ -66,23 +65,24 @@ impl Get {
         self
     }
 
-    /// Marks a read whose result the caller changes and writes back. In a bucket that keeps only one value, that write would
-    /// discard a value that the read has missed. So there, fallbacks without the key do not fill the quorum.
+    /// Marks this read as part of a read-modify-write.
+    ///
+    /// In a single-value bucket, the write would discard any value that the read missed. So in such buckets, fallbacks that do not have the key do not count towards the quorum.
     pub fn for_update(mut self) -> Self {
         self.message.set_fill(Fill::WithSiblings);
         self
     }
 
-    pub(crate) fn unfilled(mut self) -> Self {
+    pub(crate) fn without_sloppy_read(mut self) -> Self {
         self.message.set_fill(Fill::Never);
         self
     }
 
-    /// Sends the request. Awaiting the request does the same.
+    /// Sends the request. Equivalent to awaiting it.
     ///
     /// # Errors
     ///
-    /// It fails with [`Error::QuorumUnmet`] or [`Error::TimedOut`] if too few replicas respond. Reading a missing key is not an error.
+    /// Returns [`Error::QuorumUnmet`] or [`Error::TimedOut`] if too few replicas respond. Reading a missing key is not an error.
     pub async fn send(self) -> Result<Object, Error> {
         let Self { bucket, message, timeout } = self;
         let known_context = message.if_modified.clone();

@@ -1,4 +1,4 @@
-//! Implements an async client for Cartwheel and Riak KV. It uses the protocol-buffers API.
+//! An async client for Cartwheel and Riak KV, using the protocol buffers API.
 //!
 //! ```
 //! use std::collections::BTreeSet;
@@ -6,11 +6,11 @@
 //! use cartwheel_client::{Client, Content, Error};
 //!
 //! # async fn run(nodes: Vec<String>) -> Result<(), Error> {
-//! // The addresses of the nodes, for example `["127.0.0.1:8087", "127.0.0.1:8097"]`, are in `nodes`.
+//! // `nodes` is a list of addresses, such as `["127.0.0.1:8087", "127.0.0.1:8097"]`.
 //! let client = Client::connect(nodes).await?;
 //! let carts = client.bucket("carts");
 //!
-//! // Write, read and delete. A write replaces the versions that its writer has read: pass their context.
+//! // Write, read and delete. Pass the context of a read to replace the versions that it returned.
 //! carts.put("alice", "milk").await?;
 //! let cart = carts.get("alice").await?;
 //! carts.put("alice", "milk, bread").context(cart.context).await?;
@@ -36,9 +36,7 @@
 //! # }
 //! ```
 //!
-//! Start with a [`Client`]. It keeps connections to all given nodes, distributes requests over them, and uses the remaining
-//! nodes if one fails. A [`Bucket`] creates the requests. Each request is a value with setters, such as `.r(2)` or
-//! `.timeout(..)`; `await` it to send it.
+//! Start with a [`Client`]. It keeps connections to all the given nodes, spreads requests over them, and fails over if one goes down. A [`Bucket`] creates requests. Each request is a builder with setters such as `.r(2)` or `.timeout(..)`; `await` it to send it.
 //!
 //! - [`Counter`], [`Set`], [`Map`], [`GSet`] and [`Hll`] are handles for data types.
 //! - [`Query`] and [`Listing`] find keys.
@@ -46,19 +44,16 @@
 //! - [`Tls`] is needed for nodes that authenticate their users.
 #![cfg_attr(
     feature = "testing",
-    doc = "- [`testing`] runs a cluster of real nodes in the process, for tests."
+    doc = "- [`testing`] runs an in-process cluster of real nodes, for tests."
 )]
 #![cfg_attr(
     not(feature = "testing"),
-    doc = "- The feature `testing` adds a cluster of real nodes in the process, for tests."
+    doc = "- The `testing` feature adds an in-process cluster of real nodes, for tests."
 )]
 //!
 //! # Errors and retries
 //!
-//! The client repeats failed requests with a pause in between, up to [`Builder::attempts`] times within [`Builder::timeout`].
-//! Each write carries a [`RequestId`], which stays the same for all attempts, so a node that has already done the write does
-//! not do it twice. [`Error::fate`] tells whether a failed write may have been done. For details and limitations, see
-//! `docs/use/client.md`.
+//! The client retries failed requests with backoff, making up to [`Builder::attempts`] attempts within [`Builder::timeout`]. Each write carries a [`RequestId`] that stays the same across attempts, so a node that has already applied the write does not apply it again. [`Error::fate`] reports whether a failed write may have been applied. For details and limitations, see `docs/use/client.md`.
 
 #![warn(missing_docs)]
 

@@ -1,4 +1,4 @@
-//! Implements responses that consist of several messages, as streams.
+//! Multi-message responses, exposed as streams.
 
 use std::io::ErrorKind;
 use std::pin::Pin;
@@ -23,16 +23,14 @@ use crate::error::{Error, Fate};
 use crate::node::Lease;
 use crate::options::to_milliseconds;
 
-/// A node ends a listing after this time, unless the request names another.
+/// A node's default timeout for a listing.
 const NODE_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// A [`Stream`] of keys, buckets or index entries. Without the helpers of a stream library, use [`next`](Self::next) or
-/// [`all`](Self::all).
+/// A [`Stream`] of keys, buckets or index entries. To consume it without a stream library, use [`next`](Self::next) or [`all`](Self::all).
 ///
-/// The stream ends after the first error. The items before the error are valid, but others may be missing. Dropping a listing
-/// before its end closes its connection.
+/// The stream ends after the first error. The items before the error are valid, but others may be missing. Dropping a listing before its end closes its connection.
 ///
-/// The timeout bounds [`all`](Self::all) as a whole. In a stream, it bounds each wait for more items.
+/// The timeout applies to [`all`](Self::all) as a whole. When streaming, it applies to each wait for more items.
 pub struct Listing<T> {
     items: Pin<Box<dyn Stream<Item = Result<T, Error>> + Send>>,
     timeout: Duration,
@@ -73,7 +71,7 @@ impl<T: Send + Sync + 'static> Listing<T> {
         Self::from_parts(timeout, parts)
     }
 
-    /// Waits for more of the response if necessary. It returns `None` at the end, and after an error.
+    /// Returns the next item, or `None` at the end of the listing or after an error.
     pub async fn next(&mut self) -> Option<Result<T, Error>> {
         self.items.next().await
     }
@@ -82,7 +80,7 @@ impl<T: Send + Sync + 'static> Listing<T> {
     ///
     /// # Errors
     ///
-    /// It returns the first error, such as a timeout or a broken connection, and discards the items before it.
+    /// Returns the first error, such as a timeout or a broken connection, and discards the items received before it.
     pub async fn all(self) -> Result<Vec<T>, Error> {
         let deadline = Deadline::after(self.timeout);
         timeout_at(deadline.at, self.items.try_collect()).await.map_err(|_| deadline.error(Fate::NotDone))?
@@ -97,8 +95,7 @@ impl<T> Stream for Listing<T> {
     }
 }
 
-/// Receives the next message of a response that has begun. A failure here is not retried, because another node would start
-/// from the beginning.
+/// Receives the next message of a response in progress. Failures are not retried, because another node would start from the beginning.
 async fn next_message<A: CodedMessage + Default>(
     mut lease: Lease,
     patience: Patience,
@@ -112,7 +109,7 @@ async fn next_message<A: CodedMessage + Default>(
     }
 }
 
-/// Returns the timeout that a listing must name so that the node does not give up before the client.
+/// Returns the timeout to send with a listing, so that the node does not time out before the client does.
 pub(crate) fn node_timeout_ms(client: &Client) -> Option<u32> {
     Some(client.inner.limits.timeout).filter(|timeout| *timeout > NODE_TIMEOUT).map(to_milliseconds)
 }

@@ -1,4 +1,4 @@
-//! Defines the client's state of one node: its address, its connection pool, and whether it is currently available.
+//! The client's view of one node: its address, its connection pool, and whether it is available.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,13 +15,12 @@ use crate::deadline::{Deadline, Patience, instant_after};
 #[cfg(test)]
 mod tests;
 
-/// The time between the failure of a node and its next ping. It starts at the minimum, and doubles with each further failure
-/// up to the maximum.
+/// The delay between a node's failure and the next ping. Starts at the minimum, and doubles with each consecutive failure up to the maximum.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 
 pub(crate) struct Node {
-    /// The form is `host:port`.
+    /// `host:port`.
     pub address: String,
     credentials: Option<Credentials>,
     limits: Limits,
@@ -36,7 +35,7 @@ pub(crate) struct Node {
 struct State {
     /// Unused connections with the time of their last use. The most recently used one is last.
     idle: Vec<(Connection, Instant)>,
-    /// `None`: the node is available. Otherwise, it has not responded since its last failure.
+    /// When to ping a node that has not responded since its last failure. `None` if the node is available.
     ping_at: Option<Instant>,
     backoff: Duration,
 }
@@ -45,8 +44,7 @@ struct State {
 /// returns it to the pool.
 pub(crate) struct Lease {
     pub connection: Connection,
-    /// This is true if the connection comes from the pool. The node may have closed such a connection while it was
-    /// unused, so a failure does not mean that the node is down.
+    /// Whether the connection came from the pool. The node may have closed it while it was idle, so a failure does not mean that the node is down.
     pub is_reused: bool,
     node: Arc<Node>,
     _permit: OwnedSemaphorePermit,
@@ -70,8 +68,7 @@ impl Node {
         }
     }
 
-    /// Returns a connection without a request in progress, from the pool or a new one. It waits if the maximum number of
-    /// connections is in use.
+    /// Leases an idle connection from the pool, or opens a new one. Waits if the maximum number of connections is in use.
     pub async fn lease(self: &Arc<Self>, patience: Patience) -> Result<Lease, ConnectError> {
         let permit = patience.wait(Arc::clone(&self.permits).acquire_owned()).await;
         // The semaphore is never closed, so the second error cannot occur.
@@ -98,7 +95,7 @@ impl Node {
         let owner = Owner::current();
         let idle = &mut self.state().idle;
         let own = idle.iter().rposition(|(connection, _)| connection.owner == owner);
-        // The connections of other owners count towards the limit, so the oldest one makes room.
+        // Other owners' connections count towards the limit, so close the oldest to make room.
         if own.is_none() && idle.len() > self.permits.available_permits() {
             idle.remove(0);
         }
@@ -124,11 +121,11 @@ impl Node {
         self.state().backoff
     }
 
-    /// Pings a failed node in a task of its own, so that no request waits for it.
+    /// Pings a failed node in a separate task, so that no request has to wait for it.
     pub fn ping_if_due(self: &Arc<Self>) {
         let mut state = self.state();
         if state.ping_at.is_some_and(|at| at <= Instant::now()) {
-            // The task may be dropped with its runtime, so the next ping does not depend on its end.
+            // The task may be dropped along with its runtime, so schedule the next ping now.
             state.ping_at = Some(instant_after(self.ping_timeout().saturating_mul(2).min(BACKOFF_MAX)));
             drop(state);
             tokio::spawn(Arc::clone(self).ping());
@@ -149,7 +146,7 @@ impl Node {
         }
     }
 
-    /// The client then avoids this node until it responds again.
+    /// Makes the client avoid this node until it responds again.
     pub fn mark_failed(&self) {
         let mut state = self.state();
         state.backoff = (state.backoff * 2).clamp(BACKOFF_MIN, BACKOFF_MAX);
@@ -192,7 +189,7 @@ impl RequestGuard<'_> {
 impl Drop for RequestGuard<'_> {
     fn drop(&mut self) {
         self.node.requests.fetch_sub(1, Ordering::Relaxed);
-        // If the program always drops its requests before their timeout, nothing else would tell that the node is silent.
+        // If the program always drops its requests before they time out, this is the only sign that the node is silent.
         if !self.has_ended {
             let mut state = self.node.state();
             state.backoff = state.backoff.max(BACKOFF_MIN);

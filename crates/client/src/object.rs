@@ -1,4 +1,4 @@
-//! An object consists of the siblings of a key and their context.
+//! Objects: the siblings of a key and their context.
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
@@ -6,8 +6,7 @@ use serde::de::DeserializeOwned;
 use crate::content::Content;
 use crate::error::Error;
 
-/// The versions of a key that a client has read, in an opaque format. Send it with the next write: the write then replaces
-/// exactly these versions. The bytes are those of the HTTP header `X-Riak-Vclock` before base64 encoding.
+/// An opaque token for the versions of a key that a client has read. Send it with the next write to replace exactly those versions. The bytes are the value of the `X-Riak-Vclock` HTTP header before base64 encoding.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Context(pub Bytes);
 
@@ -15,20 +14,17 @@ pub struct Context(pub Bytes);
 #[derive(Clone, Debug, Default, Eq)]
 #[non_exhaustive]
 pub struct Object {
-    /// The current versions, including tombstones. The list is empty if the nodes have no version of the key. There are
-    /// several versions if clients have written the key without having seen each other's writes.
+    /// The current versions, including tombstones. Empty if the nodes have no version of the key. There are several if clients wrote the key without seeing each other's writes.
     pub siblings: Vec<Content>,
-    /// The context of these versions. `None`: there are no versions.
+    /// The context of these versions, or `None` if there are no versions.
     pub context: Option<Context>,
-    /// This is true if the key still has the versions that [`if_modified`](crate::Get::if_modified) was given. There
-    /// are no siblings then.
+    /// Whether the key still has the versions that were passed to [`if_modified`](crate::Get::if_modified). If so, `siblings` is empty.
     pub is_unchanged: bool,
-    /// The number of the key's homes among the nodes whose replies met the quorum of a get. If it is below R, fallbacks took the
-    /// place of homes, and the object may be stale. `None`: the node does not say, or a write has returned the object.
+    /// The number of primary replicas (*homes*) among the nodes that formed the get's quorum. If it is below R, fallbacks stood in for primary replicas, and the object may be stale. `None` if the node did not report it, or if the object was returned by a write.
     pub homes: Option<u32>,
 }
 
-/// Two objects are equal whichever nodes have answered.
+/// Ignores which nodes answered.
 impl PartialEq for Object {
     fn eq(&self, other: &Self) -> bool {
         let Self { siblings, context, is_unchanged, homes: _ } = self;
@@ -42,7 +38,7 @@ impl Object {
         Self { siblings, context: vclock.map(Context), is_unchanged: false, homes: None }
     }
 
-    /// Checks whether the key has a value: at least one sibling that is not a tombstone.
+    /// Returns `true` if the key has a value: at least one sibling that is not a tombstone.
     pub fn is_found(&self) -> bool {
         self.values().next().is_some()
     }
@@ -56,7 +52,7 @@ impl Object {
     ///
     /// # Errors
     ///
-    /// [`Error::Siblings`]: there are several values. The caller has to merge them.
+    /// Returns [`Error::Siblings`] if there are several values, which the caller has to merge.
     pub fn value(&self) -> Result<Option<&Content>, Error> {
         let mut values = self.values();
         match (values.next(), values.count()) {
@@ -65,11 +61,11 @@ impl Object {
         }
     }
 
-    /// Decodes every sibling except the tombstones, whatever its media type is.
+    /// Deserializes every sibling except tombstones as JSON, regardless of its media type.
     ///
     /// # Errors
     ///
-    /// [`Error::Value`]: a value is not JSON, or does not match `T`.
+    /// Returns [`Error::Value`] if a value is not JSON, or does not match `T`.
     pub fn parse_json<T: DeserializeOwned>(&self) -> Result<Vec<T>, Error> {
         self.values().map(Content::parse_json).collect()
     }

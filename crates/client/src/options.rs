@@ -1,13 +1,13 @@
-//! Defines macros for the request types: setters for common options, and support for `await`.
+//! Macros for the request types: setters for common options, and support for `await`.
 
 use std::time::Duration;
 
-/// Timeouts that exceed the protocol's maximum are cut to it.
+/// Saturates at the protocol's maximum.
 pub(crate) fn to_milliseconds(timeout: Duration) -> u32 {
     u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX)
 }
 
-/// Rounds up, because 0 would stand for ever. Times beyond the protocol's maximum of 136 years are cut to it.
+/// Rounds up, because 0 means no expiry. Saturates at the protocol's maximum of 136 years.
 pub(crate) fn to_seconds(time: Duration) -> u32 {
     u32::try_from(time.as_nanos().div_ceil(1_000_000_000)).unwrap_or(u32::MAX)
 }

@@ -13,37 +13,36 @@ use crate::quorum::Quorum;
 /// The settings of a bucket or a bucket type. A request that sets properties changes only those that are `Some`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Props {
-    /// N, the number of a key's homes.
+    /// N, the number of replicas of each key.
     pub n_val: Option<u8>,
-    /// This is true if the bucket keeps siblings.
+    /// Whether the bucket keeps siblings.
     pub allow_mult: Option<bool>,
-    /// This is true if the write with the latest clock replaces all others.
+    /// Whether the write with the latest timestamp replaces all others.
     pub last_write_wins: Option<bool>,
-    /// The number of replicas that must respond to a read, unless the request sets it.
+    /// The default number of replicas that must respond to a read.
     pub r: Option<Quorum>,
-    /// The number of homes that must be among the replicas that respond to a read, unless the request sets it.
+    /// The default number of primary replicas that must respond to a read.
     pub pr: Option<Quorum>,
-    /// The number of replicas that must store a write, unless the request sets it.
+    /// The default number of replicas that must store a write.
     pub w: Option<Quorum>,
-    /// The number of homes that must be among the replicas that store a write, unless the request sets it.
+    /// The default number of primary replicas that must store a write.
     pub pw: Option<Quorum>,
-    /// The number of replicas that must store a write durably, unless the request sets it.
+    /// The default number of replicas that must store a write durably.
     pub dw: Option<Quorum>,
-    /// The value of R and W for a delete, unless the request sets them.
+    /// The default R and W for a delete.
     pub rw: Option<Quorum>,
-    /// This is true if a majority of homes without the key is enough for the result "not found". This matters only if
-    /// `notfound_ok` is `false`.
+    /// Whether a read returns "not found" as soon as a majority of the primary replicas do not have the key. Only applies if `notfound_ok` is `false`.
     pub basic_quorum: Option<bool>,
-    /// This is true if a home without the key counts as a response to a read.
+    /// Whether a primary replica that does not have the key counts towards a read's quorum.
     pub notfound_ok: Option<bool>,
     /// The data type of the values: `counter`, `set`, `map`, `gset` or `hll`. It cannot change after the bucket type has been
     /// created.
     pub datatype: Option<String>,
-    /// This is true if clients promise to write each key only once. It can be set only when a bucket type is created.
+    /// Whether clients promise to write each key only once. Can only be set when a bucket type is created.
     pub write_once: Option<bool>,
-    /// A number from 4 to 16; the default is 14. A higher one gives better estimates. It can only be reduced later.
+    /// The precision of HyperLogLogs, from 4 to 16; the default is 14. Higher values give better estimates. Once set, it can only be reduced.
     pub hll_precision: Option<u8>,
-    /// The seconds after which later writes expire, unless they set a time of their own. With 0, they never do.
+    /// The default time to live of subsequent writes, in seconds. Zero means no expiry.
     pub ttl: Option<u32>,
 }
 
@@ -98,7 +97,7 @@ impl Bucket {
     ///
     /// # Errors
     ///
-    /// It fails with [`Error::NoSuchType`] if the bucket type does not exist, and with [`Error::Denied`] if the user lacks the permission.
+    /// Returns [`Error::NoSuchType`] if the bucket type does not exist, or [`Error::Denied`] if the user lacks the permission.
     pub async fn props(&self) -> Result<Props, Error> {
         let message = RpbGetBucketReq { bucket: self.name.clone(), bucket_type: self.bucket_type.clone() };
         let call = Call::new(&message, RetryPolicy::Read, None);
@@ -106,11 +105,11 @@ impl Bucket {
         Ok(Props::from_message(&response.props))
     }
 
-    /// Changes only the properties that are `Some`, and overrides those of the bucket's type.
+    /// Sets the properties that are `Some`, overriding those of the bucket's type.
     ///
     /// # Errors
     ///
-    /// It fails with [`Error::NoSuchType`] if the bucket type does not exist, and with [`Error::Refused`] if a property is invalid.
+    /// Returns [`Error::NoSuchType`] if the bucket type does not exist, or [`Error::Refused`] if a property is invalid.
     pub async fn set_props(&self, props: &Props) -> Result<(), Error> {
         let message = RpbSetBucketReq {
             bucket: self.name.clone(),
@@ -125,7 +124,7 @@ impl Bucket {
     ///
     /// # Errors
     ///
-    /// It fails with [`Error::NoSuchType`] if the bucket type does not exist, and with [`Error::Denied`] if the user lacks the permission.
+    /// Returns [`Error::NoSuchType`] if the bucket type does not exist, or [`Error::Denied`] if the user lacks the permission.
     pub async fn reset_props(&self) -> Result<(), Error> {
         let message = RpbResetBucketReq { bucket: self.name.clone(), bucket_type: self.bucket_type.clone() };
         let call = Call::new(&message, RetryPolicy::PreferSameNode, None);
@@ -138,7 +137,7 @@ impl BucketType {
     ///
     /// # Errors
     ///
-    /// It fails with [`Error::NoSuchType`] if the bucket type does not exist, and with [`Error::Denied`] if the user lacks the permission.
+    /// Returns [`Error::NoSuchType`] if the bucket type does not exist, or [`Error::Denied`] if the user lacks the permission.
     pub async fn props(&self) -> Result<Props, Error> {
         let message = RpbGetBucketTypeReq { bucket_type: self.name.clone() };
         let call = Call::new(&message, RetryPolicy::Read, None);
@@ -146,11 +145,11 @@ impl BucketType {
         Ok(Props::from_message(&response.props))
     }
 
-    /// Changes only the properties that are `Some`. Operators create types with `cartwheel admin bucket-type`.
+    /// Sets the properties that are `Some`. The type must already exist; operators create types with `cartwheel admin bucket-type`.
     ///
     /// # Errors
     ///
-    /// It fails with [`Error::NoSuchType`] if the bucket type does not exist, and with [`Error::Refused`] if a property is invalid.
+    /// Returns [`Error::NoSuchType`] if the bucket type does not exist, or [`Error::Refused`] if a property is invalid.
     pub async fn set_props(&self, props: &Props) -> Result<(), Error> {
         let message = RpbSetBucketTypeReq { bucket_type: self.name.clone(), props: props.message() };
         let call = Call::new(&message, RetryPolicy::PreferSameNode, None);

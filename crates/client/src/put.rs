@@ -14,24 +14,23 @@ use crate::request_id::RequestId;
 
 /// A request to write a key; `await` it to send it. Options that are not set come from the bucket's properties.
 #[derive(Clone, Debug)]
-#[must_use = "nothing is written before it is awaited"]
+#[must_use = "a request does nothing unless it is awaited"]
 pub struct Put {
     bucket: Bucket,
     message: RpbPutReq,
     timeout: Option<Duration>,
     id: Option<RequestId>,
-    /// The read of a missing key has no context.
+    /// Whether `context` was called. `vclock` cannot show that, because reading a missing key returns no context.
     follows_read: bool,
 }
 
-/// A write returns this once enough replicas have stored it.
+/// The result of a write that enough replicas have stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PutResponse {
-    /// The node generates the key if the request had none.
+    /// The key that was written, which the node generates if the request had none.
     pub key: Bytes,
-    /// The object after the write, if [`return_body`](Put::return_body) or [`return_head`](Put::return_head) was set. It
-    /// contains further siblings if the context of the write did not cover them.
+    /// The object after the write, if [`return_body`](Put::return_body) or [`return_head`](Put::return_head) was set. Includes any siblings that the write's context did not cover.
     pub object: Option<Object>,
 }
 
@@ -50,25 +49,23 @@ impl Put {
     setters! {
         /// Sets W: the number of replicas that must store the write.
         w: quorum,
-        /// Sets DW: the number of replicas that must store the write durably. Cartwheel acknowledges only durable writes, so
-        /// there this is the same as `w`.
+        /// Sets DW: the number of replicas that must store the write durably. Cartwheel only acknowledges durable writes, so it treats this the same as `w`.
         dw: quorum,
-        /// Sets PW: the number of the key's homes that must be among the replicas that stored the write.
+        /// Sets PW: how many of the replicas that store the write must be primary replicas.
         pw: quorum,
         /// Sets whether the response contains the object after the write.
         return_body: switch,
         /// Sets whether the response contains the object after the write, but without the values.
         return_head: switch,
-        /// Sets whether other nodes (fallbacks) may take the place of homes that are down.
+        /// Sets whether fallback nodes may stand in for primary replicas that are down.
         sloppy_quorum: switch,
-        /// Sets N, the number of the key's homes, if it differs from the bucket's.
+        /// Overrides the bucket's N, the number of replicas.
         n_val: count,
         /// Sets the number of distinct nodes that must store the write.
         node_confirms: count,
-        /// Sets the time limit for the request, including all attempts.
+        /// Sets the timeout for the request, including all retries.
         timeout: timeout,
-        /// Sets the time after which the value expires, rounded up to whole seconds. With zero it never does, whatever the
-        /// bucket says. Riak ignores this.
+        /// Sets the value's time to live, rounded up to whole seconds. Zero means no expiry, regardless of the bucket's default. Riak ignores this option.
         ttl: seconds,
     }
 
@@ -87,25 +84,23 @@ impl Put {
         self
     }
 
-    /// Writes only if the key still has exactly the versions that the [`context`](Self::context) covers. If that read has found no
-    /// value, the key must still have none. Like [`if_none_match`](Self::if_none_match), the check is not atomic.
+    /// Writes only if the key still has exactly the versions that the [`context`](Self::context) covers. If that read found no value, the key must still have none. As with [`if_none_match`](Self::if_none_match), the check is not atomic.
     pub fn if_not_modified(mut self) -> Self {
         self.message.if_not_modified = Some(true);
         self
     }
 
-    /// Replaces the id that the client would generate. A program needs this to repeat a write that the client gave up.
+    /// Sets the ID of this write instead of generating one, for programs that retry it themselves after the client has failed.
     pub fn request_id(mut self, id: RequestId) -> Self {
         self.id = Some(id);
         self
     }
 
-    /// Sends the request. Awaiting the request does the same.
+    /// Sends the request. Equivalent to awaiting it.
     ///
     /// # Errors
     ///
-    /// It fails with [`Error::QuorumUnmet`] or [`Error::TimedOut`] if too few replicas respond, and with [`Error::Condition`]
-    /// if a condition does not hold. [`Error::fate`] tells whether the value may have been written.
+    /// Returns [`Error::QuorumUnmet`] or [`Error::TimedOut`] if too few replicas respond, and [`Error::Condition`] if a condition does not hold. [`Error::fate`] reports whether the value may have been written.
     pub async fn send(mut self) -> Result<PutResponse, Error> {
         if !(self.message.if_not_modified() && self.follows_read) {
             return self.write().await;
@@ -117,7 +112,7 @@ impl Put {
                 result => return result,
             }
         }
-        // For a node, "not modified" never holds for a key without a value.
+        // Nodes never consider a key without a value to be "not modified".
         self.message.if_not_modified = None;
         self.if_none_match().write().await.map_err(|error| match error {
             Error::Condition(_) => Error::Condition(UnmetCondition::Modified),
@@ -127,8 +122,8 @@ impl Put {
 
     async fn is_still_deleted(&self) -> Result<bool, Error> {
         let Some(key) = self.message.key.clone() else { return Ok(false) };
-        match self.bucket.get(key).head().unfilled().await {
-            Ok(found) => Ok(!found.is_found() && found.context.map(|it| it.0) == self.message.vclock),
+        match self.bucket.get(key).head().without_sloppy_read().await {
+            Ok(found) => Ok(!found.is_found() && found.context.map(|context| context.0) == self.message.vclock),
             Err(Error::Denied(_)) => Ok(false),
             Err(error) => Err(error),
         }
@@ -136,7 +131,7 @@ impl Put {
 
     async fn write(self) -> Result<PutResponse, Error> {
         let Self { bucket, mut message, timeout, id, .. } = self;
-        // Nodes that do not remember the ids of writes would generate a new key for each attempt.
+        // Nodes that do not remember write IDs would generate a new key for each attempt.
         let retry = match message.key {
             None if !bucket.client.inner.named_writes => RetryPolicy::Never,
             _ => RetryPolicy::PreferSameNode,

@@ -11,57 +11,56 @@ use crate::error::Error;
 use crate::listing::{Listing, node_timeout_ms};
 use crate::options::setters;
 
-/// A search in a secondary index. Nothing is sent before [`entries`](Self::entries) or [`page`](Self::page).
+/// A secondary index query. Call [`entries`](Self::entries) or [`page`](Self::page) to send it.
 #[derive(Clone, Debug)]
-#[must_use = "nothing is asked before `entries` or `page`"]
+#[must_use = "a query does nothing until `entries` or `page` is called"]
 pub struct Query {
     bucket: Bucket,
     message: RpbIndexReq,
     timeout: Option<Duration>,
 }
 
-/// A key that a query has found.
+/// A key that matched a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IndexEntry {
     /// The key in the queried bucket. A query does not return its value.
     pub key: Bytes,
-    /// The index value of the key. It is `None` in a range query without [`terms`](Query::terms).
+    /// The key's index value, or `None` in a range query without [`terms`](Query::terms).
     pub term: Option<Bytes>,
 }
 
-/// The result of one request, sorted by index value and key.
+/// One page of results, sorted by index value and key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Page {
-    /// A page has at most [`page_size`](Query::page_size) entries.
+    /// At most [`page_size`](Query::page_size) entries.
     pub entries: Vec<IndexEntry>,
-    /// The argument of [`Query::page`] for the next page. `None`: this is the last page.
+    /// The value to pass to [`Query::page`] for the next page, or `None` if this is the last page.
     pub continuation: Option<Continuation>,
 }
 
-/// The end of a page, in an opaque format.
+/// An opaque token that marks the end of a page.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Continuation(pub Bytes);
 
 impl Bucket {
-    /// Finds the keys with `value` in the integer index `name`. The name is given without its suffix `_int`.
+    /// Finds the keys with `value` in the integer index `name`, given without its `_int` suffix.
     pub fn query_int(&self, name: &str, value: i64) -> Query {
         Query::equal(self, format!("{name}_int"), value.to_string())
     }
 
-    /// Finds the keys with a value in `range` in the integer index `name`. The name is given without its suffix `_int`.
+    /// Finds the keys with a value in `range` in the integer index `name`, given without its `_int` suffix.
     pub fn query_int_range(&self, name: &str, range: RangeInclusive<i64>) -> Query {
         let (min, max) = range.into_inner();
         Query::range(self, format!("{name}_int"), min.to_string(), max.to_string())
     }
 
-    /// Finds the keys with `value` in the binary index `name`. The name is given without its suffix `_bin`.
+    /// Finds the keys with `value` in the binary index `name`, given without its `_bin` suffix.
     pub fn query_bin(&self, name: &str, value: impl Into<Bytes>) -> Query {
         Query::equal(self, format!("{name}_bin"), value)
     }
 
-    /// Finds the keys with a value from `min` to `max` (inclusive) in the binary index `name`. The name is given without its
-    /// suffix `_bin`.
+    /// Finds the keys with a value from `min` to `max` (inclusive) in the binary index `name`, given without its `_bin` suffix.
     pub fn query_bin_range(&self, name: &str, min: impl Into<Bytes>, max: impl Into<Bytes>) -> Query {
         Query::range(self, format!("{name}_bin"), min, max)
     }
@@ -99,7 +98,7 @@ impl Query {
     }
 
     setters! {
-        /// Sets the time limit for each page, and for [`Listing::all`], including all attempts.
+        /// Sets the timeout for each page, and for [`Listing::all`], including all retries.
         timeout: timeout,
     }
 
@@ -115,8 +114,7 @@ impl Query {
         self
     }
 
-    /// Sets the maximum number of entries in a page. [`entries`](Self::entries) then reads one page after the other, in order,
-    /// and each page can come from another node.
+    /// Sets the maximum number of entries per page. [`entries`](Self::entries) then reads the pages in order, possibly from different nodes.
     pub fn page_size(mut self, entries: u32) -> Self {
         self.message.max_results = Some(entries);
         self
@@ -127,12 +125,12 @@ impl Query {
     ///
     /// # Errors
     ///
-    /// It fails with [`Error::NoSuchType`] if the bucket type does not exist, and with [`Error::TimedOut`] after the time limit.
+    /// Returns [`Error::NoSuchType`] if the bucket type does not exist, or [`Error::TimedOut`] if the query times out.
     pub async fn page(&self, continuation: Option<Continuation>) -> Result<Page, Error> {
-        let message = RpbIndexReq { continuation: continuation.map(|it| it.0), ..self.message.clone() };
+        let message = RpbIndexReq { continuation: continuation.map(|token| token.0), ..self.message.clone() };
         let call = Call::new(&message, RetryPolicy::Read, self.timeout);
         let response: RpbIndexResp = self.bucket.client.request(&call).await?;
-        let continuation = response.continuation.clone().filter(|it| !it.is_empty()).map(Continuation);
+        let continuation = response.continuation.clone().filter(|token| !token.is_empty()).map(Continuation);
         Ok(Page { entries: entries(&self.message, response), continuation })
     }
 

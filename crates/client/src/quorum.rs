@@ -4,13 +4,13 @@ pub enum Quorum {
     /// The quorum from the bucket's properties.
     #[default]
     Default,
-    /// A single replica, whatever N is.
+    /// A single replica, regardless of N.
     One,
     /// More than half of the replicas.
     Majority,
     /// All N replicas, so that the request waits for the slowest one.
     All,
-    /// Nodes refuse a number above N.
+    /// A specific number of replicas. Nodes reject a number above N.
     Count(u8),
 }
 

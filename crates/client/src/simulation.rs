@@ -1,4 +1,4 @@
-//! Lets `cartwheel-app` replace the sockets and the random numbers of all clients on one thread.
+//! Hooks that let `cartwheel-app` replace the sockets and random numbers of all clients on one thread.
 
 use std::cell::RefCell;
 use std::io;
@@ -24,15 +24,15 @@ pub trait World {
 
     fn random_bits(&self) -> u64;
 
-    /// Returns the nodes that a client with `address` uses instead of its own. `None`: that address is simulated.
+    /// Returns the nodes that a client configured with `address` should use instead, or `None` if that address is already simulated.
     fn nodes_instead_of(&self, _address: &str) -> Option<&[String]> {
         None
     }
 
-    /// Called when a client gives a request up.
+    /// Called when a request fails after all retries.
     fn on_error(&self, _error: &Error) {}
 
-    /// Returns the time that the nodes have.
+    /// Returns the time on the nodes' clocks.
     fn now(&self) -> SystemTime {
         SystemTime::now()
     }
@@ -43,7 +43,7 @@ thread_local! {
     static STAND_INS: RefCell<Vec<(Weak<ClientInner>, Arc<ClientInner>)>> = const { RefCell::new(Vec::new()) };
 }
 
-/// With `None`, clients use the real world again.
+/// Sets this thread's world. With `None`, clients use the real world again.
 pub fn set_world(world: Option<Rc<dyn World>>) {
     STAND_INS.take();
     WORLD.set(world);
@@ -57,15 +57,14 @@ pub(crate) fn is_running() -> bool {
     WORLD.with_borrow(Option::is_some)
 }
 
-/// Returns the client that sends the requests of one that the application has created. It has the same settings, but lasts for one
-/// run, so that no run affects another.
+/// Returns the simulated client that sends requests on behalf of one that the application created. It has the same settings, but only lasts for one run, so that runs cannot affect each other.
 pub(crate) fn stand_in(client: &Arc<ClientInner>) -> Option<Arc<ClientInner>> {
     let world = WORLD.with_borrow(Clone::clone)?;
     let addresses = world.nodes_instead_of(&client.nodes[0].address)?;
     STAND_INS.with_borrow_mut(|all| {
         all.retain(|(of, _)| of.strong_count() > 0);
         let mut own = all.iter().filter(|(of, _)| of.as_ptr() == Arc::as_ptr(client));
-        if let Some((_, known)) = own.find(|(_, it)| it.nodes[0].address == addresses[0]) {
+        if let Some((_, known)) = own.find(|(_, candidate)| candidate.nodes[0].address == addresses[0]) {
             return Some(Arc::clone(known));
         }
         let limits = client.limits.clone();

@@ -1,4 +1,4 @@
-//! Runs a cluster of real nodes in the process, for tests. The nodes use loopback ports and temporary directories.
+//! An in-process cluster of real nodes, for tests. The nodes use loopback ports and temporary directories.
 //!
 //! ```
 //! # async fn in_a_test() -> Result<(), Box<dyn std::error::Error>> {
@@ -39,9 +39,9 @@ use crate::quorum::Quorum;
 
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// A start is repeated if another program has taken one of the free ports in the meantime.
+/// Starting is retried if another program takes one of the free ports first.
 const START_ATTEMPTS_MAX: usize = 10;
-/// A real cluster has more partitions. Each partition slows down the start of a node.
+/// Fewer than in a real cluster, because each partition slows down a node's startup.
 const PARTITIONS: u32 = 16;
 
 /// A failure to start, wipe or set up a [`TestCluster`].
@@ -51,18 +51,18 @@ pub enum TestError {
     /// A node did not start.
     #[error("node {node}: {why}")]
     Node {
-        /// The index of the node, counted from 0.
+        /// The node's zero-based index.
         node: usize,
-        /// The text contains "cannot listen" if another program has taken a port of the node.
+        /// The reason, which contains "cannot listen" if another program has taken one of the node's ports.
         why: String,
     },
-    /// An I/O error of this machine, for example because there are no free ports.
+    /// A local I/O error, for example because there are no free ports.
     #[error(transparent)]
     Machine(#[from] std::io::Error),
     /// The nodes are running, but do not respond correctly.
     #[error("not ready after {} s: {last}", READY_TIMEOUT.as_secs())]
     NotReady {
-        /// The reason why the final attempt failed before the time ran out.
+        /// The error of the last attempt before the timeout.
         last: Error,
     },
     /// No node is running, or the request to create or activate the type failed.
@@ -73,14 +73,14 @@ pub enum TestError {
     Config(String),
 }
 
-/// Hashes a password for the file of users that [`TestClusterBuilder::security`] reads.
+/// Hashes a password for the user file that is passed to [`TestClusterBuilder::security`].
 pub fn hash_password(password: &str) -> String {
     cartwheel_node::hash_password(password).to_string()
 }
 
 /// A cluster of nodes in this process. Dropping it stops the nodes and deletes their data.
 pub struct TestCluster {
-    /// `None`: the node is down.
+    /// `None` for a node that is down.
     nodes: Vec<Option<TestNode>>,
     configs: Vec<ConfigFile>,
     dir: TempDir,
@@ -89,9 +89,9 @@ pub struct TestCluster {
     client: Client,
 }
 
-/// Collects the number of nodes, the security settings and the client of a [`TestCluster`] before it starts.
+/// A builder for a [`TestCluster`] with custom security or client settings.
 #[derive(Clone, Debug)]
-#[must_use = "nothing runs before `start`"]
+#[must_use = "a builder does nothing until `start` is called"]
 pub struct TestClusterBuilder {
     nodes: usize,
     client: crate::builder::Builder,
@@ -114,11 +114,11 @@ impl TestClusterBuilder {
         self
     }
 
-    /// Starts the nodes, and waits until each of them can reach all homes of a key.
+    /// Starts the nodes, and waits until each of them can reach all primary replicas of a key.
     ///
     /// # Errors
     ///
-    /// It fails with [`TestError::Node`] if a node does not start, and with [`TestError::NotReady`] if reads keep failing.
+    /// Returns [`TestError::Node`] if a node does not start, or [`TestError::NotReady`] if reads keep failing.
     pub async fn start(self) -> Result<TestCluster, TestError> {
         let mut attempts = 1..START_ATTEMPTS_MAX;
         loop {
@@ -173,23 +173,22 @@ impl TestClusterBuilder {
 }
 
 impl TestCluster {
-    /// Starts a cluster of `nodes` nodes, and waits until each of them can reach all homes of a key. N is 3, or the number of
-    /// nodes if that is lower.
+    /// Starts a cluster of `nodes` nodes, and waits until each of them can reach all primary replicas of a key. N is 3, or the number of nodes if that is lower.
     ///
     /// # Errors
     ///
-    /// It fails like [`TestClusterBuilder::start`].
+    /// See [`TestClusterBuilder::start`].
     pub async fn start(nodes: usize) -> Result<Self, TestError> {
         Self::builder(nodes).start().await
     }
 
-    /// Prepares a cluster that needs authentication, or a client with other settings than the defaults.
+    /// Returns a builder, for a cluster that needs authentication or custom client settings.
     pub fn builder(nodes: usize) -> TestClusterBuilder {
         let client = crate::client::Client::builder();
         TestClusterBuilder { nodes, client, security: None, client_tls: None }
     }
 
-    /// The client knows the addresses of all nodes, including those that are down.
+    /// Returns a client that knows the addresses of all nodes, including those that are down.
     pub fn client(&self) -> Client {
         self.client.clone()
     }
@@ -204,16 +203,14 @@ impl TestCluster {
         self.configs.iter().map(|config| config.http).collect()
     }
 
-    /// Stops node `index` cleanly: it finishes the requests that it has begun, and closes its store. It does nothing if
-    /// the node is down.
+    /// Stops node `index` cleanly: it finishes the requests in flight and closes its store. Does nothing if the node is down.
     pub async fn stop_node(&mut self, index: usize) {
         if let Some(node) = self.nodes[index].take() {
             node.stop().await;
         }
     }
 
-    /// Stops node `index` abruptly, like a crash of its process. The writes that it has acknowledged are on its disk.
-    /// The function does nothing if the node is down.
+    /// Stops node `index` abruptly, as if its process had crashed. Writes that it acknowledged are on its disk. Does nothing if the node is down.
     pub async fn kill_node(&mut self, index: usize) {
         if let Some(node) = self.nodes[index].take() {
             node.kill().await;
@@ -224,7 +221,7 @@ impl TestCluster {
     ///
     /// # Errors
     ///
-    /// It fails with [`TestError::Node`] if the node does not start, and with [`TestError::NotReady`] if reads keep failing.
+    /// Returns [`TestError::Node`] if the node does not start, or [`TestError::NotReady`] if reads keep failing.
     pub async fn start_node(&mut self, index: usize) -> Result<(), TestError> {
         if self.nodes[index].is_none() {
             let started = TestNode::start(self.config(index)).await;
@@ -239,11 +236,10 @@ impl TestCluster {
     ///
     /// # Errors
     ///
-    /// It fails with [`TestError::BucketType`] if no node runs or the node refuses the type, and with [`TestError::NotReady`]
-    /// if a running node does not learn of it in time.
+    /// Returns [`TestError::BucketType`] if no node is running or the node rejects the type, or [`TestError::NotReady`] if a running node does not learn about it in time.
     pub async fn create_bucket_type(&self, name: &str, props: &Props) -> Result<(), TestError> {
         let Some(first) = self.nodes.iter().position(Option::is_some) else {
-            return Err(TestError::BucketType("no node runs".to_owned()));
+            return Err(TestError::BucketType("no node is running".to_owned()));
         };
         types::create(self.configs[first].http, name, props).await.map_err(TestError::BucketType)?;
         let running = (0..self.nodes.len()).filter(|index| self.nodes[*index].is_some());
@@ -262,12 +258,12 @@ impl TestCluster {
     ///
     /// # Errors
     ///
-    /// It fails like [`start_node`](Self::start_node). Do not use the cluster after an error.
+    /// Fails like [`start_node`](Self::start_node). Do not use the cluster after an error.
     pub async fn wipe(&mut self) -> Result<(), TestError> {
         let killed: Vec<_> =
             self.nodes.iter_mut().filter_map(Option::take).map(|node| tokio::spawn(node.kill())).collect();
         for node in killed {
-            // If the node panicked, it has ended as well.
+            // A node that panicked has stopped too.
             _ = node.await;
         }
         let old = self.data_dir();
@@ -281,7 +277,7 @@ impl TestCluster {
         self.dir.path().join(self.wipe_count.to_string())
     }
 
-    /// An error has the index of the node that did not start.
+    /// On failure, returns the index of the node that did not start.
     async fn launch_all(&mut self) -> Result<(), (usize, StartFailure)> {
         let starting: Vec<_> =
             (0..self.configs.len()).map(|index| tokio::spawn(TestNode::start(self.config(index)))).collect();

@@ -22,7 +22,7 @@ impl Tls {
     ///
     /// # Errors
     ///
-    /// [`Error::Setup`]: the file cannot be read, or contains no authority.
+    /// Returns [`Error::Setup`] if the file cannot be read, or contains no certificate authority.
     pub fn with_ca_file(ca: impl AsRef<Path>) -> Result<Self, Error> {
         let mut roots = RootCertStore::empty();
         for certificate in chain(ca.as_ref())? {
@@ -36,7 +36,7 @@ impl Tls {
     ///
     /// # Errors
     ///
-    /// [`Error::Setup`]: a file cannot be read, or does not contain a certificate or a key.
+    /// Returns [`Error::Setup`] if a file cannot be read, or does not contain a certificate or key.
     pub fn with_certificate_files(
         mut self,
         certificate: impl AsRef<Path>,

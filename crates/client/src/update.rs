@@ -16,17 +16,13 @@ use crate::simulation;
 const ATTEMPTS_MAX: u32 = 32;
 
 impl Bucket {
-    /// Reads `key`, passes all its values to `change` (none, one, or several siblings), and replaces them with the result.
-    /// It returns the object after the write.
+    /// Reads `key`, passes all its values (none, one, or several siblings) to `change`, and replaces them with the result. Returns the object after the write.
     ///
-    /// Other clients can write at the same time, and the store never refuses a write because of that. Their values become
-    /// siblings of this one, and the next update receives all of them. Therefore, `change` must merge *all* the values that it
-    /// receives. For example, a shopping cart is the union of its siblings and the new item.
+    /// Other clients can write at the same time, and the store never rejects a write because of that. Their values become siblings of this one, and the next update receives all of them. So `change` must merge *all* the values that it receives. For example, a shopping cart is the union of its siblings and the new item.
     ///
     /// # Errors
     ///
-    /// The function fails like a read or a write. [`Error::fate`] tells whether the value may have been written. If it
-    /// is unknown, the client does not repeat the update, because `change` would then be applied to its own result.
+    /// Fails if the read or the write does. [`Error::fate`] reports whether the value may have been written. If that is unknown, the client does not restart the update, because `change` could then be applied to its own result.
     pub async fn update<F, C>(&self, key: impl Into<Bytes>, mut change: F) -> Result<PutResponse, Error>
     where
         F: FnMut(&[Content]) -> C,
@@ -45,7 +41,7 @@ impl Bucket {
     ///
     /// # Errors
     ///
-    /// The function fails like [`update`](Self::update), and with [`Error::Overtaken`] if each attempt found a change.
+    /// Fails like [`update`](Self::update), and with [`Error::Overtaken`] if the key changed during every attempt.
     pub async fn update_if_unchanged<F, C>(
         &self,
         key: impl Into<Bytes>,
@@ -70,12 +66,11 @@ impl Bucket {
         Err(Error::Overtaken { attempts: ATTEMPTS_MAX })
     }
 
-    /// Updates a value in JSON like [`update`](Self::update). It returns the written value.
+    /// Like [`update`](Self::update), but for JSON values. Returns the value that was written.
     ///
     /// # Errors
     ///
-    /// It fails like [`update`](Self::update), and with [`Error::Value`] if an existing value does not match `T`, or
-    /// the new one cannot be represented as JSON.
+    /// Fails like [`update`](Self::update), and with [`Error::Value`] if an existing value does not match `T`, or the new one cannot be serialized.
     pub async fn update_json<T, F>(&self, key: impl Into<Bytes>, change: F) -> Result<T, Error>
     where
         T: Serialize + DeserializeOwned,
@@ -89,7 +84,7 @@ impl Bucket {
         Ok(value)
     }
 
-    /// A content that was read keeps its expiry, unless the bucket has a time to live, which each write renews.
+    /// Creates a put that preserves the expiry of previously read content, unless the bucket has a time to live, which each write renews.
     async fn put_keeping_expiry(&self, key: Bytes, content: Content) -> Result<Put, Error> {
         let expires = content.expires();
         let put = self.put(key, content);
@@ -97,7 +92,7 @@ impl Bucket {
         if self.props().await?.ttl.is_some_and(|ttl| ttl > 0) {
             return Ok(put);
         }
-        // Rounding up would let a value live for ever if it is updated often.
+        // Rounding up would let a frequently updated value live forever.
         let seconds = expires
             .duration_since(simulation::now())
             .map_or(0, |left| (left + Duration::from_millis(500)).as_secs());

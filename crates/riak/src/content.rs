@@ -1,5 +1,4 @@
-//! Defines a client's value and its metadata. [`Value::Data`] contains the encoded [`Content`], so that both APIs (HTTP
-//! and protocol buffers) share one stored form.
+//! A client's value and its metadata. [`Value::Data`] holds the encoded [`Content`], so that both APIs (HTTP and protocol buffers) share one stored form.
 //!
 //! The message is Riak's `RpbContent`. Some of its fields (`vtag`, `last_mod`, `last_mod_usecs`, `deleted` and `expires_at`) describe the
 //! version, not the written value. They are computed for each response and never stored.
@@ -10,7 +9,7 @@ use prost::Message;
 
 pub use crate::pb::message::{RpbContent as Content, RpbLink as Link, RpbPair as Pair};
 
-/// The error for stored bytes that are not a valid [`Content`], because of another release of the software or a bug.
+/// Stored bytes that are not a valid [`Content`], because of a bug or because a different release wrote them.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("stored content of {size} bytes cannot be decoded: {source}")]
 pub struct ContentError {

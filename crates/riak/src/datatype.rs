@@ -1,4 +1,4 @@
-//! Defines data types with Riak's names and error texts. Both APIs use this module.
+//! Riak's names and error texts for data types, shared by both APIs.
 
 pub mod json;
 mod operation_json;
@@ -46,8 +46,7 @@ pub fn value_of(answer: &Answer, kind: Kind) -> Option<Arc<DataType>> {
     MergedValue::of(&answer.siblings, kind).value
 }
 
-/// Converts a data type to a plain object, for clients that read the key as one: it has Riak's media type, and bytes in
-/// Cartwheel's own format.
+/// Converts a data type to a plain object, for clients that read the key as one. The object has Riak's media type, but its bytes are in Cartwheel's format.
 pub fn as_content(value: &DataType) -> Content {
     Content {
         value: cartwheel_wire::encode_data_type(value),
@@ -56,7 +55,7 @@ pub fn as_content(value: &DataType) -> Content {
     }
 }
 
-/// Formats the reason of a refusal like Riak.
+/// Formats the reason for a rejected update as Riak does.
 pub fn refused(refusal: &Refusal) -> String {
     match refusal {
         Refusal::NoElement(element) => format!("{{precondition,{{not_present,{}}}}}", binary(element)),

@@ -1,5 +1,4 @@
-//! Names the kinds of failed requests for programs. Riak's APIs have only sentences, so each error response carries a code beside its
-//! sentence: in the header `X-Cartwheel-Error-Code`, or on request in the field `code` of [`RpbErrorResp`].
+//! Machine-readable error codes. Riak's APIs only have error messages, so each error response also carries a code: in the `X-Cartwheel-Error-Code` header or, on request, in the `code` field of [`RpbErrorResp`].
 
 mod older_releases;
 
@@ -14,42 +13,42 @@ use crate::pb::message::RpbErrorResp;
 
 const HEADER: HeaderName = HeaderName::from_static("x-cartwheel-error-code");
 
-/// The name of a code never changes, and neither does its answer to [`Self::may_be_done`].
+/// The kind of a failed request. A code's name never changes, and neither does its result for [`Self::may_be_done`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumString, strum::IntoStaticStr, strum::VariantArray)]
 #[strum(serialize_all = "snake_case")]
 #[non_exhaustive]
 pub enum ErrorCode {
-    /// The request is malformed, beyond a limit, or not supported.
+    /// The request is malformed, exceeds a limit, or is not supported.
     Invalid,
     Denied,
     NoSuchType,
-    /// The bucket holds another data type, or none.
+    /// The bucket holds a different data type, or none.
     WrongType,
-    /// The change removes something that the set or the map does not contain.
+    /// The update removes something that the set or map does not contain.
     NotPresent,
     TooManySiblings,
-    /// A condition in a header of HTTP does not hold.
+    /// A precondition in an HTTP header does not hold.
     PreconditionFailed,
     KeyExists,
     KeyMissing,
     KeyModified,
     Overloaded,
-    /// The node opens its store. `/ready` also has this code while the node waits for its peers.
+    /// The node is opening its store. `/ready` also returns this code while the node waits for its peers.
     Starting,
-    /// The node is no member of the cluster, or may not act as one yet.
+    /// The node is not a member of the cluster, or may not act as one yet.
     NotServing,
-    /// The node's store has failed before the write was stored or passed on.
+    /// The node's store failed before the write was stored or forwarded.
     StorageFailed,
-    /// No home of some partition answers a listing.
+    /// For at least one partition, no home responded to a listing.
     Uncovered,
     Timeout,
     QuorumUnmet,
     Stopping,
-    /// The change was made, but the new value of a counter does not fit into the response.
+    /// The update was applied, but a counter's new value does not fit into the response.
     CounterTooLarge,
     /// A stored value cannot be decoded for the response.
     Undecodable,
-    /// The request has failed in another way, or the code is one of a later release.
+    /// Any other failure, or a code from a later release.
     Failed,
 }
 
@@ -71,7 +70,7 @@ impl ErrorCode {
         )
     }
 
-    /// The status of `response` must be that of an error.
+    /// Returns the code of `response`, which must have an error status.
     pub fn of_response(response: &Response) -> Self {
         match response.headers().get(HEADER) {
             Some(name) => Self::named(name.as_bytes()),
@@ -97,7 +96,7 @@ impl RpbErrorResp {
         }
     }
 
-    /// A client may send its next request before it sees that the node has hung up, so it must be told.
+    /// Returns whether the node closes the connection after this error. A client needs to be told, because it may send its next request before it notices.
     pub fn ends_connection(&self) -> bool {
         self.closes.unwrap_or_else(|| older_releases::ends_connection(&self.text()))
     }
@@ -159,7 +158,7 @@ mod tests {
     use crate::props::Owner;
 
     #[test]
-    fn properties_can_be_set_at_another_node_if_one_is_no_member() {
+    fn properties_can_be_set_at_another_node_if_one_is_not_a_member() {
         let code_of = |error| to_refusal(&Owner::Type("carts".into()), &error).code();
         assert_eq!(code_of(PlanError::NotAMember), ErrorCode::NotServing);
         assert!(code_of(PlanError::NotKept).may_be_done());
@@ -177,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_code_outranks_the_text_and_an_unknown_code_promises_nothing() {
+    fn a_code_overrides_the_text_and_an_unknown_code_promises_nothing() {
         let code_of = |name: &'static str| {
             RpbErrorResp { errmsg: "overload".into(), code: Some(name.into()), ..Default::default() }
                 .error_code()

@@ -19,8 +19,7 @@ pub fn estimate(hll: &Hll) -> u64 {
     (m * m / (2.0 * std::f64::consts::LN_2 * z)).round() as u64
 }
 
-/// Computes the function sigma of the paper, for the registers that have not counted any element. The result is
-/// infinite if this is true for all registers.
+/// The paper's sigma function, for the registers that have not counted any element. Infinite if all registers are empty.
 fn sigma(mut x: f64) -> f64 {
     if x >= 1.0 {
         return f64::INFINITY;
@@ -38,7 +37,7 @@ fn sigma(mut x: f64) -> f64 {
     }
 }
 
-/// Computes the function tau of the paper, for the registers that have reached their maximum.
+/// The paper's tau function, for the registers that have reached their maximum.
 fn tau(mut x: f64) -> f64 {
     if x <= 0.0 || x >= 1.0 {
         return 0.0;

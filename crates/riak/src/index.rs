@@ -1,5 +1,4 @@
-//! Handles secondary indexes: it finds the entries of a stored value, parses queries, and encodes continuations. Both
-//! APIs use this module.
+//! Secondary indexes for both APIs: extracting the entries of a stored value, parsing queries, and encoding continuations.
 //!
 //! The core and the store compare terms byte by byte. The term of a `_bin` index is stored as the client wrote it. The term of
 //! an `_int` index is an integer of any length. Its encoding sorts like the numbers:
@@ -48,7 +47,7 @@ impl Kind {
         }
     }
 
-    /// Returns `None` if the term should be an integer, but is not.
+    /// Returns `None` if the term must be an integer but is not.
     pub fn encode(self, term: &[u8]) -> Option<Bytes> {
         match self {
             Self::Bin => Some(Bytes::copy_from_slice(term)),
@@ -139,13 +138,13 @@ pub enum TermSelector {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IndexRequest {
     pub query: Query,
-    /// The type of the terms. `None`: the query searches for keys.
+    /// The type of the terms, or `None` if the query is on keys.
     pub kind: Option<Kind>,
-    /// This is true if the response can contain the terms. As in Riak, this is possible only for ranges of terms.
+    /// Whether the response can contain the terms. As in Riak, that is only possible for term ranges.
     pub has_terms: bool,
 }
 
-/// The texts are Riak's.
+/// An invalid query. The messages are Riak's.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum QueryError {
     #[error("{{unknown_field_type,<<\"{0}\">>}}")]

@@ -5,9 +5,9 @@ use crate::index::Kind;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IndexEntryError {
-    #[error("no type is known of index {}", String::from_utf8_lossy(.0))]
+    #[error("index {} has no known type", String::from_utf8_lossy(.0))]
     Field(Vec<u8>),
-    #[error("{} is no value of index {}", String::from_utf8_lossy(value), String::from_utf8_lossy(field))]
+    #[error("{} is not a valid value for index {}", String::from_utf8_lossy(value), String::from_utf8_lossy(field))]
     Value { field: Vec<u8>, value: Vec<u8> },
 }
 

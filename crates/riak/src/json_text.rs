@@ -1,13 +1,13 @@
-//! Encodes keys, elements and other bytes as strings of JSON.
+//! Encodes keys, elements and other bytes as JSON strings.
 
 use serde_json::Value;
 
-/// Says what becomes of bytes that are not UTF-8.
+/// How to encode bytes that are not valid UTF-8.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InvalidBytes {
-    /// U+FFFD takes their place, which any parser accepts.
+    /// Replace them with U+FFFD, which any parser accepts.
     Replaced,
-    /// Each becomes a lone surrogate from `\udc80` to `\udcff`, as in Python's PEP 383, so a client can restore it.
+    /// Escape each as a lone surrogate from `\udc80` to `\udcff`, as in Python's PEP 383, so that a client can restore it.
     Escaped,
 }
 

@@ -1,16 +1,14 @@
-//! Converts between Riak's wire formats and the requests and answers of the core. This crate does no I/O: it has no sockets,
-//! tasks or clocks. The node provides them.
+//! Converts between Riak's wire formats and the core's requests and answers. This crate does no I/O: the node provides the sockets, tasks and clocks.
 //!
-//! - [`content`] is the stored form of a value, for both APIs.
-//! - [`index`] contains secondary indexes.
-//! - [`props`] contains the properties of buckets, for both APIs.
-//! - [`http`] is the HTTP API.
-//! - [`pb`] is the protocol-buffers API.
-//! - [`ErrorCode`] names the kind of a failure, for both APIs.
-//! - [`serve`] runs the steps of a request for a key on any node.
+//! - [`content`]: the stored form of a value, for both APIs.
+//! - [`index`]: secondary indexes.
+//! - [`props`]: bucket properties, for both APIs.
+//! - [`http`]: the HTTP API.
+//! - [`pb`]: the protocol buffers API.
+//! - [`ErrorCode`]: the kind of a failure, for both APIs.
+//! - [`serve`]: the steps of a request for a key, on a real or simulated node.
 //!
-//! The texts and the layout of responses follow recorded responses of Riak KV 3.2.3 (`tests/golden/`), because client libraries
-//! compare them.
+//! The text and layout of responses follow recordings of Riak KV 3.2.3 (`tests/golden/`), because client libraries depend on them.
 
 pub mod content;
 mod datatype;

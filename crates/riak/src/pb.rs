@@ -2,10 +2,7 @@
 //!
 //! [`message`] defines the messages, [`frame`] their frames, and [`code`] their codes.
 //!
-//! The node's server uses this module as follows. It reads frames from a connection, and decodes each one with
-//! [`Request::read`]. It converts requests for keys ([`Get`], [`Put`], [`Delete`], [`DtFetch`], [`DtUpdate`]) to operations for
-//! the core. Then it converts the core's answer to a response. Every invalid request results in a [`Refusal`], which has Riak's
-//! error text, and tells whether the node closes the connection afterwards, like Riak.
+//! The node's server reads frames from a connection, and decodes each with [`Request::read`]. It converts requests for keys ([`Get`], [`Put`], [`Delete`], [`DtFetch`], [`DtUpdate`]) to operations for the core, and the core's answer to a response. Every invalid request results in a [`Refusal`], which has Riak's error text and determines whether the node then closes the connection, as Riak would.
 
 pub mod code;
 mod datatype;

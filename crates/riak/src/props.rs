@@ -1,13 +1,8 @@
-//! Defines the properties of buckets and bucket types, with Riak's names and as JSON values. This module parses the
-//! properties that clients set, and creates those that clients read, and the error messages.
+//! The properties of buckets and bucket types, as JSON values with Riak's names: parsing those that clients set, rendering those that clients read, and the error messages.
 //!
-//! Both APIs and `cartwheel admin` use it. Properties that the core knows have their own fields in
-//! [`Props`]. Other properties, which have a meaning only for Riak or for an application,
-//! are stored as JSON text and returned unchanged.
+//! Both APIs and `cartwheel admin` use this module. Properties that the core knows have their own fields in [`Props`]. Others, which only mean something to Riak or to an application, are stored as JSON text and returned unchanged.
 //!
-//! Some properties name Erlang functions (hooks, another hash function, another way to find links), which Cartwheel cannot run.
-//! They are refused, unless they have the value that a read returns. A client can therefore send back the properties that it
-//! has read.
+//! Some properties refer to Erlang functions (hooks, a custom hash function, a custom link function), which Cartwheel cannot run. They are rejected unless they have the value that a read returns, so a client can send back the properties that it has read.
 
 mod error;
 mod message;
@@ -23,7 +18,7 @@ use cartwheel_core::AdminOp;
 use cartwheel_core::bucket::{Bucket, Props};
 use serde_json::{Value, json};
 
-pub(crate) const TTL_ALLOWED: &str = "a whole number of seconds from 0 (for ever) to 4294967295";
+pub(crate) const TTL_ALLOWED: &str = "a whole number of seconds from 0 (no expiry) to 4294967295";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Owner {

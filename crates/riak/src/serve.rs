@@ -1,5 +1,4 @@
-//! Serves the requests for keys of both APIs, in the steps that each needs. The production node and the simulator of applications
-//! run the same functions, each on its own [`Node`].
+//! Serves key requests for both APIs, each as a sequence of steps. The production node and the application simulator run the same functions, each with its own [`Node`].
 
 pub mod http;
 pub mod pb;
@@ -26,24 +25,24 @@ pub trait Node {
 
     fn value_bytes_max(&self) -> usize;
 
-    /// Creates an id for a request without one. Riak's own clients never send an id.
+    /// Generates an ID for a request without one. Riak's own clients never send an ID.
     fn new_request_id(&self) -> RequestId;
 
-    /// Passes a request to the core, and returns what [`Answer::shown_to_client`] makes of its answer.
+    /// Passes a request to the core, and returns its answer as filtered by [`Answer::shown_to_client`].
     async fn execute(&self, step: Step) -> Result<Reply, ClientError>;
 
     /// Returns `None` if the bucket type does not exist.
     async fn props(&self, owner: &Owner) -> Result<Option<OwnerProps>, Unavailable>;
 }
 
-/// One request to the core. A request of a client can take several.
+/// One request to the core. A client request can take several steps.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
     pub request: RequestId,
     pub key: Key,
     pub op: ClientOp,
     pub timeout: Option<Duration>,
-    /// The core gets the step as [`Input::GetForWrite`](cartwheel_core::internal::Input::GetForWrite).
+    /// Whether the core receives the step as [`Input::GetForWrite`](cartwheel_core::internal::Input::GetForWrite).
     pub is_get_for_write: bool,
 }
 
@@ -52,7 +51,7 @@ impl Step {
         Self { request, key: key.clone(), op, timeout, is_get_for_write: false }
     }
 
-    /// Keeps fallbacks without the key from filling the quorum, if this is a get.
+    /// Forbids a sloppy read: if this is a get, fallbacks that do not have the key do not count towards the quorum.
     #[must_use]
     pub fn unfilled(self) -> Self {
         Self { is_get_for_write: matches!(self.op, ClientOp::Get(_)), ..self }
@@ -72,7 +71,7 @@ fn after_attempts(mut op: ClientOp, request: RequestId, earlier: u32) -> ClientO
     match &mut op {
         _ if earlier == 0 => {}
         ClientOp::Put { context, .. } => *context = std::mem::take(context).with_attempt(request, earlier),
-        // The core would take an empty context with a number for no context.
+        // The core would mistake an empty context with an attempt number for no context.
         ClientOp::Update { context, .. } if context.as_ref().is_none_or(|context| !context.0.is_empty()) => {
             *context = Some(context.take().unwrap_or_default().with_attempt(request, earlier));
         }
@@ -88,7 +87,7 @@ pub struct Reply {
     pub homes: u8,
 }
 
-/// The node cannot answer a question about its cluster now.
+/// The node cannot currently provide information about its cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unavailable {
     pub status: StatusCode,
@@ -120,8 +119,7 @@ async fn read(node: &impl Node, get: Step, fill: Fill) -> Result<Reply, ClientEr
     }
 }
 
-/// Reads the versions that a delete without a context must replace. A delete is a write, so it must not fail because R nodes
-/// do not have the key. Unless the client insists on a quorum, one copy is enough then.
+/// Reads the versions that a delete without a context must replace. A delete is a write, so it must not fail just because fewer than R nodes have the key. In that case one replica is enough, unless the client set a quorum explicitly.
 async fn read_for_delete(node: &impl Node, read: Step) -> Result<Answer, ClientError> {
     let result = read.clone().unfilled().run(node).await;
     let Err(ClientError::QuorumUnmet { got: 1.., .. }) = &result else {
@@ -138,8 +136,7 @@ async fn read_for_delete(node: &impl Node, read: Step) -> Result<Answer, ClientE
     Step { op: ClientOp::Get(options), ..read }.unfilled().run(node).await.or(result)
 }
 
-/// Changes a data type. With `returns_value`, the answer has its new value. The coordinator of the change may have missed
-/// earlier changes while it was down, so that value also includes what a get finds.
+/// Updates a data type. With `returns_value`, the answer contains the new value. The coordinator may have missed earlier updates while it was down, so that value is merged with the result of a get.
 pub async fn update(
     node: &impl Node,
     request: RequestId,
@@ -151,7 +148,7 @@ pub async fn update(
     let ClientOp::Update { op, options, .. } = &change else {
         return Step::new(request, key, change, timeout).run(node).await;
     };
-    // The core checks this, too. But the flight recorder could not read back a deeper operation.
+    // The core checks this too, but the flight recorder could not read back a deeper operation.
     if op.depth() > DEPTH_MAX {
         return Err(ClientError::Refused(Refusal::TooDeep { max: DEPTH_MAX }));
     }
@@ -161,7 +158,7 @@ pub async fn update(
         return Ok(changed);
     }
     let Ok(found) = Step::new(node.new_request_id(), key, read, timeout).run(node).await else {
-        // An error would say that the change has failed.
+        // An error would suggest that the update failed.
         return Ok(changed);
     };
     let mut seen = changed.context().0;

@@ -1,4 +1,4 @@
-//! Implements `term_regex`, which selects among the results of an index query.
+//! The `term_regex` option, which filters the results of an index query.
 
 mod pcre;
 
@@ -11,12 +11,12 @@ const COMPILED_BYTES_MAX: usize = 1 << 20;
 #[derive(Clone, Debug)]
 pub struct TermFilter {
     regex: Regex,
-    /// The indexes `$key` and `$bucket` have no terms, so the pattern applies to their keys.
+    /// `false` for the `$key` and `$bucket` indexes, which have no terms. The pattern then applies to the keys.
     has_terms: bool,
 }
 
 impl TermFilter {
-    /// The error is the text for the client.
+    /// Compiles `pattern`. The error is the message for the client.
     pub(crate) fn new(pattern: &[u8], query: &Query) -> Result<Self, String> {
         if pattern.len() > PATTERN_BYTES_MAX {
             return Err(format!(
@@ -52,7 +52,7 @@ mod tests {
         TermFilter::new(pattern, &request.expect("a query").query)
     }
 
-    /// PCRE gives these results.
+    /// The expected results are PCRE's.
     #[test]
     fn patterns_match_bytes_as_in_pcre() {
         let cases: &[(&[u8], &[u8], &[u8])] = &[

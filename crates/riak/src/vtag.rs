@@ -14,15 +14,14 @@ pub fn of_siblings(siblings: &Siblings) -> String {
     base62(siblings.digest().0)
 }
 
-/// Generates the key for a write that has none. The key is computed from the request's id, so a retry of the request gets the
-/// same key.
+/// Generates the key for a write that has none. The key is derived from the request ID, so a retry gets the same key.
 pub fn key_for(request: RequestId) -> String {
     base62(xxh3_128(&request.0.to_le_bytes()))
 }
 
 pub(crate) fn base62(mut number: u128) -> String {
     const DIGITS: &[u8; 62] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
-    // A division of 128 bits is slow. So each one splits off ten digits, which fit into 64 bits.
+    // 128-bit division is slow, so each one splits off ten digits, which fit into 64 bits.
     const TEN_DIGITS: u128 = 62_u128.pow(10);
     let mut digits = [b'0'; 30];
     for group in digits.rchunks_mut(10) {

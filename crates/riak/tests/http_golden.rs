@@ -1,4 +1,4 @@
-//! Replays recorded exchanges with Riak against the HTTP mapping. A simple in-memory store takes the place of the node.
+//! Replays recorded exchanges with Riak against the HTTP mapping. A simple in-memory store stands in for the node.
 //!
 //! Some values always differ from Riak's: contexts, tags, dates, boundaries and generated keys. The tests check only
 //! that they are present where Riak sent one. If the recording uses such a value in a later request, the tests send our
@@ -69,8 +69,7 @@ fn unrecorded_cases_follow_riaks_source_code() {
     };
     let json = "{\"Content-Type\":\"application/json\",\"Accept\":\"application/json\"}";
 
-    // A write that creates siblings succeeds even if the client accepts neither format for them, because it has already
-    // been done.
+    // A write that creates siblings succeeds even if the client accepts neither format for them, because it has already been applied.
     let props = request("PUT", "/buckets/s/props", json, "{\"props\":{\"allow_mult\":true}}");
     assert_eq!(props.status(), 204);
     assert_eq!(request("PUT", "/buckets/s/keys/k?returnbody=true", json, "1").status(), 200);
@@ -78,7 +77,7 @@ fn unrecorded_cases_follow_riaks_source_code() {
     assert_eq!((listed.status().as_u16(), text(&listed).lines().next()), (300, Some("Siblings:")));
     let any = "{\"Content-Type\":\"application/json\",\"Accept\":\"*/*\"}";
     let whole = request("PUT", "/buckets/s/keys/k?returnbody=true", any, "3");
-    assert!(header(&whole, "content-type").is_some_and(|it| it.starts_with("multipart/mixed")), "{whole:?}");
+    assert!(header(&whole, "content-type").is_some_and(|value| value.starts_with("multipart/mixed")), "{whole:?}");
     assert_eq!(request("GET", "/buckets/s/keys/k", json, "").status(), 406, "a read may be refused");
     // Only `true` requests the body. Other values are ignored, without an error.
     assert_eq!(request("PUT", "/buckets/s/keys/l?returnbody=1", json, "1").status(), 204);
@@ -97,10 +96,10 @@ fn unrecorded_cases_follow_riaks_source_code() {
     deleted.sort();
     assert_eq!(deleted, [(None, "2".to_owned()), (Some("true".to_owned()), String::new())]);
 
-    // An older counter can be read in any bucket, but changed only in a bucket that keeps siblings.
+    // A legacy counter can be read in any bucket, but only updated in one that keeps siblings.
     assert_eq!(request("GET", "/buckets/one/counters/c", "{}", "").status(), 404);
     assert_eq!(request("POST", "/buckets/one/counters/c", "{}", "1").status(), 409);
-    // The older path of a bucket shows properties and keys together.
+    // A bucket's legacy path returns properties and keys together.
     let old_path = request("GET", "/riak/s?keys=true", "{}", "");
     let shown: serde_json::Value = serde_json::from_slice(old_path.body()).expect("JSON");
     assert_eq!(shown["props"]["name"], "s");

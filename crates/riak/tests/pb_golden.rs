@@ -1,4 +1,4 @@
-//! Replays recorded frames against the protocol-buffers mapping. A simple in-memory store takes the place of the node.
+//! Replays recorded frames against the protocol buffers mapping. A simple in-memory store stands in for the node.
 //!
 //! Some values always differ from Riak's: contexts, tags, dates and generated keys. As in `http_golden`, the tests check only
 //! that they are present where Riak sent one.
@@ -115,11 +115,11 @@ impl Replay {
                 }
                 Ok(Frame { code: code::DEL_RESP, body: Bytes::new() })
             }
-            other => panic!("{other:?} is about no key"),
+            other => panic!("{other:?} is not a key request"),
         }
     }
 
-    /// Refuses quorums above N, as the core does. The in-memory store has no quorums.
+    /// Rejects quorums above N, as the core does. The in-memory store has no quorums.
     fn run(&mut self, key: &Key, op: ClientOp) -> Result<Answer, ClientError> {
         let quorum = match &op {
             ClientOp::Get(options) => options.r,
@@ -159,7 +159,7 @@ fn object_requests_match_the_recording() {
         let mut result =
             || Request::read(replaced.translate(&request)).and_then(|request| replay.answer(request));
         match answer {
-            // Riak had closed the connection after the request before, so it never read this one.
+            // Riak closed the connection after the previous request, so it never read this one.
             ResponsePart::Closed => continue,
             ResponsePart::Cut(_) => panic!("{name} is cut"),
             ResponsePart::Crash if name == "garbage get body" => {

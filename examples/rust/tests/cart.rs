@@ -1,4 +1,4 @@
-//! A cart that is merged by union brings removed items back. A set as data type remembers its removals.
+//! Merging carts by union brings removed items back. The set data type remembers removals.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -83,7 +83,7 @@ fn any_user(v: &Visit) -> &'static str {
     USERS[v.random(6) as usize]
 }
 
-/// The test remembers the removed items.
+/// Builds the test. Its state is the set of removed items.
 fn shop<C: Carts>() -> App<RefCell<Cart>> {
     App::new(RefCell::<Cart>::default)
         .bucket_type("sets", &Props { datatype: Some("set".into()), ..Props::default() })

@@ -1,4 +1,4 @@
-//! A counter that is read, increased and written loses concurrent increments. A counter as data type counts each of them once.
+//! A read-modify-write counter loses concurrent increments. The counter data type counts each one exactly once.
 
 use std::cell::Cell;
 
@@ -47,7 +47,7 @@ impl Likes for AsCounter {
     }
 }
 
-/// A like that has ended with an error may count or not.
+/// Bounds on the number of likes. A like that ended with an error may or may not count.
 #[derive(Default)]
 struct Tally {
     tried: Cell<i64>,

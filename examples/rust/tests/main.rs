@@ -1,7 +1,6 @@
-//! Three common mistakes of applications, each with its mend. `cargo test -p cartwheel-app --test examples -- --nocapture` prints their
-//! stories.
+//! Three common application bugs, each with its fix. `cargo test -p cartwheel-app --test examples -- --nocapture` prints their failure reports.
 //!
-//! The test of a mistake passes here if the simulator finds it. In your own tests, call `fuzz`, which panics with the story.
+//! Here, the test for a bug passes if the simulator finds it. In your own tests, call `fuzz`, which panics with the report.
 
 mod cart;
 mod counter;

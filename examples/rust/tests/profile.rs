@@ -1,4 +1,4 @@
-//! A reader that takes the first sibling drops the others with its next write. The mend merges the siblings field by field.
+//! A reader that takes the first sibling drops the others with its next write. The fix merges the siblings field by field.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use cartwheel_client::{Client, Error};
 
 use crate::{SCENARIO, expect_story};
 
-/// Each field has the number of the edit that has set it last.
+/// Maps each field to the number of the edit that last set it.
 type Profile = BTreeMap<String, u64>;
 type Merge = fn(Vec<Profile>) -> Profile;
 

@@ -1,7 +1,7 @@
 """A client for the key-value store Cartwheel, and a simulator that finds lost writes in your own code.
 
 `Client` and `AsyncClient` talk to real nodes. `App`, `visit` and `fuzz` run the same code against a simulated cluster
-with faults. `run` and `sweep` run the simulator's own scenarios. `docs/use/python.md` is the manual.
+with injected faults. `run` and `sweep` run the simulator's own scenarios. See `docs/use/python.md` for the manual.
 """
 
 from ._app import App, Visit, visit

@@ -1,4 +1,4 @@
-"""Defines an application for the simulator: its visits, and what each of them gets."""
+"""Applications for the simulator: their visits, and what each visit has access to."""
 
 import gc
 import inspect
@@ -16,7 +16,7 @@ T = TypeVar("T")
 
 OLDEST_PYTHON = (3, 11)
 NEWEST_PYTHON = (3, 15)
-"""The simulation relies on the internals of CPython. `ci/scripts.sh` tests it with these two versions."""
+"""The simulation relies on CPython internals. `ci/scripts.sh` tests it with these two versions."""
 
 
 class Stage(Protocol):
@@ -32,31 +32,31 @@ class Stage(Protocol):
 
 
 class Stream(random.Random):
-    """Keeps the real methods, which are faster, while a simulation patches those of its base class."""
+    """A generator that keeps the real, faster methods while a simulation patches those of its base class."""
 
     random, getrandbits = random.Random.random, random.Random.getrandbits
     gauss_next = None
 
 
 class Visit:
-    """One visit of one client."""
+    """The context of one visit: a single action of a simulated client, which may make several requests."""
 
     def __init__(self, stage: Stage, client: Client, id: int, seed: int) -> None:
         self._stage, self._seed = stage, seed
         self._random: Stream | None = None
         self.client = client
-        """It has the methods of a real client, and its retries."""
+        """A client with the same methods and retry behavior as a real one."""
         self.id = id
-        """No other visit of the run has this number. It is 0 in `setup` and in `check`."""
+        """A number that is unique among the run's visits. It is 0 in `setup` and `check`."""
 
     @property
     def async_client(self) -> AsyncClient:
-        """It works like `client`, for async visits."""
+        """Like `client`, but for async visits."""
         return self._stage.async_twin(self.client)
 
     @property
     def random(self) -> random.Random:
-        """The numbers of a visit stay the same when other visits are left out."""
+        """This visit's random number generator. It yields the same numbers even if other visits are removed."""
         if self._random is None:
             self._random = Stream(self._seed)
         return self._random
@@ -67,77 +67,77 @@ class Visit:
 
     @property
     def now(self) -> float:
-        """The simulated seconds since the start of the run."""
+        """The simulated time since the start of the run, in seconds."""
         return self._stage.now()
 
     def sleep(self, seconds: float) -> None:
-        """Lets simulated time pass."""
+        """Waits for `seconds` of simulated time."""
         self._stage.sleep(seconds)
 
     def per_client(self, create: Callable[[], T]) -> T:
-        """Returns this client's own result of `create`, a class or a function, which it calls at the first use.
+        """Returns this client's own result of `create`, a class or function that is called on first use.
 
-        Keep in it what each process has for itself in production, such as a cache or a lock. A crash loses it, and
-        `setup` and `check` get new ones.
+        Use this for state that is per process in production, such as a cache or a lock. A crash discards the instance,
+        and `setup` and `check` get fresh ones.
         """
         return self._stage.per_client(create)
 
     def note(self, text: object) -> None:
-        """Adds a line to the story."""
+        """Adds a line to the failure report."""
         self._stage.note(str(text))
 
 
 class App:
-    """Derive a class from this one, and mark its visits with `@visit`. Each run gets a new instance.
+    """The base class of applications under test. Mark the visits with `@visit`. Each run gets a new instance.
 
-    Each client of the scenario makes one visit after the other, and draws each at random. Only one visit runs at a
-    time, until it waits. An `Error` of the client that a visit does not catch ends that visit, and is counted.
-    `Siblings`, an invalid request and any other exception fail the run. Visits, `setup` and `check` may be `async`.
+    Each client in the scenario performs visits one at a time, picking each at random. Only one visit executes at any
+    moment, until it has to wait. If a visit does not catch a client `Error`, that visit ends and the error is counted.
+    `Siblings`, invalid requests and all other exceptions fail the run. Visits, `setup` and `check` may be `async`.
     """
 
     bucket_types: ClassVar[Mapping[str, Mapping[str, Any]]] = {}
-    """The properties of each type that a run creates at its start, such as `{"sets": {"datatype": "set"}}`."""
+    """The bucket types to create at the start of each run, such as `{"sets": {"datatype": "set"}}`."""
 
     client_options: ClassVar[Mapping[str, Any]] = {}
-    """The timeouts and retries that the application has in production, as `Client` takes them."""
+    """Keyword arguments for `Client`, such as the application's production timeouts and retries."""
 
     allow_invalid_requests: ClassVar[bool] = False
-    """If this is set, a request that nodes refuse as invalid only raises its error, and does not fail the run."""
+    """If true, a request that nodes reject as invalid only raises its error, and does not fail the run."""
 
     def setup(self, v: Visit) -> Awaitable[None] | None:
         """Runs once before all visits."""
 
     def check(self, v: Visit) -> Awaitable[None] | None:
-        """Runs once after all faults have ended and all copies agree. An `Error` fails the run too."""
+        """Runs once after all faults have ended and all replicas have converged. Here, an `Error` fails the run too."""
 
     def teardown(self) -> Awaitable[None] | None:
-        """Runs after each run, also one that has failed. The simulation is over by then, so it cannot use a client."""
+        """Runs after each run, even a failed one. The simulation is over by then, so it cannot use a client."""
 
 
 def visit(method: F) -> F:
-    """Marks a method of an `App` as a visit. It takes a `Visit`."""
+    """Marks a method of an `App` as a visit. The method takes a `Visit`."""
     method.__dict__["_is_visit"] = True
     return method
 
 
 def _is_visit(member: Any, depth: int = 4) -> bool:
-    """A decorator that does not use `functools.wraps` hides the mark, but has the visit in its closure."""
+    """A decorator that does not use `functools.wraps` hides the marker, but still has the visit in its closure."""
     member = member.__func__ if isinstance(member, staticmethod | classmethod) else member
     if not inspect.isfunction(member):
         return getattr(member, "_is_visit", False) is True
     inner = filter(inspect.isfunction, gc.get_referents(*member.__closure__ or ()))
-    return hasattr(member, "_is_visit") or (depth > 0 and any(_is_visit(it, depth - 1) for it in inner))
+    return hasattr(member, "_is_visit") or (depth > 0 and any(_is_visit(wrapped, depth - 1) for wrapped in inner))
 
 
 def definition_of(app: type[App]) -> dict[str, Any]:
     if not (isinstance(app, type) and issubclass(app, App)):
-        raise TypeError(f"{app!r}; allowed: a class that is derived from cartwheel.App, and no instance of it")
+        raise TypeError(f"{app!r}: expected a subclass of cartwheel.App, not an instance")
     members = [member for base in reversed(app.__mro__) for member in vars(base).items()]
     visits = list(dict.fromkeys(name for name, member in members if _is_visit(member)))
     for name in [*visits, "setup", "check"]:
         method = getattr(app, name)
         if inspect.isasyncgenfunction(method) or inspect.isgeneratorfunction(method):
-            raise TypeError(f"{app.__name__}.{name} would never run; allowed: a method without yield")
+            raise TypeError(f"{app.__name__}.{name} would never run; remove its `yield`")
     return {
         "visits": visits,
         "has_setup": app.setup is not App.setup,
@@ -160,7 +160,7 @@ def untested_python() -> str | None:
 
 
 def has_teardown(app: type[App]) -> bool:
-    """A class may use the name for a visit, or for a helper with arguments."""
+    """Returns whether `teardown` is the hook. A class may also use that name for a visit, or for a helper."""
     if app.teardown is App.teardown or _is_visit(app.teardown):
         return False
     try:

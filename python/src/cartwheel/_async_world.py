@@ -1,4 +1,4 @@
-"""Lets the tasks of asyncio reach real nodes."""
+"""Access to real nodes from asyncio tasks."""
 
 import asyncio
 import socket
@@ -13,7 +13,7 @@ from ._world import RealWorld
 
 
 class RealAsyncWorld:
-    """Any number of event loops can use it. Each has at most `CONNECTIONS_MAX` requests at one node."""
+    """A world that any number of event loops can share. Each has at most `CONNECTIONS_MAX` requests per node."""
 
     def __init__(self, world: RealWorld) -> None:
         self._world = world
@@ -33,9 +33,9 @@ class RealAsyncWorld:
         except TimeoutError:
             raise TimedOut(f"all {CONNECTIONS_MAX} connections to {pool.name} were busy until the timeout") from None
         try:
-            # Otherwise, each batch of the queue would wait for a silent node in its turn.
+            # Otherwise, each batch in the queue would in turn wait for a silent node.
             if has_queued and self.now() - max(began, pool.responded_at) > min(timeout, request.connect_timeout) / 2:
-                raise Unreachable(f"{pool.name} has not responded to the requests before this one")
+                raise Unreachable(f"{pool.name} did not respond to earlier requests")
             return await pool.send(request, timeout, _wait)
         finally:
             slots.release()

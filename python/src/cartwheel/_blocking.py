@@ -1,7 +1,7 @@
-"""Turns the description of a call into a plain function.
+"""Turns the async implementation of a call into a plain function.
 
-Each call is described once, as a coroutine that does no I/O and awaits nothing but its world. A world that blocks
-never suspends it, so it runs to its end in one step, without an event loop.
+Each call is written once, as a coroutine that does no I/O and only awaits its world. A blocking world never suspends
+it, so it runs to completion in one step, without an event loop.
 """
 
 import inspect
@@ -19,7 +19,7 @@ def finish(coroutine: Coroutine[Any, Any, T]) -> T:
         result: T = stop.value
         return result
     except RuntimeError as error:
-        # A coroutine wraps the `StopIteration` of a function such as `lambda values: next(iter(values))`.
+        # A coroutine wraps the `StopIteration` raised by a function such as `lambda values: next(iter(values))`.
         if isinstance(error.__cause__, StopIteration):
             raise error.__cause__ from None
         raise
@@ -31,7 +31,7 @@ def blocking(describe: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]) ->
     def method(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
         return finish(describe(self, *args, **kwargs))
 
-    # After `functools.wraps`, `unittest.mock` would take the method for an async one.
+    # With `functools.wraps`, `unittest.mock` would mistake the method for an async one.
     method.__name__ = method.__qualname__ = describe.__name__
     method.__doc__ = describe.__doc__
     method.__dict__["__signature__"] = inspect.signature(describe)

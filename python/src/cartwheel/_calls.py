@@ -1,7 +1,7 @@
-"""Sends a request until a node responds, by the same rules as the Rust client. Only the world does I/O.
+"""The retry loop, which follows the same rules as the Rust client. Only the world does I/O.
 
-A read may go to any node, any number of times. A write has the same id in all attempts. If a node may have done it,
-the next attempt goes to the same node, unless that one cannot be reached or does not respond.
+A read may go to any node, any number of times. A write has the same ID in all attempts. If a node may have applied it,
+the next attempt goes to the same node, unless that node is unreachable or does not respond.
 """
 
 import math
@@ -23,7 +23,7 @@ ATTEMPT_TIMEOUT = 10.0
 PING_TIMEOUT = 2 * CONNECT_TIMEOUT
 
 Kind = Literal["read", "write", "numbered write", "change", "write once"]
-"""An attempt of a numbered write replaces the earlier ones, so no other write may have its id."""
+"""Each attempt of a numbered write supersedes the earlier ones, so no other write may use its ID."""
 
 Style = Literal["blocking", "async"]
 
@@ -37,10 +37,10 @@ class Retries:
 
 
 class Caller:
-    """Begins the calls of a client. In a visit, the simulated world of its `style` takes the place of `world`."""
+    """Starts a client's calls. Within a visit, the simulated world that matches `style` replaces `world`."""
 
     def __init__(self, world: World | AsyncWorld, nodes: int, retries: Retries, style: Style | None) -> None:
-        has_time = all(it is None or it > 0 for it in (retries.timeout, retries.attempt_timeout))
+        has_time = all(limit is None or limit > 0 for limit in (retries.timeout, retries.attempt_timeout))
         if nodes < 1 or retries.attempts < 1 or not has_time or not retries.backoff >= 0:
             raise ValueError("a client needs at least one node, at least one attempt, and timeouts above 0")
         self._world, self._retries, self._style = world, retries, style
@@ -58,13 +58,13 @@ class Caller:
         if self._style:
             escapes.check()
             if self._process != os.getpid():
-                # The requests and pings of the parent's threads never end in a child.
+                # Requests and pings from the parent's threads never complete in a forked child.
                 self._nodes, self._process = Nodes(len(self._nodes.all)), os.getpid()
         return Call(self._world, self._nodes, self._retries, timeout)
 
 
 class Call:
-    """All requests of one call of a method share a deadline."""
+    """One method call, whose requests all share a deadline."""
 
     def __init__(self, world: World | AsyncWorld, nodes: Nodes, retries: Retries, timeout: float | None) -> None:
         self.world, self._nodes, self._retries = world, nodes, retries
@@ -109,14 +109,14 @@ class Call:
                     break
                 if (sleep := self.world.sleep(pause)) is not None:
                     await sleep
-        error = error or errors.TimedOut("the timeout of the call has passed before this request was sent")
+        error = error or errors.TimedOut("the call timed out before this request was sent")
         error.may_be_done, error.request_id = in_doubt > 0, request.headers.get("X-Cartwheel-Request-Id")
         if simulated := SIMULATED.get():
             simulated.on_error(error)
         raise error
 
     def _patience(self, attempt: int, silences: int) -> tuple[float, float]:
-        """Limits a node's silence, and a connect. A default limit holds only while another node is left to try."""
+        """Returns the silence and connect timeouts. The defaults only apply while there is another node to try."""
         retries, nodes = self._retries, len(self._nodes.all)
         is_last = attempt >= retries.attempts
         timeout = retries.attempt_timeout or (math.inf if is_last or silences + 1 >= nodes else ATTEMPT_TIMEOUT)
@@ -129,7 +129,7 @@ class Call:
             response = self.world.send(index, request, timeout)
             return response if isinstance(response, Response) else await response
         except BaseException as exception:
-            # If the program always cancels before the timeout, nothing else would tell that the node is silent.
+            # If the program always cancels before the timeout, this is the only sign that the node is silent.
             if not isinstance(exception, errors.Error) and not node.avoidance:
                 node.suspect()
             raise

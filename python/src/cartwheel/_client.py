@@ -1,4 +1,4 @@
-"""Defines the two clients. They use Riak's HTTP API, and differ only in how they wait."""
+"""The blocking and async clients. Both use Riak's HTTP API, and only differ in how they wait."""
 
 from collections.abc import AsyncIterator, Iterable, Iterator
 from typing import Any, ClassVar, Self, cast
@@ -42,7 +42,7 @@ class _BaseClient:
         self._caller = Caller(_world, len(names), retries, self._style if self._real else None)
 
     def new_request_id(self) -> str:
-        """Returns a name for a write that the program may repeat itself."""
+        """Returns an ID for a write that the program may retry itself."""
         return new_request_id(self._caller.begin())
 
     def _world_over(self, real: RealWorld) -> World | AsyncWorld:
@@ -54,14 +54,16 @@ class _BaseClient:
 
 
 class Client(_BaseClient):
-    """Distributes requests over the nodes of one cluster, and uses the others if one fails.
+    """A client that spreads requests over the nodes of one cluster, and fails over if one goes down.
 
-    Threads and forked processes can share it. A node is `HOST:PORT` or a URL, with its port for HTTP. `timeout` limits
-    a whole call, in seconds. A request has `attempts`, with pauses that begin at `backoff`. An attempt ends if no byte
-    has moved for `attempt_timeout`: by default 10 s, while another node is left to try. `ca_file` turns TLS on. A user
-    logs in with a `password`, or with `cert_file` and `key_file`.
+    Threads and forked processes can share it. Each node is `HOST:PORT` or a URL, using its HTTP port. `timeout` limits
+    a whole call, in seconds. Each request is tried up to `attempts` times, with delays that start at `backoff`. An
+    attempt is abandoned if no byte is transferred for `attempt_timeout`; the default is 10 s, as long as there is
+    another node left to try. `ca_file` enables TLS. A user authenticates with a `password`, or with `cert_file` and
+    `key_file`.
 
-    Methods take Riak's options by name, such as `r=2` or `w="all"`, and a `timeout` of their own. They raise `Error`.
+    Methods take Riak's options as keyword arguments, such as `r=2` or `w="all"`, as well as their own `timeout`. They
+    raise `Error` on failure.
     """
 
     _style = "blocking"
@@ -100,7 +102,7 @@ class Client(_BaseClient):
         term_regex: str | None = None,
         timeout: float | None = None,
     ) -> Iterator[str]:
-        """Yields the keys that have `term` in an index, or a term from there up to and including `to`."""
+        """Yields the keys whose index value is `term`, or in the inclusive range from `term` to `to`."""
         pages = _Pages(self, index_path(bucket_type, bucket, index, term, to), term_regex, timeout)
         while pages.has_more:
             yield from finish(pages.next())
@@ -117,9 +119,9 @@ class Client(_BaseClient):
 
 
 class AsyncClient(_BaseClient):
-    """Works like `Client`, for asyncio. It belongs to no event loop, so a module can create it at import.
+    """Like `Client`, but for asyncio. It is not bound to an event loop, so a module can create it at import time.
 
-    A write whose task is cancelled may have been done.
+    A write whose task is cancelled may still have been applied.
     """
 
     _style = "async"
@@ -158,7 +160,7 @@ class AsyncClient(_BaseClient):
         term_regex: str | None = None,
         timeout: float | None = None,
     ) -> AsyncIterator[str]:
-        """Yields the keys that have `term` in an index, or a term from there up to and including `to`."""
+        """Yields the keys whose index value is `term`, or in the inclusive range from `term` to `to`."""
         pages = _Pages(self, index_path(bucket_type, bucket, index, term, to), term_regex, timeout)
         while pages.has_more:
             for key in await pages.next():
@@ -177,14 +179,14 @@ class AsyncClient(_BaseClient):
         await self.close()
 
     def _world_over(self, real: RealWorld) -> AsyncWorld:
-        # A program without this client should not pay for the import of asyncio.
+        # Imported here, so that programs that do not use this client do not pay for importing asyncio.
         from ._async_world import RealAsyncWorld
 
         return RealAsyncWorld(real)
 
 
 class _Pages:
-    """Each page of a query has the whole timeout, because the program decides when it is read."""
+    """The pages of a query. Each gets the full timeout, because the program decides when to read it."""
 
     def __init__(self, client: _BaseClient, path: str, term_regex: str | None, timeout: float | None) -> None:
         self._client, self._path = client, path

@@ -1,4 +1,4 @@
-"""Starts the `cartwheel` command that came with this package."""
+"""Runs the `cartwheel` command that ships with this package."""
 
 import json
 import math
@@ -13,13 +13,13 @@ from pathlib import Path
 from typing import IO, Any
 
 Scenario = str | os.PathLike[str] | Mapping[str, Any]
-"""The name of a built-in scenario, a file, or the content of such a file as a dictionary."""
+"""The name of a built-in scenario, a file, or the contents of such a file as a dictionary."""
 
 
 def binary() -> str:
-    """The variable `CARTWHEEL_BINARY` can name another build."""
+    """Returns the path of the command. Set `CARTWHEEL_BINARY` to use a different build."""
     schemes = [sysconfig.get_default_scheme(), sysconfig.get_preferred_scheme("user")]
-    # `pip install --target` puts the command beside the package.
+    # `pip install --target` puts the command next to the package.
     places = [*(sysconfig.get_path("scripts", scheme) for scheme in schemes), str(Path(__file__).parents[1] / "bin")]
     path = os.pathsep.join([*places, os.environ.get("PATH", "")])
     found = os.environ.get("CARTWHEEL_BINARY") or shutil.which("cartwheel", path=path)
@@ -32,7 +32,7 @@ def binary() -> str:
 def started(
     arguments: Sequence[str], stderr: IO[bytes] | None = None, descriptors: Sequence[int] = ()
 ) -> Iterator[subprocess.Popen[bytes]]:
-    """The process does not outlive the block, even after Ctrl-C."""
+    """Starts the command. The process does not outlive the `with` block, even after Ctrl-C."""
     process = subprocess.Popen(
         [binary(), *arguments], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=stderr, pass_fds=descriptors
     )
@@ -60,7 +60,7 @@ def scenario_file(scenario: Scenario) -> Iterator[str]:
 
 
 def toml(value: Any) -> str:
-    """Writes a value on one line, as `--vary` needs it."""
+    """Formats a value as TOML on a single line, as `--vary` requires."""
     if hasattr(value, "tolist"):
         value = value.tolist()
     if isinstance(value, Mapping):
@@ -79,5 +79,5 @@ def _pairs(table: Mapping[str, Any]) -> list[str]:
 def seed_range(seeds: int | range) -> range:
     seeds = seeds if isinstance(seeds, range) else range(seeds)
     if not seeds or seeds.step != 1 or seeds.start < 0 or seeds.stop >= 2**63:
-        raise ValueError(f"seeds: {seeds}; allowed: a number above 0, or a range such as range(100, 200)")
+        raise ValueError(f"seeds: {seeds}; expected a positive number, or a range such as range(100, 200)")
     return seeds

@@ -1,8 +1,8 @@
-"""Exchanges a request for a response over one socket. The library h11 speaks HTTP.
+"""HTTP exchanges over a single socket, using h11.
 
-No socket blocks or belongs to an event loop: all waiting goes through `Timer`. So both clients share this code, and
-one deadline covers each step. The clients above h11 and `http.client` time each read alone, and refuse the headers of
-values that a node accepts.
+Sockets never block and are not bound to an event loop: all waiting goes through `Timer`. That lets both clients share
+this code, and lets one deadline cover every step. Clients built on h11 or `http.client` time each read separately, and
+reject the headers of values that a node accepts.
 """
 
 import contextlib
@@ -20,18 +20,18 @@ from urllib3.util.wait import wait_for_read, wait_for_write
 from ._messages import CONNECT_TIMEOUT, Request, Response, merged
 
 HEAD_BYTES_MAX = 256 << 20
-"""Protocol buffers can store as much metadata as a whole message holds, and HTTP returns it as headers."""
+"""Protocol buffers can store as much metadata as fits into a message, and HTTP returns all of it as headers."""
 CHUNK_BYTES = 64 << 10
-"""This exceeds a record of TLS, so a read leaves no decrypted bytes behind."""
+"""Larger than a TLS record, so that a read leaves no decrypted bytes behind."""
 UNSENT_BYTES_MAX = 32 << 10
-"""If the kernel took megabytes at once, a slow link would look like a silent node."""
+"""If the kernel buffered megabytes at once, a slow link would look like a silent node."""
 WAIT_SECONDS_MAX = 3600.0
 
 _WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 
 Interest = Literal["read", "read or write"]
 Wait = Callable[[socket.socket, Interest, float], Awaitable[None]]
-"""It returns when the socket is ready, or after so many seconds."""
+"""Returns when the socket is ready, or after the given number of seconds."""
 
 
 class Timer:
@@ -45,7 +45,7 @@ class Timer:
         self._end = min(time.monotonic() + self._patience + grace, self._deadline)
 
     def share(self, parts: int) -> "Timer":
-        """Leaves time for the other addresses of a host."""
+        """Returns a timer for one of `parts` addresses of a host, leaving time for the others."""
         patience = min((self._end - time.monotonic()) / parts, CONNECT_TIMEOUT)
         return Timer(self._wait, patience, self._end)
 
@@ -61,20 +61,20 @@ class Connection:
         self._socket, self._process = sock, os.getpid()
         self._http = h11.Connection(h11.CLIENT, max_incomplete_event_size=HEAD_BYTES_MAX)
         self.idle_since: float | None = None
-        """This is set only while the connection is exactly between two exchanges."""
+        """Only set while the connection is cleanly between two exchanges."""
 
     def __del__(self) -> None:
-        # An interrupt may have cut `__init__` short.
+        # `__init__` may have been interrupted.
         with contextlib.suppress(AttributeError):
             self._socket.close()
 
     def is_usable(self) -> bool:
-        """After a fork, the socket is the parent's. If it is readable, the node has closed it."""
+        """After a fork, the socket belongs to the parent. If it is readable, the node has closed it."""
         return self._process == os.getpid() and not wait_for_read(self._socket, 0)
 
     def close(self) -> None:
         if self._process == os.getpid():
-            # A node drops the writes of clients that have gone, but a forked child would keep the connection open.
+            # A node drops the writes of disconnected clients, but a forked child would keep the connection open.
             with contextlib.suppress(OSError):
                 self._socket.shutdown(socket.SHUT_RDWR)
         self._socket.close()
@@ -91,7 +91,7 @@ class Connection:
                 await _until_writable(sock, timer)
 
     async def exchange(self, request: Request, headers: dict[str, str], timer: Timer) -> Response:
-        """It reads while it sends, because a node may refuse a request before its body has arrived."""
+        """Reads while sending, because a node may reject a request before its body has arrived."""
         self.idle_since, began = None, time.monotonic()
         unsent, can_send = memoryview(self._encode(request, headers)), True
         events: list[Any] = []
@@ -99,7 +99,7 @@ class Connection:
             try:
                 if unsent and can_send and (count := self._socket.send(unsent[:CHUNK_BYTES])):
                     unsent = unsent[count:]
-                    # The last bytes may still wait in the buffers of a slow link.
+                    # On a slow link, the last bytes may still be sitting in buffers.
                     timer.note_progress(grace=0 if unsent else time.monotonic() - began)
             except OSError as error:
                 can_send = isinstance(error, _WOULD_BLOCK)
@@ -138,7 +138,7 @@ class Connection:
 def _response_of(head: h11.Response, body: bytes) -> Response:
     headers = merged([(name.decode(), value.decode("latin-1")) for name, value in head.headers.raw_items()])
     if head.status_code == 200 and "content-length" not in headers and "transfer-encoding" not in headers:
-        raise ConnectionError("the response has no length, so a part of it may be missing")
+        raise ConnectionError("the response has no length, so it may be truncated")
     return Response(head.status_code, headers, body)
 
 
@@ -170,29 +170,29 @@ async def _connect_to(address: Any, timer: Timer) -> Connection:
 
 
 async def _resolve(host: str, port: int, timer: Timer) -> list[Any]:
-    """The resolver of the system has no timeout, so a thread asks it."""
+    """Resolves `host` in a thread, because the system resolver has no timeout."""
     for family in (socket.AF_INET, socket.AF_INET6):
         with contextlib.suppress(OSError):
             socket.inet_pton(family, host)
             return [(family, socket.SOCK_STREAM, 0, "", (host, port))]
     results: list[list[Any] | Exception] = []
-    bell, button = socket.socketpair()
+    receiver, sender = socket.socketpair()
 
     def ask() -> None:
         try:
             results.append(list(socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)))
         except (OSError, UnicodeError) as error:
             results.append(error)
-        with button, contextlib.suppress(OSError):
-            button.shutdown(socket.SHUT_WR)
+        with sender, contextlib.suppress(OSError):
+            sender.shutdown(socket.SHUT_WR)
 
-    with bell:
+    with receiver:
         try:
             threading.Thread(target=ask, name="cartwheel resolver", daemon=True).start()
         except RuntimeError:
-            # No thread can start while the interpreter shuts down.
+            # Threads cannot start while the interpreter is shutting down.
             ask()
-        await _until_readable(bell, timer)
+        await _until_readable(receiver, timer)
     if isinstance(results[0], Exception):
         raise OSError(str(results[0]))
     return results[0]

@@ -1,8 +1,8 @@
-"""Chooses the context with which a handle changes a set or a map.
+"""Chooses the context with which a handle updates a set or a map.
 
-A removal takes away what the handle knows of: what its last fetch has shown, and what it has added since. The context
-of that fetch spares the later adds of other clients, but also the handle's own. So only a removal of those needs a
-newer one.
+A removal covers what the handle knows about: what its last fetch returned, and what it has added since. The context of
+that fetch preserves later adds by other clients, but also the handle's own. So only a removal of the handle's own adds
+needs a newer context.
 """
 
 from collections.abc import Iterable, Iterator
@@ -11,30 +11,30 @@ from typing import Any, Literal
 ADDS_MAX = 10_000
 
 Place = tuple[str, ...]
-"""The names of the fields from the outermost map inwards, and then the element if the last one is a set."""
+"""A path of field names from the outermost map inwards, followed by the element if the last field is a set."""
 Effect = tuple[Literal["add", "remove"], Place]
 Part = tuple[Any, str | None]
-"""A change and its context. `None` stands for the change that the caller has passed."""
+"""A change and its context. `None` means the change that the caller passed."""
 
 
 class Memory:
-    """Threads share it without a lock. The number of changes that have ended puts fetches and adds in order."""
+    """A handle's state, which threads share without a lock. The count of completed changes orders fetches and adds."""
 
     def __init__(self, run: object = None) -> None:
         self.run = run
         self.homes: int | None = None
         self.changes = 0
         self.fetched: tuple[int, str | None] = (0, None)
-        """The number of changes before the last fetch began, and its context."""
+        """The number of changes before the last fetch started, and that fetch's context."""
         self.last_removal: tuple[str, list[Part]] = ("", [])
-        """The id and the requests. With a newer context, a repetition would remove what was added in between."""
+        """The ID and requests of the last removal. With a newer context, a retry would also remove later adds."""
         self._added_at: dict[Place, int] = {}
         self._forgotten_at = 0
 
     def unfetched(self, removed: Iterable[Place]) -> list[Place]:
         """Returns the places whose removal needs a newer context than that of the last fetch."""
         fetched_at, context = self.fetched
-        return [it for it in removed if not context or self._added_at.get(it, self._forgotten_at) > fetched_at]
+        return [place for place in removed if not context or self._added_at.get(place, self._forgotten_at) > fetched_at]
 
     def record(self, added: Iterable[Place]) -> None:
         self.changes += 1
@@ -44,7 +44,7 @@ class Memory:
 
 
 def effects(kind: str, change: Any, place: Place = ()) -> Iterator[Effect]:
-    """Reads a change in Riak's JSON. It passes over what is malformed, because the node refuses that."""
+    """Yields the effects of a change in Riak's JSON format. Skips malformed parts, because the node rejects them."""
     yield "remove" if kind == "flag" and change == "disable" else "add", place
     if kind not in ("set", "map") or not isinstance(change, dict):
         return

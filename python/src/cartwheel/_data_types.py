@@ -1,4 +1,4 @@
-"""Defines the handles of data types, which the store merges by itself. Each change is sent at once."""
+"""Handles for data types, which the store merges itself. Each update is sent immediately."""
 
 import json
 from collections.abc import Iterable, Mapping
@@ -33,7 +33,7 @@ class _DataType:
         self._caller = caller
         bucket_type = "default" if bucket_type is None else bucket_type
         self._is_old_counter = bucket_type in ("default", b"default") and "counter" in self._kinds
-        """The counters of Riak 1.4 have a path of their own, and their bodies are plain numbers."""
+        """Riak 1.4 counters have their own path, and their bodies are plain numbers."""
         if self._is_old_counter:
             self._path = f"{bucket_path(None, bucket)}/counters/{segment(key)}"
         else:
@@ -42,11 +42,11 @@ class _DataType:
 
     @property
     def homes(self) -> int | None:
-        """So many homes of the key have answered the last fetch, as in `Object`."""
+        """The number of primary replicas that answered the last fetch. See `Object.homes`."""
         return self._memory().homes
 
     def _memory(self) -> Memory:
-        """A context is valid only in its own cluster, and each simulated run has another."""
+        """Keeps separate state for each simulated run, because a context is only valid in its own cluster."""
         simulated = self._caller.simulated()
         if simulated is None:
             return self._own_memory
@@ -101,26 +101,26 @@ class _DataType:
             memory.record([place for verb, place in places if verb == "add"])
 
     async def _parts_of_removal(self, call: Call, memory: Memory, removed: list[Place]) -> list[Part]:
-        """A request has one context, so the handle's own adds get a request of their own if there are other removals."""
+        """A request has one context, so removals of the handle's own adds are sent separately from any others."""
         unfetched, fetched = memory.unfetched(removed), (None, memory.fetched[1])
         if not unfetched:
             return [fetched]
-        present = await self._present_context(call)
+        present = await self._current_context(call)
         if len(unfetched) == len(removed):
             return [(None, present)]
         return [fetched, (removal_of(self._kinds[0], unfetched), present)]
 
-    async def _present_context(self, call: Call) -> str | None:
+    async def _current_context(self, call: Call) -> str | None:
         try:
             found, _ = await self._read(call, "?fill=never")
         except Denied:
-            # The user may only write. Without a context, the node removes what it finds.
+            # The user only has write access. Without a context, the node removes whatever it finds.
             return None
         return found.get("context")
 
 
 class AsyncCounter(_DataType):
-    """All increments count, each of them once."""
+    """A counter in which every increment counts exactly once."""
 
     _kinds = ("counter",)
 
@@ -132,7 +132,7 @@ class AsyncCounter(_DataType):
 
 
 class AsyncSet(_DataType):
-    """An add wins over a concurrent remove. The handle also serves gsets, from which nothing can be removed."""
+    """A set in which an add wins over a concurrent remove. Also handles gsets, which do not allow removals."""
 
     _kinds = ("set", "gset")
 
@@ -144,12 +144,12 @@ class AsyncSet(_DataType):
         await self._change({"add_all": elements}, request_id, options)
 
     async def remove(self, /, *elements: str, request_id: str | None = None, **options: Any) -> None:
-        """Removes the elements as this handle has last fetched or added them. Without a `fetch`, it reads first."""
+        """Removes the elements as this handle last fetched or added them. Without a prior `fetch`, reads first."""
         await self._change({"remove_all": elements}, request_id, options)
 
 
 class AsyncHll(_DataType):
-    """A HyperLogLog estimates the number of distinct elements."""
+    """A HyperLogLog, which estimates the number of distinct elements."""
 
     _kinds = ("hll",)
 
@@ -161,7 +161,7 @@ class AsyncHll(_DataType):
 
 
 class AsyncMap(_DataType):
-    """The name of each field ends with its type: `_counter`, `_set`, `_register`, `_flag` or `_map`."""
+    """A map whose field names end with their type: `_counter`, `_set`, `_register`, `_flag` or `_map`."""
 
     _kinds = ("map",)
 
@@ -177,9 +177,10 @@ class AsyncMap(_DataType):
         request_id: str | None = None,
         **options: Any,
     ) -> None:
-        """Changes fields as Riak's JSON does: `{"name_register": "Jan", "logins_counter": 1, "cart_set": {"add": "tea"}}`.
+        """Updates fields, given in Riak's JSON format.
 
-        After a `fetch`, removals and assignments replace what that has shown, and what this handle has added since.
+        For example: `{"name_register": "Jan", "logins_counter": 1, "cart_set": {"add": "tea"}}`. After a `fetch`,
+        removals and assignments replace what it returned, and what this handle has added since.
         """
         removed = [remove] if isinstance(remove, str) else list(remove)
         await self._change({"update": dict(changes or {}), "remove": removed}, request_id, options)

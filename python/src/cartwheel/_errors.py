@@ -1,17 +1,17 @@
-"""Defines the errors of the client. Each tells whether the request may have changed the data."""
+"""The client's errors. Each one reports whether the request may have changed the data."""
 
 
 class Error(Exception):
-    """A request has failed."""
+    """A request failed."""
 
     may_be_done: bool = False
-    """The write may have been done, or may still happen."""
+    """Whether the write may have been applied, or may still be."""
 
     request_id: str | None = None
-    """Pass this to the same call to repeat the write: a node that has done it does not do it again."""
+    """Pass this to the same call to retry the write: a node that has applied it will not apply it again."""
 
     def __str__(self) -> str:
-        return super().__str__() + ("; the write may have been done" if self.may_be_done else "")
+        return super().__str__() + ("; the write may have been applied" if self.may_be_done else "")
 
 
 class Unreachable(Error):
@@ -23,11 +23,11 @@ class Broken(Error):
 
 
 class UnexpectedResponse(Error):
-    """The response is not one of a working node: it is a redirect, or the page of a proxy or of another server."""
+    """The response is not from a working node: it is a redirect, or a page from a proxy or another server."""
 
 
 class TimedOut(Error):
-    """The time limit of the client or of the node has passed."""
+    """The request timed out, on either the client or the node."""
 
 
 class QuorumUnmet(Error):
@@ -35,15 +35,15 @@ class QuorumUnmet(Error):
 
 
 class Overloaded(Error):
-    """The node takes no requests now: it is overloaded, its disk has failed, or it is no member of the cluster."""
+    """The node is not serving requests: it is overloaded, its disk has failed, or it is not a cluster member."""
 
 
 class Denied(Error):
-    """TLS has failed, the user or the password is wrong, or the user lacks the permission."""
+    """TLS failed, the user or password is wrong, or the user does not have permission."""
 
 
 class Refused(Error):
-    """The node considers the request invalid."""
+    """The node rejected the request as invalid."""
 
 
 class NoSuchType(Refused):
@@ -51,7 +51,7 @@ class NoSuchType(Refused):
 
 
 class NotPresent(Refused):
-    """The change removes something that the set or the map does not contain."""
+    """The update removes something that the set or map does not contain."""
 
 
 class ConditionFailed(Refused):
@@ -59,4 +59,4 @@ class ConditionFailed(Refused):
 
 
 class Siblings(Error):
-    """The key has several values, but the caller expects at most one."""
+    """The key has several values, but the caller expected at most one."""

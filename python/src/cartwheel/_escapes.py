@@ -1,8 +1,8 @@
-"""Keeps all clients away from real nodes while an application is simulated.
+"""Keeps all clients from reaching real nodes while an application is being simulated.
 
-Nobody can tell whether a visit has handed its work to an older thread, a greenlet or another process. So during a
-campaign, each request that is not simulated is refused. The refusal is also written to a file that the campaign reads,
-because the application may swallow the exception.
+There is no way to tell whether a visit has handed its work to an existing thread, a greenlet or another process. So
+during a campaign, every request that is not simulated is blocked. It is also recorded in a file that the campaign
+reads, because the application may swallow the exception.
 """
 
 import mmap
@@ -13,21 +13,21 @@ from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 
 VARIABLE = "CARTWHEEL_SIMULATING"
-"""During a campaign, this names the file for refusals. Subprocesses inherit it."""
+"""Holds the path of the file of blocked requests during a campaign. Subprocesses inherit it."""
 
 REFUSAL = (
     "a thread that the run has not started, a greenlet, a finalizer or another process uses a client, and would reach "
     "real nodes. "
-    "Start the thread, or enter the test client of your framework, in `setup` or in a visit. If the request is meant "
+    "Start the thread, or enter your framework's test client, in `setup` or in a visit. If the request is meant "
     "for real nodes, make it within `with cartwheel.real_nodes():`"
 )
 
 GUARDS: list[Callable[[], bool]] = []
-"""Each returns whether the caller works for a visit, whose campaign may be over."""
+"""Each returns whether the caller is working on behalf of a visit, whose campaign may already be over."""
 
 _is_allowed = ContextVar("cartwheel real nodes", default=False)
 _shared = mmap.mmap(-1, 2 * mmap.PAGESIZE)
-"""Has the process of the campaign and its file, for workers that were forked before the variable was set."""
+"""The campaign's process ID and file, for workers that were forked before the variable was set."""
 
 
 @contextmanager

@@ -20,32 +20,32 @@ Python orders sets of strings differently in each process. If the requests depen
 
 
 class Failure(AssertionError):
-    """A seed has failed, the application cannot be simulated, or nothing was tested. The text is the story."""
+    """A seed failed, the application cannot be simulated, or nothing was tested. The message is the full report."""
 
     seed: int | None = None
     """The lowest seed that fails."""
     visits: int = 0
-    """The number of visits in the story, without `setup` and `check`."""
+    """The number of visits in the reported run, not counting `setup` and `check`."""
     file: str | None = None
-    """The shrunk scenario, for `CARTWHEEL_REPLAY`."""
+    """The path of the shrunk scenario, for use with `CARTWHEEL_REPLAY`."""
     trace_digest: str | None = None
 
 
 @dataclass(frozen=True, repr=False)
 class Summary:
-    """The result of a campaign in which no seed has failed."""
+    """The result of a campaign in which every seed passed."""
 
     seeds: int
     visits: dict[str, int]
-    """The number of visits of each name that ended without an error."""
+    """The number of visits that completed without an error, by name."""
     errors: dict[str, int]
-    """The number of visits of each name that an error of the client has ended."""
+    """The number of visits that ended with a client error, by name."""
     guarantees: dict[str, Any]
     trace_digest: str
-    """The digest of the run with the first seed."""
+    """The trace digest of the first seed's run."""
     text: str
     met: dict[str, dict[str, int]] = field(default_factory=dict)
-    """How often the visits of each name have met each thing, also if they caught the error.
+    """How often the visits encountered each condition, by visit name. Errors count even if the visit handled them.
 
     The errors are `timed_out`, `quorum_unmet`, `unreachable`, `broken`, `overloaded` and `condition_failed`. The other
     keys are `unknown_outcome`, `siblings`, `stale_read` and `crash`.
@@ -69,22 +69,22 @@ def fuzz(
     shard: tuple[int, int] | None = None,
     fresh_seeds: bool = False,
 ) -> Summary:
-    """Runs `app` with each seed, on the cluster and with the faults of `scenario`.
+    """Runs `app` once per seed, with the cluster and faults of `scenario`.
 
-    By default, each seed draws a short scenario with long outages, stale reads and wrong clocks. There are 100 seeds,
-    or as many as begin within `seconds`. `shard=(2, 4)` runs the second of each four, and `fresh_seeds` moves them to a
-    random start. `CARTWHEEL_SECONDS`, `CARTWHEEL_SHARD` and `CARTWHEEL_SEEDS` override these options.
+    By default, each seed generates a short scenario with long outages, stale reads and clock skew. It runs 100 seeds,
+    or as many as start within `seconds`. `shard=(2, 4)` runs the second of every four seeds, and `fresh_seeds` shifts
+    them to a random start. `CARTWHEEL_SECONDS`, `CARTWHEEL_SHARD` and `CARTWHEEL_SEEDS` override these options.
 
-    If a seed fails, this shrinks it, writes the result into the directory `failures`, and raises a `Failure`, which is
-    an `AssertionError`. From then on, the test runs that file first. If `CARTWHEEL_REPLAY` names such a file or a
+    If a seed fails, this shrinks it, saves the result in the directory `failures`, and raises a `Failure`, which is an
+    `AssertionError`. From then on, the test runs that file first. If `CARTWHEEL_REPLAY` is set to such a file or to a
     seed, only that is run.
 
-    `crashes` is the probability that a visit crashes before a request other than its first. `workers` is the number of
-    processes: by default one for each core, unless runs change state that the test could read afterwards. A visit that
-    is blocked for `blocked_seconds` of real time, or computes for three times as long, ends the campaign.
+    `crashes` is the probability that a visit crashes before each request except its first. `workers` is the number of
+    processes: by default one per core, unless runs change state that the test could read afterwards. A visit that is
+    blocked for `blocked_seconds` of real time, or computes for three times as long, aborts the campaign.
     """
     __tracebackhide__ = True
-    # A program that only uses the client loads none of the simulation.
+    # Imported here, so that programs that only use the client do not load the simulation.
     from ._simulation.session import Session, patched
     from ._simulation.workers import Workers, cores
 
@@ -119,7 +119,7 @@ def fuzz(
         greeting = {"definition": definition, "settings": settings, "workers": pipes, "finishes": True}
         result = session.serve(session.exchange(greeting), lambda: forks.after_run(session))
         if result["kind"] == "end":
-            raise RuntimeError(f"the simulator has ended with the status {process.wait()}; see its standard error")
+            raise RuntimeError(f"the simulator exited with status {process.wait()}; see its standard error")
     if result["kind"] != "passed":
         raise _failure(result, session)
     summary = Summary(*(result[name] for name in Summary.__dataclass_fields__))
@@ -144,23 +144,23 @@ def _failure(result: dict[str, Any], session: "Session") -> Failure:
 
 def _check_options(crashes: float, workers: int | None, blocked_seconds: float) -> None:
     if not 0 <= crashes < 1:
-        raise ValueError(f"crashes: {crashes}; allowed: a probability below 1, such as 0.1")
+        raise ValueError(f"crashes: {crashes}; expected a probability below 1, such as 0.1")
     if workers is not None and workers < 1:
-        raise ValueError(f"workers: {workers}; allowed: a number above 0, or None")
+        raise ValueError(f"workers: {workers}; expected a positive number, or None")
     if not blocked_seconds > 0:
-        raise ValueError(f"blocked_seconds: {blocked_seconds}; allowed: a number above 0")
+        raise ValueError(f"blocked_seconds: {blocked_seconds}; expected a positive number")
 
 
 def _check_limits(seconds: float | None, shard: tuple[int, int] | None) -> None:
     if seconds is not None and not seconds > 0:
-        raise ValueError(f"seconds: {seconds}; allowed: a number above 0, or None")
+        raise ValueError(f"seconds: {seconds}; expected a positive number, or None")
     match shard:
         case None:
             pass
         case [int(number), int(count)] if 1 <= number <= count < 2**32:
             pass
         case _:
-            raise ValueError(f"shard: {shard!r}; allowed: (I, N) with 1 <= I <= N, such as (3, 20)")
+            raise ValueError(f"shard: {shard!r}; expected (I, N) with 1 <= I <= N, such as (3, 20)")
 
 
 def _hash_seed() -> str | None:
@@ -169,7 +169,7 @@ def _hash_seed() -> str | None:
 
 
 def _identity(app: type[App], scenario: str, crashes: float) -> dict[str, Any]:
-    """Returns the settings that name the test, and that tell its saved failures from those of all others."""
+    """Returns the settings that identify the test, and distinguish its saved failures from all others."""
     test = os.environ.get("PYTEST_CURRENT_TEST", "").rpartition(" (")[0]
     command = ["pytest", test] if test else [os.path.basename(sys.executable), *sys.orig_argv[1:]]
     environment = ["env", f"PYTHONHASHSEED={seed}"] if (seed := _hash_seed()) else []

@@ -41,7 +41,7 @@ class Report(Mapping[str, Any]):
 
 
 class Interrupted(KeyboardInterrupt):
-    """Ctrl-C has stopped a sweep. `rows` has the runs that had ended."""
+    """Ctrl-C stopped a sweep. `rows` holds the runs that had completed."""
 
     rows: list[Row]
 
@@ -55,7 +55,7 @@ def run(
     trace: File | None = None,
     report: File | None = None,
 ) -> Report:
-    """Runs a scenario, whatever its verdict is. The other arguments are the options of `cartwheel sim run`."""
+    """Runs a scenario and returns its report, even if it fails. The options are those of `cartwheel sim run`."""
     options = {"seed": seed, "flaw": flaw, "operations": operations, "trace": trace, "report": report}
     arguments = [f"--{name}={value}" for name, value in options.items() if value is not None]
     return Report(json.loads(b"".join(_lines(["sim", "run", "--json", *arguments], scenario, statuses=(0, 1)))))
@@ -72,8 +72,8 @@ def sweep(
 ) -> list[Row]:
     """Runs all combinations of the values in `vary`, such as `{"r": [1, 2, 3]}`, with each seed.
 
-    It returns a row for each run, as `polars.DataFrame` and `pandas.DataFrame` take them. `shard=(k, n)` makes every
-    nth run, beginning with the kth.
+    Returns one row per run, in a form that `polars.DataFrame` and `pandas.DataFrame` accept. `shard=(k, n)` performs
+    every nth run, starting with the kth.
     """
     seeds = seed_range(seeds)
     values = {path: [each] if isinstance(each, str) else list(each) for path, each in (vary or {}).items()}
@@ -113,4 +113,4 @@ def _lines(arguments: list[str], scenario: Scenario, statuses: tuple[int, ...]) 
 def _error(status: int, stderr: IO[bytes]) -> Exception:
     stderr.seek(0)
     text = stderr.read().decode(errors="replace").strip().removeprefix("cartwheel: ")
-    return ValueError(text) if status == 2 else RuntimeError(f"cartwheel has ended with the status {status}: {text}")
+    return ValueError(text) if status == 2 else RuntimeError(f"cartwheel exited with status {status}: {text}")

@@ -1,4 +1,4 @@
-"""Defines the requests and responses that pass between a client and its world."""
+"""The requests and responses that pass between a client and its world."""
 
 from typing import NamedTuple
 
@@ -9,10 +9,10 @@ class Request(NamedTuple):
     method: str
     path: str
     headers: dict[str, str]
-    """The values are bytes, as the text of Latin-1."""
+    """The values are bytes, decoded as Latin-1."""
     body: bytes = b""
     deadline: float | None = None
-    """Until this time of the world's clock, a transfer may go on beyond its timeout as long as bytes move."""
+    """The time on the world's clock until which a transfer may outlast its timeout, as long as it makes progress."""
     connect_timeout: float = CONNECT_TIMEOUT
 
 

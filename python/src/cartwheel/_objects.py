@@ -1,4 +1,4 @@
-"""Defines the values of a key, and converts them to and from HTTP."""
+"""The values of a key, and their conversion to and from HTTP."""
 
 import contextlib
 import gzip
@@ -17,7 +17,7 @@ from ._responses import expect
 
 Term = int | str | bytes
 
-# Python's `http.client` reads 100 headers of 64 KiB, and a node adds some of its own.
+# Python's `http.client` reads at most 100 headers of 64 KiB each, and a node adds some of its own.
 HEADERS_MAX = 81
 HEADER_BYTES_MAX = 65_000
 
@@ -33,22 +33,22 @@ _CHARSET = re.compile(r';\s*charset="?([\w.:-]+)', re.IGNORECASE)
 
 @dataclass(frozen=True)
 class Content:
-    """One value, with its metadata. The name of an index ends with `_bin` for text, or `_int` for numbers."""
+    """One value with its metadata. Index names end with `_bin` for text, or `_int` for numbers."""
 
     value: bytes
     content_type: str = "application/octet-stream"
     meta: Mapping[str, str] = field(default_factory=dict)
     indexes: Mapping[str, Term | Sequence[Term]] = field(default_factory=dict)
     expires: datetime | None = field(default=None, compare=False)
-    """The time at which a value that was read expires. `update` keeps it, and `put` needs a `ttl` instead."""
+    """When a value that was read expires. `update` preserves this, but `put` needs a `ttl` instead."""
     content_encoding: str | None = None
-    """The writer has compressed `value` in this way, such as `gzip`."""
+    """How the writer compressed `value`, such as `gzip`."""
     omitted: int = field(default=0, compare=False)
-    """A read lacks so many fields of metadata and index entries, because a node sends at most 1,000 names."""
+    """The number of metadata fields and index entries missing from a read, because a node sends at most 1,000 names."""
 
     @classmethod
     def of(cls, value: Any) -> "Content":
-        """Takes bytes as they are, a string as UTF-8, and anything else as JSON."""
+        """Wraps bytes as they are, encodes a string as UTF-8, and anything else as JSON."""
         if isinstance(value, Content):
             return value
         if isinstance(value, _BYTES):
@@ -71,11 +71,11 @@ class Object:
     """The result of a read."""
 
     contents: list[Content]
-    """There are none if the key does not exist, and several after concurrent writes. Their order means nothing."""
+    """Empty if the key does not exist, and several after concurrent writes. The order is arbitrary."""
     context: str
-    """Pass this to the next write, which then replaces exactly these values. It is empty for a new key."""
+    """Pass this to the next write to replace exactly these values. Empty for a new key."""
     homes: int | None = field(default=None, compare=False)
-    """So many homes of the key have answered, if the node says it. Below R, the values may be stale."""
+    """How many primary replicas answered, if the node reports it. If below R, the values may be stale."""
 
     @property
     def values(self) -> list[bytes]:
@@ -83,12 +83,12 @@ class Object:
 
     @property
     def json_values(self) -> list[Any]:
-        """Parses each value, with regard to its charset and to the encodings `gzip` and `deflate`."""
+        """The values parsed as JSON, honoring their charset and the `gzip` and `deflate` encodings."""
         return [_from_json(content) for content in self.contents]
 
     @property
     def value(self) -> bytes | None:
-        """The only value. If there are several, this raises `Siblings`."""
+        """The only value, or `None` if there is none. Raises `Siblings` if there are several."""
         if len(self.contents) > 1:
             raise Siblings(f"{len(self.contents)} siblings were found; merge them, and write with their context")
         return self.contents[0].value if self.contents else None
@@ -121,11 +121,11 @@ def headers_of(content: Content, context: str | None = None) -> dict[str, str]:
         if any(", " in text or ",\t" in text for text in texts):
             raise ValueError(f"index {name}: HTTP cannot carry a term with a comma before a space")
         if texts:
-            # An empty term goes first, because HTTP drops the space at the end of a header.
+            # An empty term goes first, because HTTP strips trailing spaces from a header.
             headers[_INDEX + _header_name(name)] = ", ".join(sorted(dict.fromkeys(texts), key=bool))
     if len(headers) > HEADERS_MAX or max(map(len, headers.values())) > HEADER_BYTES_MAX:
-        limits = f"{HEADERS_MAX - 1} names of metadata and indexes, each with {HEADER_BYTES_MAX} bytes"
-        raise ValueError(f"other HTTP clients could not read this value back; allowed: {limits}")
+        limits = f"{HEADERS_MAX - 1} metadata and index names, each with {HEADER_BYTES_MAX} bytes"
+        raise ValueError(f"other HTTP clients could not read this value back; the limit is {limits}")
     if content.content_encoding:
         headers["Content-Encoding"] = header_value(content.content_encoding)
     if context:
@@ -137,16 +137,16 @@ def header_value(value: str | bytes) -> str:
     if isinstance(value, str) and value.isascii() and value.isprintable() and value == value.strip():
         return value
     if not isinstance(value, str | bytes):
-        raise TypeError(f"{value!r}: a context, a content type and a value of metadata must be strings")
+        raise TypeError(f"{value!r}: a context, a content type and a metadata value must be strings")
     text = (value.encode(errors="surrogateescape") if isinstance(value, str) else value).decode("latin-1")
     if _CONTROL.search(text) or text != text.strip(" \t"):
-        raise ValueError(f"{value!r}: HTTP cannot carry control characters, or spaces at the ends")
+        raise ValueError(f"{value!r}: HTTP cannot carry control characters, or leading or trailing spaces")
     return text
 
 
 def _header_name(name: str) -> str:
     if not _NAME.fullmatch(name):
-        raise ValueError(f"{name!r}: the name of metadata or of an index may have only letters, digits, _ and -")
+        raise ValueError(f"{name!r}: metadata and index names may only contain letters, digits, _ and -")
     return name
 
 
@@ -185,7 +185,7 @@ def _content_of(headers: dict[str, str], value: bytes) -> Content:
             if name.startswith(_META):
                 meta[name.removeprefix(_META)] = _text(raw)
             else:
-                indexes[name.removeprefix(_INDEX)] = [_term(name, it) for it in _text(raw).split(", ")]
+                indexes[name.removeprefix(_INDEX)] = [_term(name, term) for term in _text(raw).split(", ")]
     expires = parsedate_to_datetime(headers["x-cartwheel-expires"]) if "x-cartwheel-expires" in headers else None
     content_type = _text(headers.get("content-type", Content.content_type))
     encoding = headers.get("content-encoding", "identity")
@@ -196,12 +196,12 @@ def _content_of(headers: dict[str, str], value: bytes) -> Content:
 
 
 def _text(header: str) -> str:
-    """Bytes that are not UTF-8 become surrogates, as in the names of files, and a write restores them."""
+    """Decodes invalid UTF-8 as surrogates, as Python does for file names, so that a write restores the bytes."""
     return header if header.isascii() else header.encode("latin-1").decode(errors="surrogateescape")
 
 
 def _term(index: str, text: str) -> Term:
-    """A number with more digits than Python converts stays text."""
+    """A number with more digits than Python will convert is kept as text."""
     with contextlib.suppress(ValueError):
         return int(text) if index.endswith("_int") else text
     return text

@@ -1,9 +1,9 @@
-"""Finds the code of an error by its text, for Riak and for nodes before 0.1.1, which send no codes."""
+"""Derives an error code from the error text, for Riak and for nodes before 0.1.1, which send no codes."""
 
 import re
 
-# A text can quote names and values of the user, so each pattern begins at the start of "STATUS BODY". The first match
-# counts.
+# A text can quote the user's names and values, so each pattern is anchored at the start of "STATUS BODY". The first
+# match wins.
 _CODES = [
     (r"404 (Unknown bucket type|there is no such active bucket type)", "no_such_type"),
     (r"301 Counters in the default|403 Bucket (datatype|must be)|409 Counters require", "wrong_type"),
@@ -21,7 +21,10 @@ _CODES = [
 
 
 def code_of(status: int, body: str, *, is_typed: bool) -> str:
-    """A node's HTTP server refuses a malformed request without a code too. `is_typed`: the path names a bucket type."""
+    """A node's HTTP server also rejects malformed requests without a code.
+
+    `is_typed` is whether the path includes a bucket type.
+    """
     if is_typed and ((status == 404 and "mochiweb+webmachine" in body) or (status, body) == (400, '"no_type"')):
         return "no_such_type"
     line = f"{status} {body}"

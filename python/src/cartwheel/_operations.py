@@ -1,4 +1,4 @@
-"""Describes the calls for objects, listings and properties, sans-IO. Each is a method of both clients."""
+"""Sans-IO implementations of the calls for objects, listings and properties. Each is a method of both clients."""
 
 import math
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -82,10 +82,10 @@ async def put(
     request_id: str | None = None,
     **options: Any,
 ) -> Name:
-    """Stores bytes, a string, a `Content`, or anything else as JSON. It returns the key, or a new one for `None`.
+    """Stores bytes, a string, a `Content`, or anything else as JSON. Returns the key, which is generated if `None`.
 
-    The write replaces the values of the read whose `context` it has. All other values stay, as siblings.
-    With `ttl`, the value expires after that many whole seconds, or never if it is 0.
+    The write replaces the values of the read that returned `context`. All other values are kept as siblings. With
+    `ttl`, the value expires after that many whole seconds; 0 means no expiry.
     """
     call, content = self._caller.begin(options.get("timeout")), Content.of(value)
     if content_type or meta or indexes:
@@ -127,14 +127,14 @@ async def delete(
     request_id: str | None = None,
     **options: Any,
 ) -> None:
-    """Deletes the values of the read whose `context` it has. Without one, it reads first."""
+    """Deletes the values of the read that returned `context`. Without a context, reads the key first."""
     call, path = self._caller.begin(options.get("timeout")), key_path(bucket_type, bucket, key)
     for_read, for_write = split_options(options)
     if context is None:
         try:
             found = await _read_for_delete(call, path, for_read)
         except Denied:
-            # Then the node reads. A second attempt would read again, and could delete a later write.
+            # Let the node read the key. A retry would read it again, and could delete a later write.
             request = Request("DELETE", path + query_of(options), {})
             name_write(call, request, request_id)
             return await call.send(request, "write once", deleted)
@@ -154,12 +154,12 @@ async def update(
     bucket_type: Name | None = None,
     **options: Any,
 ) -> T:
-    """Passes all values of a key to `merge`, replaces them by its result, and returns that.
+    """Passes all values of a key to `merge`, replaces them with its result, and returns that result.
 
     Concurrent updates become siblings, so `merge` must use all the values that it gets. If a write may have been
-    done, the update does not start again, because `merge` would then be applied to its own result. The new
-    value has metadata, index entries and an expiry only if `merge` returns them, in a `Content`. That expiry is
-    measured by the clock of this machine, and a `ttl` overrides it.
+    applied, the update is not restarted, because `merge` could then be applied to its own result. The new value only
+    has metadata, index entries and an expiry if `merge` returns them in a `Content`. That expiry is measured against
+    the local clock, and a `ttl` overrides it.
     """
     path = key_path(bucket_type, bucket, key)
     return cast(T, await _update(self._caller, path, lambda found: merge(found.values), Content.of, options))
@@ -175,7 +175,7 @@ async def update_json(
     bucket_type: Name | None = None,
     **options: Any,
 ) -> T:
-    """Works like `update`, for values in JSON."""
+    """Like `update`, but for JSON values."""
     path = key_path(bucket_type, bucket, key)
     return cast(T, await _update(self._caller, path, lambda found: merge(found.json_values), Content.json, options))
 
@@ -225,7 +225,7 @@ def _read(call: Call, path: str, options: Options) -> Awaitable[Object]:
 
 
 async def _read_for_delete(call: Call, path: str, options: Options) -> Object:
-    """A delete is a write, so one copy is enough while R nodes cannot be reached, unless the caller insists."""
+    """A delete is a write, so one replica is enough if R nodes are unreachable, unless the caller set `r`."""
     try:
         return await _read(call, path, {"fill": "never", **options})
     except QuorumUnmet:
@@ -235,7 +235,7 @@ async def _read_for_delete(call: Call, path: str, options: Options) -> Object:
 
 
 async def _is_still_deleted(call: Call, path: str, context: str) -> bool:
-    """For a node, "not modified" never holds for a deleted key, even with the context of its tombstone."""
+    """Nodes never consider a deleted key to be "not modified", even with the context of its tombstone."""
     try:
         found = await _read(call, path, {"fill": "never"})
     except Denied:

@@ -1,4 +1,4 @@
-"""Keeps the idle connections to one node. It has no lock, because a fork or a signal could leave one locked."""
+"""The idle connections to one node. Uses no lock, because a fork or a signal could leave it held."""
 
 import base64
 import contextlib
@@ -22,7 +22,7 @@ File = str | os.PathLike[str]
 
 CONNECTIONS_MAX = 64
 IDLE_SECONDS_MAX = 50.0
-"""A node closes a connection after a minute without a request, and a firewall may forget it without a word."""
+"""A node closes a connection after a minute without a request, and a firewall may drop it silently."""
 
 
 @dataclass
@@ -49,7 +49,7 @@ class Pool:
         has_files = bool(security.ca_file or security.cert_file)
         url = parse_url(node if "://" in node else f"{'https' if has_files else 'http'}://{node}")
         if url.scheme not in ("http", "https") or not url.host or url.path not in (None, "/") or url.auth:
-            raise ValueError(f"node {node!r}; allowed: HOST:PORT, or a URL such as https://HOST:PORT")
+            raise ValueError(f"node {node!r}; expected HOST:PORT, or a URL such as https://HOST:PORT")
         self._has_tls = url.scheme == "https"
         if (has_files or security.user is not None) and not self._has_tls:
             raise ValueError(
@@ -80,13 +80,13 @@ class Pool:
         try:
             response = await connection.exchange(request, self._headers, Timer(wait, timeout, deadline))
         except TimeoutError as error:
-            raise TimedOut(f"{self.name} has not responded within {time.monotonic() - began:.3g} s") from error
+            raise TimedOut(f"{self.name} did not respond within {time.monotonic() - began:.3g} s") from error
         except (OSError, h11.RemoteProtocolError) as error:
-            # With TLS 1.3, a client learns only from its first read that the node has refused its certificate.
+            # With TLS 1.3, a client only learns on its first read that the node has rejected its certificate.
             reason = getattr(error, "reason", None) or ""
             if any(word in reason for word in ("CERTIFICATE", "UNKNOWN_CA", "HANDSHAKE")):
-                raise Denied(f"TLS with {self.name} has failed: {error}") from error
-            hint = "; the client needs its port for HTTP, which is usually 8098" if self._port == 8087 else ""
+                raise Denied(f"TLS with {self.name} failed: {error}") from error
+            hint = "; the client needs the HTTP port, which is usually 8098" if self._port == 8087 else ""
             raise Broken(f"{self.name} hung up: {error}{hint}") from error
         finally:
             if connection.idle_since is not None and idle is self._idle:
@@ -98,7 +98,7 @@ class Pool:
         return response
 
     def close(self) -> None:
-        """A connection that is in use closes when its request ends."""
+        """Closes the idle connections. One that is in use is closed when its request completes."""
         idle, self._idle = self._idle, deque(maxlen=CONNECTIONS_MAX)
         with contextlib.suppress(IndexError):
             while True:
@@ -125,6 +125,6 @@ class Pool:
                 on_error.pop_all()
         except OSError as error:
             if type(error) in (ssl.SSLError, ssl.SSLCertVerificationError):
-                raise Denied(f"TLS with {self.name} has failed: {error}") from error
+                raise Denied(f"TLS with {self.name} failed: {error}") from error
             raise Unreachable(f"{self.name} cannot be reached: {error}") from error
         return connection

@@ -18,11 +18,11 @@ WRITE_OPTIONS = frozenset(["w", "pw", "dw", "node_confirms", "sloppy_quorum", "n
 
 TIMEOUT_MS_MAX = 2**31
 ESCAPED_NAMES = "names=escaped"
-"""A node then writes bytes that are not UTF-8 as surrogates, which `segment` turns into the same bytes again."""
+"""Makes a node return invalid UTF-8 as surrogates, which `segment` converts back to the same bytes."""
 
 _ID = re.compile("[0-9a-fA-F]{32}")
 _NUMBERED = "a77e3b"
-"""The id of a numbered write has 18 random digits, then these, and then 8 of a checksum of the write."""
+"""The ID of a numbered write is 18 random digits, this marker, and an 8-digit checksum of the write."""
 
 
 @lru_cache(maxsize=1024)
@@ -31,7 +31,7 @@ def segment(name: Name) -> str:
         raise TypeError(f"{name!r}: a name must be a string or bytes")
     if not name:
         raise ValueError("the name of a bucket type, a bucket, a key or an index cannot be empty")
-    # A proxy could take `..` for a step in the path.
+    # A proxy could treat `..` as a relative path segment.
     raw = name.encode(errors="surrogateescape") if isinstance(name, str) else name
     return quote(raw, safe="").replace(".", "%2E")
 
@@ -50,9 +50,9 @@ def key_path(bucket_type: Name | None, bucket: Name, key: Name) -> str:
 
 
 def index_path(bucket_type: Name | None, bucket: Name, index: str, *terms: int | Name | None) -> str:
-    names = [it if isinstance(it, str | bytes) else str(it) for it in terms if it is not None]
+    names = [term if isinstance(term, str | bytes) else str(term) for term in terms if term is not None]
     end = "".join(f"/{segment(name) if name else ''}" for name in names)
-    # A node drops one slash at the end, which would take an empty term with it.
+    # A node strips one trailing slash, which would remove an empty term.
     return f"{bucket_path(bucket_type, bucket)}/index/{segment(index)}{end}{'/' if end.endswith('/') else ''}"
 
 
@@ -61,18 +61,20 @@ def split_options(options: Options) -> tuple[Options, Options]:
     if not options:
         return options, options
     _check_names(options, READ_OPTIONS | WRITE_OPTIONS)
-    given = [option for option in options.items() if option[1] is not None]
-    return dict(it for it in given if it[0] in READ_OPTIONS), dict(it for it in given if it[0] in WRITE_OPTIONS)
+    given = {name: value for name, value in options.items() if value is not None}
+    for_read = {name: value for name, value in given.items() if name in READ_OPTIONS}
+    for_write = {name: value for name, value in given.items() if name in WRITE_OPTIONS}
+    return for_read, for_write
 
 
 def _check_names(options: Options, allowed: frozenset[str]) -> None:
-    """Nodes ignore options that they do not know, so a mistyped one is refused here."""
+    """Nodes ignore unknown options, so misspelled ones are rejected here."""
     if unknown := options.keys() - allowed:
-        raise TypeError(f"unknown option {min(unknown)!r}; allowed: {', '.join(sorted(allowed))}")
+        raise TypeError(f"unknown option {min(unknown)!r}; expected one of {', '.join(sorted(allowed))}")
 
 
 def query_of(options: Options, allowed: frozenset[str] | None = None, more: str = "") -> str:
-    """A timeout is in seconds."""
+    """Builds the query string. A `timeout` option is given in seconds."""
     if not options:
         return more and f"?{more}"
     if allowed is not None:
@@ -90,16 +92,16 @@ def _parameter(name: str, value: Any) -> str:
 
 def name_write(call: Call, request: Request, request_id: str | None) -> str:
     if request_id is not None and not _ID.fullmatch(request_id):
-        raise ValueError(f"request_id {request_id!r}; allowed: 32 hexadecimal digits, as from `new_request_id`")
+        raise ValueError(f"request_id {request_id!r}; expected 32 hexadecimal digits, as from `new_request_id`")
     request.headers["X-Cartwheel-Request-Id"] = request_id = request_id or new_request_id(call)
     return request_id
 
 
 def name_object_write(call: Call, request: Request, request_id: str | None) -> Kind:
-    """Names a put, or a delete with a context. Its attempts have numbers if the id is new.
+    """Assigns the ID of a put, or of a delete with a context. If the ID is new, the attempts are numbered.
 
-    An error shows the id to the program, which may use it for another value or context. A numbered attempt would
-    replace that write, so the checksum gives it an id of its own.
+    An error exposes the ID to the program, which may reuse it with a different value or context. A numbered attempt
+    would supersede that write, so the checksum gives it a distinct ID.
     """
     kind: Kind = "write"
     if request_id is None:

@@ -1,4 +1,4 @@
-"""Decides what a response means. It is a success only if it has the form that a node gives it for that request."""
+"""Interprets responses. A response only counts as a success if it has the form that a node would send."""
 
 import json
 import re
@@ -13,7 +13,7 @@ from ._messages import PING, Request, Response
 T = TypeVar("T")
 
 Reader = Callable[[Response], T]
-"""A reader raises `ValueError`, `LookupError` or `TypeError` if the response has another form."""
+"""A reader raises `ValueError`, `LookupError` or `TypeError` if the response has an unexpected form."""
 
 _ABSENT = re.compile(rb'not found\n?|\{"type":"\w+","error":"notfound"\}')
 
@@ -28,7 +28,7 @@ _ERRORS: dict[str, type[errors.Error]] = {
     "timeout": errors.TimedOut,
 }
 
-# A listing has sent its status before it fails, so its last part names the error with one of Riak's atoms.
+# A listing fails after its status has been sent, so its last part reports the error as one of Riak's atoms.
 _LISTING_ERRORS: dict[str, type[errors.Error]] = {
     "insufficient_vnodes_available": errors.QuorumUnmet,
     "timeout": errors.TimedOut,
@@ -37,7 +37,7 @@ _LISTING_ERRORS: dict[str, type[errors.Error]] = {
 }
 
 _MESSAGES = {
-    301: "the bucket type `default` holds no data types but counters; create a bucket type with the property `datatype`",
+    301: "the bucket type `default` only supports counters; create a bucket type with the property `datatype`",
     401: "the node needs a valid user and password",
     414: "the bucket type, the bucket and the key are too long",
     431: "the key, the context, the metadata and the index entries together exceed the node's header_bytes_max",
@@ -54,7 +54,7 @@ def interpret(request: Request, response: Response, read: Reader[T]) -> T:
 
 
 def check_origin(request: Request, response: Response) -> None:
-    """Any server on a real network may say "done" or "not found", so these need the exact form of a node's."""
+    """Any server on a real network might respond with 204 or 404, so these must exactly match a node's form."""
     content_type, is_exact = response.headers.get("content-type", ""), True
     if response.status == 204:
         # One of these headers is enough, because a proxy may drop the other.
@@ -67,9 +67,9 @@ def check_origin(request: Request, response: Response) -> None:
 
 
 def is_sign_of_life(response: Response) -> bool:
-    """A node that refuses a ping is alive too, but the page of a proxy proves nothing."""
+    """A node that rejects a ping is alive too, but a proxy's error page proves nothing."""
     try:
-        return interpret(PING, response, lambda it: it.status == 404 or it.body == b"OK")
+        return interpret(PING, response, lambda reply: reply.status == 404 or reply.body == b"OK")
     except errors.Error as error:
         return not isinstance(error, errors.UnexpectedResponse)
 
@@ -103,7 +103,7 @@ def json_with(field: str, kind: type) -> Reader[dict[str, Any]]:
         expect(response.status == 200 and isinstance(found, dict))
         if "error" in found:
             error = _LISTING_ERRORS.get(str(found["error"]))
-            raise error(f"the listing has failed: {found['error']}") if error else _unexpected(response)
+            raise error(f"the listing failed: {found['error']}") if error else _unexpected(response)
         expect(isinstance(found[field], kind))
         return found
 

@@ -1,4 +1,4 @@
-"""Defines what a client needs of the world: nodes, a clock and random numbers. The simulator has its own."""
+"""A client's world: its interface to nodes, clocks and random numbers. The simulator provides its own."""
 
 import contextlib
 import secrets
@@ -34,10 +34,10 @@ __all__ = [
 
 class World(Protocol):
     def send(self, node: int, request: Request, timeout: float) -> Response:
-        """Waits through `timeout` seconds of silence. `Unreachable` and `Denied` mean that nothing was sent."""
+        """Times out after `timeout` seconds of silence. `Unreachable` and `Denied` mean that nothing was sent."""
 
     def ping(self, node: int, timeout: float, report: Callable[[bool], None]) -> None:
-        """Returns at once, and later reports whether the node has responded."""
+        """Returns immediately, and later reports whether the node responded."""
 
     def now(self) -> float: ...
 
@@ -49,7 +49,7 @@ class World(Protocol):
 
 
 class AsyncWorld(Protocol):
-    """Works like `World`. A task can be cancelled in `send` and in `sleep`."""
+    """Like `World`, but async. A task can be cancelled in `send` and in `sleep`."""
 
     async def send(self, node: int, request: Request, timeout: float) -> Response: ...
 
@@ -66,27 +66,27 @@ class AsyncWorld(Protocol):
 
 @dataclass(eq=False)
 class Simulated:
-    """The cluster, as one client of a scenario reaches it in one run."""
+    """The cluster, as seen by one of the scenario's clients in one run."""
 
     run: object
-    """All clients of a run have the same object here. A handle forgets its context when it sees another."""
+    """A token that all clients of a run share. A handle forgets its context when the token changes."""
     nodes: int
     world: World
     async_world: AsyncWorld
     on_error: Callable[[Error], None]
-    """It is called when a client gives a request up."""
+    """Called when a request fails after all retries."""
     views: dict[object, Nodes] = field(default_factory=dict)
-    """Here each client of the application keeps what it has learnt about the nodes."""
+    """What each of the application's clients has learned about the nodes."""
 
 
 SIMULATED: ContextVar[Simulated | None] = ContextVar("cartwheel simulated", default=None)
-"""While this is set, each call of any client goes there, and not to the client's own nodes."""
+"""While this is set, every call of every client goes to the simulated cluster instead of the client's own nodes."""
 
 
 class RealWorld:
     def __init__(self, nodes: Sequence[str], security: Security) -> None:
         self.pools = [Pool(node, security) for node in nodes]
-        # A missing file should stop a program at its start, but a simulation needs none.
+        # A missing file should stop a program at startup, but a simulation does not need the files.
         if SIMULATED.get() is None:
             for pool in self.pools:
                 pool.load_tls()
@@ -103,7 +103,7 @@ class RealWorld:
             else:
                 report(is_sign_of_life(response))
 
-        # No thread can start while the interpreter shuts down, but the caller's request can still succeed.
+        # Threads cannot start while the interpreter is shutting down, but the caller's request can still succeed.
         with contextlib.suppress(RuntimeError):
             threading.Thread(target=run, name="cartwheel ping", daemon=True).start()
 

@@ -1,4 +1,4 @@
-//! Decides which seeds a campaign runs, and for how long. The environment overrides the test, so that CI can change all tests at once.
+//! Which seeds a campaign runs, and for how long. Environment variables override the test's settings, so that CI can change all tests at once.
 
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
@@ -10,17 +10,17 @@ const SEEDS: &str = "CARTWHEEL_SEEDS";
 const SECONDS: &str = "CARTWHEEL_SECONDS";
 const SHARD: &str = "CARTWHEEL_SHARD";
 
-/// A scenario file cannot hold a higher seed.
+/// The highest seed that a scenario file can hold.
 const SEED_MAX: u64 = i64::MAX as u64;
 const FRESH_SEED_MAX: u64 = 1_000_000_000_000;
 
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// The seeds of all shards together.
+    /// The seeds of all shards combined.
     pub seeds: Range<u64>,
-    /// This shard, counted from 1, and the number of shards.
+    /// This shard's number, starting at 1, and the number of shards.
     pub shard: (u64, u64),
-    /// No further seed begins after this time.
+    /// No new seed is started after this time.
     pub deadline: Option<Instant>,
 }
 
@@ -37,14 +37,14 @@ impl Plan {
                 Some(text) => {
                     let seconds = text.parse().ok().filter(|seconds| *seconds > 0.0);
                     Some(seconds.ok_or_else(|| {
-                        format!("{SECONDS}={text:?}; allowed: a number above 0, such as 60")
+                        format!("{SECONDS}={text:?}; expected a positive number, such as 60")
                     })?)
                 }
                 None => settings.seconds,
             };
         let shard = match variable(SHARD) {
             Some(text) => parse_shard(&text)
-                .ok_or_else(|| format!("{SHARD}={text:?}; allowed: I/N with 1 <= I <= N, such as 3/20"))?,
+                .ok_or_else(|| format!("{SHARD}={text:?}; expected I/N with 1 <= I <= N, such as 3/20"))?,
             None => settings.shard.unwrap_or((1, 1)),
         };
         let mut seeds = settings.seeds.clone();
@@ -55,8 +55,8 @@ impl Plan {
         match variable(SEEDS) {
             Some(text) if text == "fresh" => is_fresh = true,
             Some(text) => {
-                let allowed = "allowed: `fresh`, FROM..TO such as 100..200, or how many";
-                seeds = parse_seeds(&text).ok_or_else(|| format!("{SEEDS}={text:?}; {allowed}"))?;
+                let expected = "expected `fresh`, a range such as 100..200, or a count";
+                seeds = parse_seeds(&text).ok_or_else(|| format!("{SEEDS}={text:?}; {expected}"))?;
                 is_fresh = false;
             }
             None => {}
@@ -72,13 +72,13 @@ impl Plan {
         Ok(Self { seeds, shard, deadline: budget.and_then(|budget| Instant::now().checked_add(budget)) })
     }
 
-    /// Returns the seeds of this shard. Shards take turns, so each has its share of the seeds that a budget allows.
+    /// Returns this shard's seeds. Shards are interleaved, so each gets its share of the seeds that fit into a time budget.
     pub fn own_seeds(&self) -> impl Iterator<Item = u64> + Send + use<> {
         let (shard, shards) = self.shard;
         (self.seeds.start.saturating_add(shard - 1)..self.seeds.end).step_by(shards as usize)
     }
 
-    /// Returns the number of seeds of this shard, or `None` if only the time limits them.
+    /// Returns the number of seeds in this shard, or `None` if only the time budget limits them.
     pub fn count(&self) -> Option<u64> {
         let (shard, shards) = self.shard;
         (self.seeds.end < SEED_MAX)
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn the_shards_together_have_each_seed_once() {
+    fn the_shards_cover_each_seed_exactly_once() {
         let shards = ["1/3", "2/3", "3/3"].map(|shard| plan(&[(SHARD, shard), (SEEDS, "5..12")]).unwrap());
         let mut seeds: Vec<u64> = shards.iter().flat_map(Plan::own_seeds).collect();
         seeds.sort_unstable();
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_variable_is_named() {
+    fn an_invalid_variable_is_reported() {
         for (name, value) in
             [(SHARD, "0/2"), (SHARD, "3/2"), (SECONDS, "1m"), (SECONDS, "nan"), (SEEDS, "5..5")]
         {

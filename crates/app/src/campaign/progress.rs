@@ -1,4 +1,4 @@
-//! Prints a line now and then during a long campaign, and names a seed that does not end.
+//! Periodic progress output for long campaigns, including any seed that appears to hang.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -13,14 +13,14 @@ pub struct Progress {
     state: Mutex<(String, BTreeMap<u64, Instant>)>,
 }
 
-/// Rust's tests hold back what `eprintln` prints until they end, so this writes to the stream itself.
+/// Writes directly to stderr, because the test harness captures `eprintln` output until the test ends.
 pub fn print(line: &str) {
     _ = writeln!(std::io::stderr(), "{line}");
 }
 
 impl Progress {
     pub fn new(test: &str) -> Self {
-        Self { test: test.into(), state: Mutex::new(("the first seed runs twice".into(), BTreeMap::new())) }
+        Self { test: test.into(), state: Mutex::new(("running the first seed twice".into(), BTreeMap::new())) }
     }
 
     fn with_state<T>(&self, work: impl FnOnce(&mut String, &mut BTreeMap<u64, Instant>) -> T) -> T {
@@ -56,7 +56,7 @@ impl Progress {
         self.with_state(|text, running| {
             let slow = running.iter().filter(|(_, began)| began.elapsed() >= INTERVAL / 2);
             let slow = slow.map(|(seed, began)| {
-                format!("; seed {seed} has not ended after {} s", began.elapsed().as_secs())
+                format!("; seed {seed} is still running after {} s", began.elapsed().as_secs())
             });
             format!("{}: {text}{}", self.test, slow.collect::<String>())
         })

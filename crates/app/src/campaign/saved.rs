@@ -1,4 +1,4 @@
-//! Keeps the shrunk failures of tests in files. Each file belongs to one test, which runs it first from then on.
+//! Shrunk failures saved as files. Each file belongs to one test, which reruns it before any other seed.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -12,13 +12,13 @@ use crate::story::one_line;
 const TEST: &str = "# test: ";
 const APPLICATION: &str = "# application: ";
 
-/// Tells a campaign from all others of a project.
+/// Identifies a campaign within a project.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct Owner {
-    /// The full name of the test, with its file. It is empty outside of a test.
+    /// The full name of the test, including its file. Empty outside a test.
     pub test: String,
     pub application: String,
-    /// Whatever else differs between two campaigns of one test, such as the scenario.
+    /// Anything else that distinguishes two campaigns of the same test, such as the scenario.
     pub options: String,
 }
 
@@ -27,7 +27,7 @@ impl Owner {
         format!("{TEST}{}\n{APPLICATION}{}\n", one_line(&self.test), one_line(&self.application))
     }
 
-    /// Returns the owner of the file with `text` if that is another one. A file without an owner, or one of a script, fits any test.
+    /// Returns the owner recorded in the file contents `text`, if it differs from `self`. A file without an owner, or one written by a script, matches any test.
     pub fn other_in(&self, text: &str) -> Option<String> {
         let field =
             |name| text.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default().trim_end();
@@ -38,7 +38,7 @@ impl Owner {
             .then(|| format!("{} ({})", field(TEST), field(APPLICATION)))
     }
 
-    /// Computes FNV-1a, which is the same in every release.
+    /// Computes the FNV-1a hash, which is stable across releases.
     fn hash(&self) -> u32 {
         let bytes = [&self.test, &self.application, &self.options]
             .into_iter()
@@ -57,7 +57,7 @@ pub fn path(settings: &Settings, seed: u64) -> PathBuf {
     std::path::absolute(&path).unwrap_or(path)
 }
 
-/// Returns the seeds of the failures that this campaign has saved before, in order.
+/// Returns the seeds of this campaign's saved failures, in ascending order.
 pub fn seeds(settings: &Settings) -> Vec<u64> {
     let prefix = prefix(settings);
     let seed_of = |entry: std::fs::DirEntry| {
@@ -69,7 +69,7 @@ pub fn seeds(settings: &Settings) -> Vec<u64> {
     seeds
 }
 
-/// Writes the file atomically, so that a crash leaves no part of it.
+/// Writes the file atomically, so that a crash cannot leave it partially written.
 pub fn write(path: &Path, text: &str) -> io::Result<()> {
     let directory = path.parent().unwrap_or(Path::new("."));
     std::fs::create_dir_all(directory)?;

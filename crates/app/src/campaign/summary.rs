@@ -1,4 +1,4 @@
-//! Adds up the runs of a campaign, and refuses to pass one that has tested nothing.
+//! Totals over the runs of a campaign. A campaign that tested nothing is reported as a failure.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,32 +17,32 @@ use crate::met::Met;
 use crate::program::{CHECK, Definition, SETUP};
 use crate::run::{Outcome, Tally};
 
-/// The result of a campaign in which no seed has failed.
+/// The result of a campaign in which every seed passed.
 #[derive(Clone, Debug, Default, Serialize)]
 #[non_exhaustive]
 pub struct Summary {
     /// The number of seeds that were run.
     pub seeds: u64,
-    /// The number of visits of each name that ended without an error.
+    /// The number of visits that completed without an error, by name.
     pub visits: BTreeMap<String, u64>,
-    /// The number of visits of each name that an error of the client has ended.
+    /// The number of visits that ended with a client error, by name.
     pub errors: BTreeMap<String, u64>,
-    /// The number of visits of each name that have crashed, because the test asks for crashes.
+    /// The number of visits that were stopped by an injected crash, by name.
     pub crashes: BTreeMap<String, u64>,
-    /// How often the visits of each name have met each thing, also if they caught the error.
+    /// How often the visits encountered each condition, by visit name. Errors count even if the visit handled them.
     ///
     /// The errors are `timed_out`, `quorum_unmet`, `unreachable`, `broken`, `overloaded` and `condition_failed`. The other keys are
     /// `unknown_outcome`, `siblings`, `stale_read` and `crash`.
     pub met: BTreeMap<String, BTreeMap<&'static str, u64>>,
-    /// The number of saved failures that were run first, and pass now.
+    /// The number of saved failures that were rerun first and passed.
     pub saved: u64,
-    /// The number of requests to real nodes that were refused meanwhile, because their threads were not simulated.
+    /// The number of requests to real nodes that were blocked during the campaign because they came from threads outside the simulation.
     pub refused: u64,
-    /// The digest of the run with the first seed.
+    /// The trace digest of the first seed's run.
     pub trace_digest: String,
     #[serde(flatten)]
     judgement: Judgement,
-    /// The number of seeds in which no visit has begun.
+    /// The number of seeds in which no visit started.
     #[serde(skip)]
     idle_seeds: usize,
     #[serde(skip)]
@@ -51,7 +51,7 @@ pub struct Summary {
     cases: BTreeMap<Promise, u64>,
     #[serde(skip)]
     traffic: BTreeMap<String, Traffic>,
-    /// Each error comes from the lowest seed that has one, so the order of the runs does not matter.
+    /// The error from the lowest seed that has one, so that the order of the runs does not matter.
     #[serde(skip)]
     first_errors: BTreeMap<String, (u64, String)>,
 }
@@ -70,10 +70,10 @@ impl Summary {
 
     pub(super) fn add(&mut self, outcome: Outcome) {
         self.seeds += 1;
-        self.idle_seeds += usize::from(outcome.spelled_out.app_visit.is_empty());
+        self.idle_seeds += usize::from(outcome.expanded.app_visit.is_empty());
         self.judgement.add(&outcome.report.judgement);
         for ruling in self.judgement.guarantees.values_mut().filter(|ruling| ruling.cases() == 0) {
-            *ruling = Ruling::NotChecked { why: "no request was a case on which its judge can rule".into() };
+            *ruling = Ruling::NotChecked { why: "it did not apply to any request".into() };
         }
         for (promise, _) in PROMISES {
             *self.cases.entry(promise).or_default() +=
@@ -117,69 +117,69 @@ impl Summary {
         }
         let mut all = Traffic::default();
         definition.visits.iter().for_each(|name| all += self.traffic[name]);
-        // A test may do its work in the setup or the check, with visits that only ping.
+        // A test may do its work in the setup or the check, and have visits that only ping.
         let has_answers = self.traffic.values().any(|traffic| traffic.answers > 0);
         let why = match all {
             Traffic { answers: 0, contacts, .. } if contacts == 0 || !has_answers => {
-                "no request of a visit has reached the cluster's data. The visits may use no client, or swallow its errors"
+                "no visit read or wrote any data. The visits may not be using a client, or may be swallowing its errors"
             }
             Traffic { writes: 1.., answered_writes: 0, .. } => {
-                "every write of a visit has failed. Let the visits pass their errors on to see why"
+                "all writes by visits failed. Propagate their errors to see why"
             }
             _ => return Ok(self),
         };
         Err(format!("The test has checked nothing: in {seeds}, {why}.").into())
     }
 
-    /// Returns the reason if the runs say nothing about the visits with this name.
+    /// Returns why the runs did not test the visit `name`, or `None` if they did.
     fn lack_of(&self, name: &str) -> Option<String> {
         if let Some(done @ 1..) = self.visits.get(name) {
             let Traffic { requests, answers, .. } = self.traffic[name];
             return (answers == 0 && requests >= *done).then(|| {
-                format!("sent {requests} requests, and all have failed; let it pass its errors on to see why")
+                format!("sent {requests} requests, which all failed; propagate its errors to see why")
             });
         }
         Some(match self.first_errors.get(name) {
-            Some((_, error)) => format!("ended with an error each time, such as: {error}"),
-            None if self.crashes.contains_key(name) => "crashed each time; ask for fewer crashes".into(),
+            Some((_, error)) => format!("always ended with an error, such as: {error}"),
+            None if self.crashes.contains_key(name) => "always crashed; lower the crash probability".into(),
             None if name == CHECK => {
-                "never began, because the copies never agreed; use a scenario that repairs them".into()
+                "never started, because the replicas never converged; use a scenario that repairs them".into()
             }
-            None => "never began; use a longer scenario, or more seeds".into(),
+            None => "never started; use a longer scenario, or more seeds".into(),
         })
     }
 }
 
 impl Summary {
     fn write_seeds(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ran           {}, and none fails", counted(self.seeds as usize, "seed"))?;
+        write!(f, "ran           {}, all passed", counted(self.seeds as usize, "seed"))?;
         if let Some(plan) = &self.plan {
             if plan.seeds.start > 0 {
-                write!(f, "; they begin at {}", plan.seeds.start)?;
+                write!(f, "; starting at {}", plan.seeds.start)?;
             }
             if let (shard, shards @ 2..) = plan.shard {
                 write!(f, "; this is shard {shard}/{shards}")?;
             }
             match plan.count() {
                 Some(count) if count > self.seeds => {
-                    write!(f, "; the time was up before the other {}", count - self.seeds)?;
+                    write!(f, "; time ran out before the other {}", count - self.seeds)?;
                 }
                 Some(_) => {}
-                None => write!(f, "; then the time was up")?,
+                None => write!(f, "; then time ran out")?,
             }
         }
         writeln!(f)?;
         if self.idle_seeds > 0 {
             writeln!(
                 f,
-                "UNTESTED      {} made no visit, because the setup failed or took all the time",
+                "UNTESTED      {} ran no visits, because the setup failed or used up all the time",
                 counted(self.idle_seeds, "seed")
             )?;
         }
         if self.saved > 0 {
             writeln!(
                 f,
-                "saved         {} ran first, and none fails now",
+                "saved         {} ran first and passed",
                 counted(self.saved as usize, "earlier failure")
             )?;
         }
@@ -193,7 +193,7 @@ impl Summary {
         Ok(())
     }
 
-    /// Leaves out what such a visit cannot meet, such as a stale read if it never reads.
+    /// Omits conditions that the visit cannot encounter, such as a stale read if it never reads.
     fn write_met(&self, f: &mut fmt::Formatter<'_>, name: &str) -> fmt::Result {
         let Traffic { requests, writes, .. } = self.traffic[name];
         let mut met = Vec::new();
@@ -233,7 +233,7 @@ impl fmt::Display for Summary {
                 write!(f, ", {crashes} crashed")?;
             }
             if let Some((errors, (_, first))) = self.errors.get(name).zip(self.first_errors.get(name)) {
-                write!(f, ", {errors} ended by an error, such as: {first}")?;
+                write!(f, ", {errors} ended with an error, such as: {first}")?;
             }
             writeln!(f)?;
             if ![SETUP, CHECK].contains(&name.as_str()) {

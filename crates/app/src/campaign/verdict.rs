@@ -1,4 +1,4 @@
-//! Says how a run has failed, and whose fault that is.
+//! How a run failed, and whether the store or the application is at fault.
 
 use cartwheel_sim::internal::Promise;
 use cartwheel_sim::internal::shrink::Symptom;
@@ -7,25 +7,25 @@ use cartwheel_sim::report::{Exemption, Guarantee, Report};
 use crate::program::Definition;
 use crate::run::Outcome;
 
-/// The oracles of these promises know all requests. The others assume those of the built-in workloads.
+/// The invariants whose oracles support arbitrary requests. The other oracles assume the built-in workloads.
 pub const PROMISES: [(Promise, &str); 3] = [
-    (Promise::Merged, "A data type shows its changes, without what was removed"),
-    (Promise::ListingTruth, "A listing or a query has the entries that exist"),
-    (Promise::Expires, "A value goes when its time to live is up"),
+    (Promise::Merged, "A data type reflects its updates and removals"),
+    (Promise::ListingTruth, "A listing or query returns the entries that exist"),
+    (Promise::Expires, "A value expires when its time to live ends"),
 ];
 
-/// Shrinking keeps the kind of a failure.
+/// The kind of a failure, which shrinking preserves.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kind {
     Store(Symptom),
-    /// The store has lost a write as its settings or the faults allow.
+    /// The store lost a write, but its settings or the injected faults allow that.
     KnownLimit(Symptom),
-    /// The place of the mistake.
+    /// The application failed at this source location.
     Application(String),
 }
 
 impl Kind {
-    /// A failure of the store comes first, because it can cause one of the application.
+    /// A store failure takes precedence, because it can cause the application to fail.
     pub fn of(outcome: &Outcome) -> Option<Self> {
         let of_application = || Some(Self::Application(outcome.mistake.as_ref()?.1.place.clone()));
         match symptom(&outcome.report) {
@@ -37,7 +37,7 @@ impl Kind {
     }
 }
 
-/// Only a run with a bucket that keeps one value has the promise `NoUndo`.
+/// The `NoUndo` invariant is only checked in runs with a single-value bucket.
 fn keeps_one_value(report: &Report) -> bool {
     report.violations_of(Promise::NoUndo).is_some()
 }
@@ -46,7 +46,7 @@ fn may_lose_writes(report: &Report) -> bool {
     report.judgement.is_green() && (keeps_one_value(report) || !report.judgement.exemptions.is_empty())
 }
 
-/// A loss within a known limit comes last, so that it hides no fault of the store.
+/// A loss within a known limit is considered last, so that it cannot mask a bug in the store.
 fn symptom(report: &Report) -> Option<Symptom> {
     let loss = (!may_lose_writes(report)).then_some(Symptom::LostWrite);
     let guarantees = Guarantee::ALL.map(Symptom::Guarantee);
@@ -56,12 +56,12 @@ fn symptom(report: &Report) -> Option<Symptom> {
 }
 
 pub fn cause(outcome: &Outcome) -> String {
-    let of_store = symptom(&outcome.report).map(|it| format!("{}.", it.cause(&outcome.report)));
+    let of_store = symptom(&outcome.report).map(|symptom| format!("{}.", symptom.cause(&outcome.report)));
     let of_request = outcome.invalid.as_ref().map(|(name, _)| {
-        format!("The test has not checked `{name}`, because it sends an invalid request. If it means to, use `allow_invalid_requests`.")
+        format!("The test has not checked `{name}`, because it sends an invalid request. If that is intended, use `allow_invalid_requests`.")
     });
-    let of_application = outcome.mistake.as_ref().map(|(who, it)| {
-        format!("{who} fails at {}: {}", outcome.story.place.as_ref().unwrap_or(&it.place), it.message)
+    let of_application = outcome.mistake.as_ref().map(|(who, mistake)| {
+        format!("{who} fails at {}: {}", outcome.story.place.as_ref().unwrap_or(&mistake.place), mistake.message)
     });
     Vec::from_iter(of_store.into_iter().chain(of_request).chain(of_application)).join("\n")
 }
@@ -73,8 +73,8 @@ pub fn whose_fault(outcome: &Outcome, definition: &Definition) -> String {
     let checked = Vec::from_iter(checked.map(|(guarantee, _)| guarantee.to_string())).join(", ");
     match symptom(&outcome.report) {
         Some(Symptom::LostWrite) if may_lose_writes(&outcome.report) => format!(
-            "The fault is in the settings or the scenario: the store has lost the write within a known limit ({}). \
-             Its README lists these limits. If the application can bear the loss, raise `expect.lost_writes_max` in the scenario.",
+            "The fault is in the settings or the scenario: the store lost the write within a known limit ({}). \
+             Its README lists these limits. If the application can tolerate the loss, raise `expect.lost_writes_max` in the scenario.",
             if exemptions.is_empty() { Exemption::OneValueBucket.name() } else { &exemptions }
         ),
         Some(_) => "The fault is in the store. Please report it, with this test and its file.".into(),
@@ -82,7 +82,7 @@ pub fn whose_fault(outcome: &Outcome, definition: &Definition) -> String {
             format!("The store has kept its guarantees. {caveat}")
         }
         None if checked.is_empty() => {
-            "The fault is in the application. No guarantee of the store had a case in this run.".into()
+            "The fault is in the application. None of the store's guarantees applied to this run.".into()
         }
         None if exemptions.is_empty() => {
             format!("The fault is in the application: the store has kept its guarantees ({checked}).")

@@ -1,7 +1,6 @@
-//! Explains the mistake of an application by the reads and writes that have led to it.
+//! Explains an application failure in terms of the reads and writes that led to it.
 //!
-//! Nobody knows which data an assertion is about. So each suspicion is an experiment: the run is repeated with one difference, such as a
-//! read that also returns a value which was overwritten. Only a difference that makes the failure go away is named.
+//! There is no way to know which data an assertion depends on, so each hypothesis is tested by experiment: the run is repeated with one change, such as a read that also returns an overwritten value. Only changes that make the failure disappear are reported.
 
 mod reads;
 mod writes;
@@ -20,16 +19,16 @@ use crate::program::CHECK;
 use crate::run::{Outcome, Variation};
 use crate::story::{Access, Story, answer_in_words, one_line};
 
-/// So many of the latest reads, and of the latest writes of each kind, are suspected.
+/// How many of the latest reads, and of the latest writes of each kind, are examined.
 const SUSPECTS_MAX: usize = 32;
 const FINDINGS_MAX: usize = 2;
 
-/// Repeats a run with its seed. It returns `None` once the time is up.
+/// Repeats a run with the same seed. Returns `None` once the time budget is used up.
 pub type Repeat<'a> = &'a dyn Fn(&Scenario, Story, Variation) -> Option<Outcome>;
 
 struct Inquiry<'a> {
     failed: &'a Outcome,
-    /// The visit that has failed.
+    /// The visit that failed.
     who: &'a str,
     accesses: &'a [Access],
     writes: Vec<Write<'a>>,
@@ -39,7 +38,7 @@ struct Inquiry<'a> {
 struct Finding {
     key: Key,
     sentences: Vec<String>,
-    /// Applications overwrite values on purpose, so such a finding counts only if there is no other.
+    /// Whether this is a plain overwrite. Applications do that on purpose, so it is only reported if there is no other finding.
     is_ordinary: bool,
 }
 
@@ -49,7 +48,7 @@ impl Finding {
     }
 }
 
-/// Adds what has made the visit `who` fail.
+/// Adds to `cause` the reasons why the visit `who` failed.
 pub fn explain(failed: &Outcome, who: &str, repeat: Repeat<'_>, cause: &mut Cause) {
     let accesses = &failed.story.accesses;
     let inquiry = Inquiry { failed, who, accesses, writes: writes::of(accesses), repeat };
@@ -74,7 +73,7 @@ impl<'a> Inquiry<'a> {
         self.writes.iter().filter(move |write| write.key() == key)
     }
 
-    /// Returns the places of the successful reads for which `is_wanted` holds, the latest first.
+    /// Returns the indexes of the successful reads that satisfy `is_wanted`, latest first.
     fn reads(&self, is_wanted: impl Fn(&Access) -> bool) -> Vec<usize> {
         let is_suspect = |index: &usize| {
             let access = &self.accesses[*index];
@@ -83,7 +82,7 @@ impl<'a> Inquiry<'a> {
         (0..self.accesses.len()).rev().filter(is_suspect).collect()
     }
 
-    /// Returns the reads of the visit that has failed. Keys that nobody has written come last, because nothing can have happened to them.
+    /// Returns the reads of the failed visit. Reads of keys that were never written come last, because nothing can have happened to those keys.
     fn own_reads(&self) -> Vec<usize> {
         let mut reads = self.reads(|read| read.who == self.who);
         reads.sort_by_key(|index| self.writes_of(&self.accesses[*index].key).next().is_none());
@@ -97,7 +96,7 @@ impl<'a> Inquiry<'a> {
     }
 
     fn passes(&self, variation: Variation) -> bool {
-        (self.repeat)(&self.failed.spelled_out, Story::default(), variation)
+        (self.repeat)(&self.failed.expanded, Story::default(), variation)
             .is_some_and(|outcome| self.has_passed(&outcome))
     }
 
@@ -108,7 +107,7 @@ impl<'a> Inquiry<'a> {
             .filter_map(|index| self.stale_read(*index).or_else(|| self.wrong_values(*index)));
         let mut keys = BTreeSet::new();
         let of_reads: Vec<Finding> = of_reads.filter(|finding| keys.insert(finding.key.clone())).collect();
-        // Another result of a write changes all that follows, so a run can pass by chance. The reads tell which keys matter.
+        // Changing the result of a write changes everything after it, so a run can pass by chance. The reads show which keys matter.
         let is_certain = of_reads.iter().any(|finding| !finding.is_ordinary);
         let suspects = || self.writes.iter().rev().filter(|write| !is_certain || keys.contains(write.key()));
         let failed = suspects().filter(|write| write.is_in_doubt && write.acknowledgement().is_none());
@@ -135,9 +134,9 @@ impl<'a> Inquiry<'a> {
         self.passes(Variation::Request(Replacement { index: write.index, result: Err(error), after_ns }))
     }
 
-    /// Tests whether the failure needs a write that took effect although it got an error.
+    /// Tests whether the failure depends on a write that took effect despite returning an error.
     fn unknown_outcome(&self, write: &Write<'a>) -> Option<Finding> {
-        // The version of a data type names only its last change, and a listing names none.
+        // The version of a data type only identifies its last update, and a listing identifies no writes at all.
         let is_later_read = |read: &Access| read.key == *write.key() && read.at_ns > write.first.at_ns;
         let may_be_done =
             write.is_done() || write.first.value().is_none() || self.reads(is_later_read).is_empty();
@@ -147,7 +146,7 @@ impl<'a> Inquiry<'a> {
         let wrote = write.first.in_words();
         let mut finding = Finding::new(
             write.key(),
-            [format!("{wrote}, and got an error. But the write took effect, as such a write may")],
+            [format!("{wrote}, and got an error. But the write took effect, which can happen")],
         );
         let is_retry = |later: &&Write<'_>| {
             let has_same_value = later.first.value().is_some() && later.first.value() == write.first.value();
@@ -161,11 +160,11 @@ impl<'a> Inquiry<'a> {
                 .sentences
                 .push(format!("Then {again}. That retry had a new request id, so it took effect too"));
         }
-        finding.sentences.push("If the write with the error has no effect, the run passes".into());
+        finding.sentences.push("If the failed write has no effect, the run passes".into());
         Some(finding)
     }
 
-    /// Tests whether the failure needs a conditional write that has succeeded beside a concurrent one.
+    /// Tests whether the failure depends on a conditional write that succeeded despite a concurrent write.
     fn second_winner(&self, write: &Write<'a>) -> Option<Finding> {
         let other = self
             .writes_of(write.key())
@@ -174,7 +173,7 @@ impl<'a> Inquiry<'a> {
         self.passes_without(write, ClientError::Unfit(UnmetCondition::Found)).then(|| {
             Finding::new(write.key(), [
                 concurrency_in_words(other, write),
-                format!("The condition of {} held nevertheless. A node checks it by a read before the write, so it is no lock", write.first.who),
+                format!("The condition of {} still held. A node checks it with a read before the write, so it is not a lock", write.first.who),
 "If that condition fails, the run passes".into(),
             ])
         })
@@ -191,7 +190,7 @@ impl<'a> Inquiry<'a> {
         let before =
             last_write(who).map(|write| format!("{}. Then ", write.first.in_words())).unwrap_or_default();
         let others = if crashes.len() > 1 {
-            format!(" {} visits crashed in all.", crashes.len())
+            format!(" {} visits crashed in total.", crashes.len())
         } else {
             String::new()
         };
@@ -204,27 +203,27 @@ impl<'a> Inquiry<'a> {
     fn clocks(&self) -> Option<String> {
         let clocks = &self.failed.story.clocks;
         let latest = clocks.rchunks(4).next()?.join(", and ");
-        let mut scenario = self.failed.spelled_out.clone();
+        let mut scenario = self.failed.expanded.clone();
         scenario.further.clock = FurtherClockKeys::default();
         let outcome = (self.repeat)(&scenario, Story::default(), Variation::None)?;
         self.has_passed(&outcome)
-            .then(|| format!("Clients have wrong clocks: {latest}. With right clocks, the run passes"))
+            .then(|| format!("Clients have wrong clocks: {latest}. With correct clocks, the run passes"))
     }
 
-    /// Runs the same visits one after the other on one client, without faults, and looks for a read whose other result matters.
+    /// Runs the same visits sequentially on one client without faults, and looks for a read whose result in that run makes the failure disappear.
     fn compare_with_serial_run(&self, is_unexplained: bool) -> Vec<String> {
-        let original = &self.failed.spelled_out;
+        let original = &self.failed.expanded;
         let mut scenario = Scenario { fault: Vec::new(), ..original.clone() };
         scenario.further.clock = FurtherClockKeys::default();
         scenario.app_visit.iter_mut().for_each(|visit| visit.client = 1);
         scenario.duration =
             Span::from_ns(original.duration.ns() * u64::from(original.workload.clients) + 10_000_000_000);
-        let serial = (self.repeat)(&scenario, Story::told(), Variation::NoCrashes);
+        let serial = (self.repeat)(&scenario, Story::recording(), Variation::NoCrashes);
         let serial = serial.filter(|serial| {
-            serial.spelled_out.app_visit.len() >= original.app_visit.len() || serial.mistake.is_some()
+            serial.expanded.app_visit.len() >= original.app_visit.len() || serial.mistake.is_some()
         });
         let place = |outcome: &Outcome| outcome.mistake.as_ref().map(|(_, mistake)| mistake.place.clone());
-        let order = "the visits run one after the other on one client, without faults";
+        let order = "the visits run sequentially on one client, without faults";
         let mut sentences = Vec::new();
         match &serial {
             Some(serial) if self.has_passed(serial) => {
@@ -244,7 +243,7 @@ impl<'a> Inquiry<'a> {
             _ => {}
         }
         sentences.extend(
-            is_unexplained.then(|| "Cartwheel cannot tell which read or write has led to the failure".into()),
+            is_unexplained.then(|| "Cartwheel cannot tell which read or write caused the failure".into()),
         );
         sentences
     }
@@ -280,7 +279,7 @@ impl<'a> Inquiry<'a> {
         };
         sentences.extend(self.concurrency(answer, None).or_else(race).or_else(failure).or_else(origin));
         sentences.push(format!(
-            "If the visits run one after the other without faults, that read returns {}. With this response, the run passes",
+            "If the visits run sequentially without faults, that read returns {}. With this response, the run passes",
             answer_in_words(other)
         ));
         Some(sentences)

@@ -1,11 +1,11 @@
-//! Tells whether a read lacks a write that was acknowledged before the read began.
+//! Detection of stale reads: those that miss a write that was acknowledged before they started.
 
 use std::collections::BTreeMap;
 
 use cartwheel_core::version::{Expiry, Policy, Value, Version};
 use cartwheel_core::{Answer, Key};
 
-/// The acknowledged versions of each key that no other acknowledged version has replaced.
+/// For each key, the acknowledged versions that no other acknowledged version has replaced.
 #[derive(Default)]
 pub struct Acknowledged(BTreeMap<Key, Vec<Version>>);
 
@@ -26,13 +26,13 @@ impl Acknowledged {
     }
 }
 
-/// Returns whether `read` lacks `version` and all that have replaced it.
+/// Returns whether `read` contains neither `version` nor anything that replaced it.
 pub fn lacks(read: &Answer, version: &Version, policy: Policy) -> bool {
     let shown = read.siblings.versions();
     let may_be_reaped = version.value == Value::Tombstone || version.expiry != Expiry::NEVER;
     let has_lost_by_time =
         policy != Policy::KeepSiblings && shown.iter().any(|other| other.written_at >= version.written_at);
-    // A write that was done twice has two dots.
+    // A write that was applied twice has two dots.
     let is_known =
         read.context().0.contains(version.dot) || shown.iter().any(|other| other.request == version.request);
     !(is_known || has_lost_by_time || may_be_reaped && shown.is_empty())

@@ -1,4 +1,4 @@
-//! Serves a request of the HTTP API. A listing comes as a whole.
+//! The HTTP API of a simulated node. Listings are returned in one piece.
 
 use bytes::Bytes;
 use cartwheel_core::AdminOp;
@@ -29,7 +29,7 @@ pub async fn serve(node: &SimulatedNode, request: Request<Bytes>) -> Response {
     response
 }
 
-/// A node's server refuses such a request before the API sees it.
+/// Returns the response to a request that a node's HTTP server rejects before the API sees it.
 pub fn malformed(node: &SimulatedNode, status: StatusCode) -> Response {
     node.note_refusal(|| status.to_string());
     let mut response = Response::default();

@@ -1,4 +1,4 @@
-//! Stands for a node in the steps of one request. Each step asks a question, and waits until the gateway has answered it.
+//! A stand-in for a node during one request. Each step submits a `Question` and waits for the gateway to answer it.
 
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -28,7 +28,7 @@ pub enum Question {
 
 pub enum Answered {
     Executed(Result<Reply, ClientError>),
-    /// The properties if the node knows the bucket type, and whether the node takes requests.
+    /// The properties, if the node knows the bucket type, and whether the node is serving requests.
     Props(Option<Box<OwnerProps>>, bool),
     Listed(Result<Vec<Entry>, ListingError>),
     Changed(Result<(), PlanError>),
@@ -64,7 +64,7 @@ impl SimulatedNode {
         self.answer.set(Some(answer));
     }
 
-    /// The API responds with an error. If a step has led to that, its own result counts.
+    /// Records that the API responded with an error. If a step caused the error, that step's own result takes precedence.
     pub fn note_refusal(&self, why: impl FnOnce() -> String) {
         self.validity.set(match self.validity.take() {
             Validity::Untried => Validity::Invalid(why()),
@@ -77,7 +77,7 @@ impl SimulatedNode {
         poll_fn(|_| self.answer.take().map_or(Poll::Pending, Poll::Ready)).await
     }
 
-    /// Returns the entries that `filter` admits.
+    /// Returns the entries that match `filter`.
     pub async fn list(
         &self,
         listing: Listing,
@@ -99,7 +99,7 @@ impl SimulatedNode {
     }
 
     pub async fn change(&self, owner: &Owner, op: AdminOp) -> Result<(), PlanError> {
-        // This notes whether the node lacks the bucket type.
+        // Called for its side effect: it records whether the bucket type is unknown to the node.
         _ = self.props(owner).await;
         let Answered::Changed(result) = self.ask(Question::Change(op)).await else { unreachable!("{WRONG}") };
         if !matches!(result, Err(PlanError::Props(_) | PlanError::Type(_))) {

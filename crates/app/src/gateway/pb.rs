@@ -1,4 +1,4 @@
-//! Serves a frame of protocol buffers. A listing comes in one part.
+//! The protocol buffers API of a simulated node. Listings are returned in a single message.
 
 use bytes::{Bytes, BytesMut};
 use cartwheel_core::AdminOp;
@@ -62,20 +62,20 @@ async fn respond(node: &SimulatedNode, request: Bytes, out: &mut BytesMut) -> Re
             );
         }
         Request::Index(request) => query(node, &Index::new(&request)?, out).await?,
-        Request::GetBucket(it) => {
-            frame::put(out, &get_props(node, &Owner::Bucket(bucket(&it.bucket_type, &it.bucket))).await?);
+        Request::GetBucket(request) => {
+            frame::put(out, &get_props(node, &Owner::Bucket(bucket(&request.bucket_type, &request.bucket))).await?);
         }
-        Request::GetBucketType(it) => {
-            frame::put(out, &get_props(node, &Owner::Type(it.bucket_type.to_vec())).await?);
+        Request::GetBucketType(request) => {
+            frame::put(out, &get_props(node, &Owner::Type(request.bucket_type.to_vec())).await?);
         }
-        Request::SetBucket(it) => {
-            set_props(node, &Owner::Bucket(bucket(&it.bucket_type, &it.bucket)), &it.props, out).await?;
+        Request::SetBucket(request) => {
+            set_props(node, &Owner::Bucket(bucket(&request.bucket_type, &request.bucket)), &request.props, out).await?;
         }
-        Request::SetBucketType(it) => {
-            set_props(node, &Owner::Type(it.bucket_type.to_vec()), &it.props, out).await?;
+        Request::SetBucketType(request) => {
+            set_props(node, &Owner::Type(request.bucket_type.to_vec()), &request.props, out).await?;
         }
-        Request::ResetBucket(it) => {
-            let bucket = bucket(&it.bucket_type, &it.bucket);
+        Request::ResetBucket(request) => {
+            let bucket = bucket(&request.bucket_type, &request.bucket);
             let owner = Owner::Bucket(bucket.clone());
             let result = node.change(&owner, AdminOp::ResetProps { bucket }).await;
             result.map_err(|error| props::to_refusal(&owner, &error))?;

@@ -1,4 +1,4 @@
-//! Counts the requests that the cluster has answered. Without any, a test has tested nothing.
+//! Counts of the requests that the cluster answered. A test without any has tested nothing.
 
 use std::ops::AddAssign;
 
@@ -8,7 +8,7 @@ pub struct Traffic {
     pub answers: u64,
     pub writes: u64,
     pub answered_writes: u64,
-    /// These requests, such as pings, have reached a node without naming a key.
+    /// Requests that reached a node but did not access a key, such as pings.
     pub contacts: u64,
     pub sibling_reads: u64,
     pub stale_reads: u64,

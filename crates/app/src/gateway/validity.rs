@@ -1,4 +1,4 @@
-//! Tells the requests that are mistakes of the application from those that a fault or another client has made fail.
+//! Distinguishes invalid requests, which are application bugs, from requests that failed because of a fault or another client.
 
 use std::collections::BTreeMap;
 
@@ -8,21 +8,21 @@ use cartwheel_core::{Answer, ClientError, ClientOp, Key};
 
 #[derive(Debug, Default)]
 pub enum Validity {
-    /// The request has not got as far as the cluster. If the API refuses it now, it is invalid.
+    /// The request has not reached the cluster yet. If the API rejects it at this point, it is invalid.
     #[default]
     Untried,
     Valid,
-    /// The node lacks this bucket type, which may still be on its way there.
+    /// The node does not know this bucket type, which may not have propagated to it yet.
     NoType(Vec<u8>),
     Invalid(String),
 }
 
 impl Validity {
-    /// `replacing_bytes` comes from the function of that name.
+    /// `replacing_bytes` is the result of the function of the same name.
     pub fn of(error: &ClientError, key: &Key, replacing_bytes: Option<u64>) -> Self {
         match error {
             ClientError::NoType => Self::NoType(key.bucket_type().to_vec()),
-            // A few large values of concurrent clients reach this limit, even if each client has read first.
+            // A few large values from concurrent clients can reach this limit, even if each client read the key first.
             ClientError::SiblingsTooLarge { bytes, limit, .. }
                 if replacing_bytes.is_some_and(|own| bytes + own > *limit) =>
             {
@@ -45,12 +45,12 @@ impl Validity {
         }
     }
 
-    /// Returns the reason if the request is invalid.
+    /// Returns why the request is invalid, or `None` if it is valid.
     pub fn complaint(self, type_exists: impl Fn(&[u8]) -> bool) -> Option<String> {
         match self {
-            Self::Invalid(why) => Some(format!("nodes refuse the request: {why}")),
+            Self::Invalid(why) => Some(format!("nodes reject the request: {why}")),
             Self::NoType(name) if !type_exists(&name) => Some(format!(
-                "no such bucket type: {}; correct the name, or add it to the bucket types of the test",
+                "no such bucket type: {}; correct the name, or add it to the test's bucket types",
                 name.escape_ascii()
             )),
             Self::Untried | Self::Valid | Self::NoType(_) => None,
@@ -68,7 +68,7 @@ pub fn replacing_bytes(op: &ClientOp) -> Option<u64> {
     }
 }
 
-/// Each actor writes only one key. Nodes cannot know that key, so they accept the context of any other.
+/// The key that each actor writes. Nodes have no such mapping, so they accept a context that belongs to a different key.
 #[derive(Default)]
 pub struct KeysOfActors(BTreeMap<Actor, Key>);
 

@@ -9,14 +9,14 @@ use cartwheel_sim::streams::Draws;
 use super::world::Outbox;
 use crate::program::{Action, Ending, Request};
 
-/// The crash follows from the `seed` of the visit, so it stays when other visits are left out.
+/// The crash is determined by the visit's `seed`, so it still happens when other visits are removed.
 pub async fn with_crashes(
     visit: impl Future<Output = Ending>,
     outbox: Outbox,
     probability: f64,
     seed: u32,
 ) -> Ending {
-    // The visit's own numbers come from the seed itself.
+    // Inverted, because the visit's own random numbers use the seed as is.
     let mut draws = Draws::from(!u64::from(seed));
     let mut has_sent = false;
     let mut crashes_before = |action: &Action| {

@@ -1,4 +1,4 @@
-//! Runs the visits of one run on a runtime of tokio whose clock is the simulator's.
+//! Executes the visits of one run on a tokio runtime that is driven by the simulator's clock.
 
 use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
@@ -26,19 +26,18 @@ use super::{App, Visit, panics};
 use crate::clocks::Clock;
 use crate::program::{Action, CHECK, Ending, Event, Mistake, Program, SETUP, Start, Task};
 
-/// Tokio does not tell when its next timer is due. So while a visit or a task runs, its clock advances in the steps that its timers
-/// have. While nothing happens, the steps grow, and make a timer late by at most a hundredth.
+/// Tokio does not expose when its next timer is due, so while a visit or task is running, its clock advances in steps of its timer resolution. The steps grow while nothing happens, which delays a timer by at most 1%.
 const TICK_NS: u64 = 1_000_000;
-/// The ticket of a tick has this bit, and its time.
+/// The ticket bit that marks a tick. The remaining bits hold its time.
 const TICK: Ticket = 1 << 60;
 
-/// Returns the action that lets the timers fire which are due at `due_ns`.
+/// Returns the action that fires the timers due at `due_ns`.
 pub fn tick(now_ns: u64, due_ns: u64) -> Action {
     let due_ns = due_ns.min(TICK / 2).next_multiple_of(TICK_NS);
     Action::Sleep(TICK | due_ns, due_ns - now_ns)
 }
 
-/// Tasks that a visit has spawned get this many turns in each step. What remains waits for the next tick.
+/// How many turns spawned tasks get per step. Any remaining work waits for the next tick.
 const TURNS: usize = 8;
 
 pub struct Executor<'a, S> {
@@ -66,12 +65,12 @@ impl<'a, S: 'static> Executor<'a, S> {
             .start_paused(true)
             .on_thread_start(move || panics::report_to(Some(of_blocking_tasks.clone())))
             .build()
-            .expect("a runtime without I/O needs nothing of the system");
+            .expect("building a runtime without I/O cannot fail");
         let entered = runtime.enter();
         set_world(Some(Rc::new(SimulatedWorld::new(outbox.clone(), *seed, nodes))));
         let client = |(client, nodes): (usize, &Vec<u32>)| {
             let built = app.client.clone().build(nodes.iter().map(|node| address(client, *node)));
-            built.unwrap_or_else(|error| panic!("the settings of the client are invalid: {error}"))
+            built.unwrap_or_else(|error| panic!("invalid client settings: {error}"))
         };
         let clients = nodes.iter().enumerate().map(client).collect();
         let state = Rc::new((app.new_state)());
@@ -97,15 +96,15 @@ impl<'a, S: 'static> Executor<'a, S> {
     fn begin(&mut self, Task { client, name, id, seed }: Task) {
         let random = Draws::from(u64::from(seed)).into();
         let outbox = self.outbox.clone();
-        let is_of_test = [SETUP, CHECK].contains(&&*name);
-        let instances = if is_of_test { Instances::default() } else { self.instances[client].clone() };
+        let is_setup_or_check = [SETUP, CHECK].contains(&&*name);
+        let instances = if is_setup_or_check { Instances::default() } else { self.instances[client].clone() };
         let visit = Rc::new(Visit {
             client: self.clients[client].clone(),
             number: client,
             id,
             random,
             run_began: self.began,
-            clock: if is_of_test { Arc::default() } else { Arc::clone(&self.clocks[client]) },
+            clock: if is_setup_or_check { Arc::default() } else { Arc::clone(&self.clocks[client]) },
             instances: instances.clone(),
             outbox,
         });
@@ -118,11 +117,11 @@ impl<'a, S: 'static> Executor<'a, S> {
             for part in parts {
                 let Err(error) = part.await else { continue };
                 let place = match error {
-                    // No fault excuses these. The application has misread what the store has returned.
+                    // No fault excuses these: the application misinterpreted what the store returned.
                     Error::Siblings { .. } | Error::Value(_) => "a value",
-                    // The client has found these by itself, so the gateway knows nothing of them.
+                    // The client detects these itself, so the gateway never sees them.
                     Error::Setup(_) | Error::WrongType(_) if !allows_invalid_requests => {
-                        "a call of the client"
+                        "a client call"
                     }
                     _ => return Ending::Error(error.to_string()),
                 };
@@ -130,7 +129,7 @@ impl<'a, S: 'static> Executor<'a, S> {
             }
             Ending::Done
         };
-        let crashes = if is_of_test { 0.0 } else { self.crashes };
+        let crashes = if is_setup_or_check { 0.0 } else { self.crashes };
         let running =
             AssertUnwindSafe(with_crashes(running, self.outbox.clone(), crashes, seed)).catch_unwind();
         self.visits.push(Box::pin(CLIENT.scope(client, running).map(move |ending| {
@@ -189,7 +188,7 @@ impl<S: 'static> Program for Executor<'_, S> {
 
     fn finish(&mut self) -> Option<Mistake> {
         let _entered = self.runtime.enter();
-        // A visit that still runs may hold a borrow of the state.
+        // A running visit may still borrow the state.
         self.visits.clear();
         panics::report_to(Some(self.outbox.clone()));
         for teardown in &self.app.teardowns {

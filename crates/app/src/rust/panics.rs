@@ -1,4 +1,4 @@
-//! Keeps the panics of visits and their tasks for the story. Otherwise, shrinking would print hundreds of them.
+//! Captures panics in visits and their tasks for the failure report. Otherwise, shrinking would print hundreds of them.
 
 use std::cell::{Cell, RefCell};
 use std::panic;
@@ -8,13 +8,13 @@ use super::world::Outbox;
 use crate::program::{Action, Mistake};
 
 thread_local! {
-    /// A thread has this while it runs the code of an application.
+    /// Set while the thread is running application code.
     static OUTBOX: RefCell<Option<Outbox>> = const { RefCell::new(None) };
     /// The first panic that has not been reported.
     static FIRST: Cell<Option<Mistake>> = const { Cell::new(None) };
 }
 
-/// The earlier hook still gets all other panics.
+/// Installs the panic hook. All other panics still go to the previous hook.
 pub fn install_hook() {
     static INSTALLED: Once = Once::new();
     INSTALLED.call_once(|| {
@@ -23,12 +23,12 @@ pub fn install_hook() {
             let Ok(Some(outbox)) = OUTBOX.try_with(|outbox| outbox.borrow().clone()) else {
                 return earlier(panic);
             };
-            let place = panic.location().map(|it| format!("{}:{}", it.file(), it.line())).unwrap_or_default();
+            let place = panic.location().map(|location| format!("{}:{}", location.file(), location.line())).unwrap_or_default();
             let mut message = panic.payload_as_str().unwrap_or("a panic").to_owned();
             if message.contains("IO is disabled") {
                 message = "a visit can await only its client, timers and tasks, but no socket or process of its own".into();
             }
-            // Tokio catches the panic of a task, and nobody needs to ask for it.
+            // Tokio catches a task's panic, and the application might never join the task.
             match tokio::task::try_id() {
                 Some(_) => outbox.push(Action::Fail(Mistake { place, message })),
                 None => FIRST.set(FIRST.take().or(Some(Mistake { place, message }))),
@@ -37,16 +37,16 @@ pub fn install_hook() {
     });
 }
 
-/// With `None`, this thread prints its panics again.
+/// Captures this thread's panics, or prints them again if `outbox` is `None`.
 pub fn report_to(outbox: Option<Outbox>) {
     OUTBOX.set(outbox);
 }
 
-/// Returns a panic that the application itself has caught.
+/// Returns a panic that the application caught itself.
 pub fn take_caught() -> Option<Mistake> {
     FIRST.take()
 }
 
 pub fn take_last() -> Mistake {
-    FIRST.take().unwrap_or_else(|| Mistake { place: "an unknown place".into(), message: "a panic".into() })
+    FIRST.take().unwrap_or_else(|| Mistake { place: "an unknown location".into(), message: "a panic".into() })
 }

@@ -1,14 +1,13 @@
-//! Finds the code of the application that awaits a request.
+//! Finds the source location in the application that is awaiting a request.
 
 use std::backtrace::Backtrace;
 
-/// A frame of a library has one of these in the name of its function, or in its file.
+/// A stack frame belongs to a library if its function name or file path contains one of these.
 const CRATES: [&str; 7] =
     ["std::", "core::", "alloc::", "tokio::", "futures_", "cartwheel_app::", "cartwheel_client::"];
 const DIRECTORIES: [&str; 4] = ["/rustc/", "/rustlib/", "/registry/src/", "/git/checkouts/"];
 
-/// Returns the file and the line, or only the function if the build has no debug information. The standard library gives the frames of
-/// a backtrace only as text.
+/// Returns the file and line, or just the function if the build has no debug information. Parses the backtrace's text, because the standard library offers no other access to its frames.
 pub fn of_caller() -> Option<String> {
     let text = Backtrace::force_capture().to_string();
     let mut lines = text.lines().map(str::trim).peekable();

@@ -1,4 +1,4 @@
-//! Defines what a visit gets: a client, clocks and random numbers.
+//! What a visit has access to: a client, clocks and random numbers.
 
 use std::any::{Any, TypeId};
 use std::cell::RefCell;
@@ -16,7 +16,7 @@ use super::world::Outbox;
 use crate::clocks::Clock;
 use crate::program::Action;
 
-/// The values that one client has got from [`Visit::per_client`].
+/// One client's values from [`Visit::per_client`].
 #[derive(Clone, Default)]
 pub struct Instances(Arc<Mutex<ByType>>);
 
@@ -32,7 +32,7 @@ impl Instances {
     }
 }
 
-/// One visit of one client.
+/// The context of one visit: its client, clocks and random numbers.
 pub struct Visit {
     pub(super) client: Client,
     pub(super) number: usize,
@@ -45,17 +45,17 @@ pub struct Visit {
 }
 
 impl Visit {
-    /// Returns the client that makes this visit. It stays the same from one of its visits to the next.
+    /// Returns the client that performs this visit. Each simulated client keeps the same instance across its visits.
     pub fn client(&self) -> &Client {
         &self.client
     }
 
-    /// No other visit of the run has this number, so it can name an item or an order. It is 0 in the setup and in the check.
+    /// Returns a number that is unique among the run's visits, for example to identify an item or an order. Returns 0 in the setup and the check.
     pub fn id(&self) -> u64 {
         self.id
     }
 
-    /// Draws a number below `bound`, or 0 if that is 0. The numbers of a visit stay the same when other visits are left out.
+    /// Returns a random number below `bound`, or 0 if `bound` is 0. A visit gets the same numbers even if other visits are removed.
     pub fn random(&self, bound: u64) -> u64 {
         self.random.borrow_mut().below(bound)
     }
@@ -65,17 +65,16 @@ impl Visit {
         self.run_began.elapsed()
     }
 
-    /// Returns the time that the clock of this client shows, which the scenario can make wrong. The setup and the check have the true time.
+    /// Returns the time on this client's clock, which the scenario may skew. The setup and the check see the true time.
     pub fn wall_clock(&self) -> SystemTime {
         let now_ns = self.now().as_nanos() as u64;
         SystemTime::UNIX_EPOCH
             + Duration::from_nanos((EPOCH_NS + now_ns).saturating_add_signed(self.clock.error_ns(now_ns)))
     }
 
-    /// Returns this client's own value of the type `T`, which `new` creates at its first use.
+    /// Returns this client's instance of `T`, calling `new` to create it on first use.
     ///
-    /// Keep in it what each process has for itself in production, such as a cache or a lock. A crash loses the value, and the setup and
-    /// the check get new ones.
+    /// Use this for state that is per process in production, such as a cache or a lock. A crash discards the instance, and the setup and the check get fresh ones.
     pub fn per_client<T: Send + Sync + 'static>(&self, new: impl FnOnce() -> T) -> Arc<T> {
         let known = self.instances.lock().get(&TypeId::of::<T>()).cloned();
         let instance = known.and_then(|known| known.downcast().ok()).unwrap_or_else(|| Arc::new(new()));
@@ -83,14 +82,14 @@ impl Visit {
         instance
     }
 
-    /// Lets simulated time pass. The timers of `tokio::time` do so too, but can be late by a hundredth.
+    /// Waits for `duration` of simulated time. Timers from `tokio::time` also work, but can be up to 1% late.
     pub async fn sleep(&self, duration: Duration) {
-        let [now_ns, ns] = [self.now(), duration].map(|it| u64::try_from(it.as_nanos()).unwrap_or(u64::MAX));
+        let [now_ns, ns] = [self.now(), duration].map(|span| u64::try_from(span.as_nanos()).unwrap_or(u64::MAX));
         self.outbox.push(tick(now_ns, now_ns.saturating_add(ns)));
         tokio::time::sleep(duration).await;
     }
 
-    /// Adds a line to the story.
+    /// Adds a line to the failure report.
     pub fn note(&self, text: impl Into<String>) {
         self.outbox.push(Action::Note { client: self.number, text: text.into() });
     }

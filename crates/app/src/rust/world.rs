@@ -1,4 +1,4 @@
-//! Gives the real client connections to simulated nodes.
+//! Connects the real client to simulated nodes.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ use super::place;
 use crate::met::Met;
 use crate::program::{Action, Reply, Request};
 
-/// Collects the actions of a step, and passes replies to those who wait for them.
+/// Collects the actions of a step, and delivers replies to waiting requests.
 #[derive(Clone)]
 pub struct Outbox(Arc<Mutex<State>>);
 
@@ -34,7 +34,7 @@ struct State {
     locate: Option<Ticket>,
 }
 
-/// If this is dropped before the reply, the request is abandoned.
+/// A request that is waiting for its reply. Dropping it abandons the request.
 struct Pending {
     outbox: Outbox,
     ticket: Ticket,
@@ -58,7 +58,7 @@ impl Outbox {
         self.state().actions.len()
     }
 
-    /// Looks for an action from the index `first` on, and removes it with all later ones. It returns whether there was one.
+    /// Finds the first action from index `first` on that satisfies `is_cut`, and removes it and all later ones. Returns `true` if there was one.
     pub fn cut(&self, first: usize, is_cut: impl FnMut(&Action) -> bool) -> bool {
         let actions = &mut self.state().actions;
         actions[first..].iter().position(is_cut).inspect(|kept| actions.truncate(first + kept)).is_some()
@@ -97,7 +97,7 @@ impl Drop for Pending {
 }
 
 tokio::task_local! {
-    /// The client of the visit that runs. A spawned task has none.
+    /// The client of the running visit. Not set in spawned tasks.
     pub static CLIENT: usize;
 }
 
@@ -133,7 +133,7 @@ impl SimulatedWorld {
 
 impl World for SimulatedWorld {
     fn connect(&self, address: &str) -> Connecting {
-        let ends = parse_address(address).expect("each client has got simulated nodes");
+        let ends = parse_address(address).expect("clients only have simulated addresses");
         let outbox = self.outbox.clone();
         Box::pin(async move {
             let mut pending = outbox.send(ends, Request::Connect);
@@ -162,7 +162,7 @@ impl World for SimulatedWorld {
             Error::Condition(_) => Some(Met::ConditionFailed),
             _ => None,
         };
-        // Nobody knows the visit of a spawned task.
+        // A spawned task cannot be attributed to a visit.
         let Ok(client) = CLIENT.try_with(|client| *client) else { return };
         for met in kind.into_iter().chain((error.fate() == Fate::Unknown).then_some(Met::UnknownOutcome)) {
             self.outbox.push(Action::Met { client, met });

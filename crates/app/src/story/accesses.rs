@@ -1,4 +1,4 @@
-//! Records the gets and puts of a run, from which a failure is explained.
+//! A record of the gets and puts in a run, used to explain failures.
 
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Value;
@@ -16,7 +16,7 @@ pub struct Access {
     pub request: RequestId,
     pub key: Key,
     pub op: ClientOp,
-    /// `None` if the client has got no response.
+    /// `None` if the client got no response.
     pub result: Option<Result<Answer, AttemptFailure>>,
 }
 

@@ -1,4 +1,4 @@
-//! Tests that the threads and processes of a visit do not reach real nodes.
+//! Tests that threads and processes started by a visit cannot reach real nodes.
 
 use std::io::ErrorKind;
 use std::net::TcpListener;
@@ -18,7 +18,7 @@ fn put(builder: Builder, address: &str) -> Error {
     })
 }
 
-/// Runs `escape` in the setup, with the address of a socket that must get no connection.
+/// Runs `escape` in the setup, passing the address of a socket that must not receive a connection.
 fn assert_no_connection(escape: fn(String)) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();

@@ -1,4 +1,4 @@
-//! Tests what a campaign offers to CI, and what each client has for itself.
+//! Tests the campaign features meant for CI, and per-client state.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -60,7 +60,7 @@ fn each_client_has_its_own_clock_and_its_own_state() {
         write(v).await
     });
     assert!(
-        quick_story(clock, "[clock]\nclient_offset_max = '5s'").contains("With right clocks, the run passes")
+        quick_story(clock, "[clock]\nclient_offset_max = '5s'").contains("With correct clocks, the run passes")
     );
 
     let cache = App::new(Cell::<u64>::default).visit("go", async |v, shared| {

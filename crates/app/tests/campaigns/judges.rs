@@ -1,4 +1,4 @@
-//! Tests that the store is blamed for its planted bugs, and for nothing that a correct application does.
+//! Tests that the store is blamed for planted bugs, and never for what a correct application does.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -16,7 +16,7 @@ fn any(v: &Visit) -> String {
     v.random(3).to_string()
 }
 
-/// A quarter of the keys is used throughout the run. The others are left alone after a while, so that they can expire.
+/// A quarter of the calls return a key that is used throughout the run. The other keys fall out of use after a while, so that they can expire.
 fn key(v: &Visit) -> String {
     v.now().as_secs().checked_div(v.random(4)).map_or("always".into(), |number| number.to_string())
 }
@@ -25,7 +25,7 @@ fn ttl(v: &Visit) -> Duration {
     Duration::from_secs([0, 1, 1, 2, 40][v.random(5) as usize])
 }
 
-/// Values expire only in the bucket `1`, and are deleted only there and in `2`.
+/// Values only expire in bucket `1`, and are only deleted in buckets `1` and `2`.
 fn typed(v: &Visit, name: &'static str) -> (Bucket, Duration) {
     let bucket = any(v);
     (v.client().bucket_type(name).bucket(bucket.clone()), if bucket == "1" { ttl(v) } else { Duration::ZERO })
@@ -118,7 +118,7 @@ fn objects() -> App<()> {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn unusual_requests_are_judged_and_pass() {
+fn unusual_requests_are_checked_and_pass() {
     for (app, promise) in [(data_types(), "Merged"), (objects(), "ListingTruth")] {
         let summary = fuzz(app, FAULTS, 3).unwrap().to_string();
         assert!(summary.contains(promise) && summary.contains("Expires"), "{summary}");
@@ -152,7 +152,7 @@ fn a_bucket_with_fewer_homes_converges_without_anti_entropy() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn planted_bugs_are_faults_of_the_store() {
+fn planted_bugs_are_blamed_on_the_store() {
     let expiring = || {
         App::new(|| ()).visit("go", async |v, ()| {
             let bucket = v.client().bucket("b");

@@ -1,4 +1,4 @@
-//! Tests that the mistakes of an application fail its test, and are called its own.
+//! Tests that application bugs fail the test and are attributed to the application.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -37,7 +37,7 @@ fn the_panic_of_a_task_fails_the_run_even_after_the_last_visit() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn a_task_that_writes_for_ever_lets_the_run_end() {
+fn a_task_that_writes_forever_lets_the_run_end() {
     let app = writer().finally(async |v, ()| put(v).await).setup(async |v, ()| {
         let bucket = v.client().bucket("b");
         tokio::spawn(async move {
@@ -66,7 +66,7 @@ async fn invalid_request(v: &Visit, number: usize) -> Result<(), Error> {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn an_invalid_request_fails_with_its_place_even_if_its_error_is_swallowed() {
+fn an_invalid_request_fails_with_its_location_even_if_its_error_is_swallowed() {
     for (number, words) in
         ["no such bucket type", "`counter`", "n_val 9", "properties", "with the context of b/"]
             .into_iter()
@@ -87,14 +87,14 @@ fn an_invalid_request_fails_with_its_place_even_if_its_error_is_swallowed() {
 }
 
 #[test]
-fn an_invalid_request_that_ends_the_setup_is_named() {
+fn an_invalid_request_that_ends_the_setup_is_reported() {
     let story = story(writer().setup(async |v, ()| invalid_request(v, 0).await), "");
     assert!(story.contains("`setup`, because it sends an invalid request"), "{story}");
 }
 
 #[test]
 #[ignore = "second tier: slow"]
-fn the_limits_are_those_of_a_real_node_unless_the_scenario_names_others() {
+fn the_limits_are_those_of_a_real_node_unless_the_scenario_overrides_them() {
     let app = |accepted: usize| {
         writer().setup(async move |v, ()| {
             for count in 0..=accepted {
@@ -112,14 +112,14 @@ fn the_limits_are_those_of_a_real_node_unless_the_scenario_names_others() {
     let blind =
         App::new(|| ()).visit("put", async |v, ()| v.client().bucket("b").put("k", "x").await.map(drop));
     let story = story(blind, "siblings_bytes_max = 1\nrequest_timeout = '1s'");
-    assert!(story.contains("too many siblings") && !story.contains("DOES NOT REPEAT"), "{story}");
+    assert!(story.contains("too many siblings") && !story.contains("DOES NOT REPRODUCE"), "{story}");
 }
 
 #[test]
 fn a_test_that_tests_nothing_fails() {
     let failure = |app| fuzz(app, "", 1).unwrap_err().story;
     let idle = App::new(|| ()).visit("idle", async |_, ()| Ok(())).finally(async |v, ()| put(v).await);
-    assert!(failure(idle).contains("no request of a visit has reached the cluster"));
+    assert!(failure(idle).contains("no visit read or wrote any data"));
     let hasty = App::new(|| ()).visit("hurry", async |v, ()| {
         v.client().bucket("b").get("k").await?;
         _ = tokio::time::timeout(Duration::from_millis(10), put(v)).await;
@@ -129,7 +129,7 @@ fn a_test_that_tests_nothing_fails() {
         fuzz(hasty, "[disk]\nsync.fixed.value = '30ms'", 1)
             .unwrap_err()
             .story
-            .contains("every write of a visit has failed")
+            .contains("all writes by visits failed")
     );
     let checked_twice =
         writer().finally(async |_, ()| panic!("the first check")).finally(async |_, ()| Ok(()));
@@ -148,7 +148,7 @@ fn a_crash_finds_an_update_of_two_keys_that_is_half_done() {
             })
             .finally(async |v, ids| {
                 let orders = v.client().bucket("orders").keys().all().await?;
-                for id in ids.take().into_iter().filter(|id| orders.iter().all(|it| it != id)) {
+                for id in ids.take().into_iter().filter(|id| orders.iter().all(|order| order != id)) {
                     assert!(
                         v.client().bucket("links").get(id).await?.value()?.is_none(),
                         "a link has no order"
@@ -164,7 +164,7 @@ fn a_crash_finds_an_update_of_two_keys_that_is_half_done() {
 }
 
 #[test]
-fn the_file_of_a_failure_is_replaced_as_a_whole() {
+fn a_failure_file_is_replaced_atomically() {
     let directory = tempfile::tempdir().unwrap();
     let app = App::new(|| ()).failures(directory.path()).visit("fail", async |_, ()| panic!());
     let write = || app.try_fuzz(scenario(&directory, ""), 0..1).unwrap_err().file.unwrap();

@@ -1,4 +1,4 @@
-//! Runs the table of cases through the Rust client, on real nodes and in the simulator. The table describes its format.
+//! Runs the conformance cases through the Rust client, both on real nodes and in the simulator. `conformance/cases.toml` documents its format.
 
 #[path = "table/calls.rs"]
 mod calls;
@@ -46,7 +46,7 @@ fn the_simulator_gives_the_answers_of_the_table() {
     app.failures(failures.path()).shrink_for(Duration::ZERO).fuzz(SCENARIO, 0..1);
 }
 
-/// All cases share one wait.
+/// Runs every case up to its `wait` step first, so that they all share a single wait.
 async fn assert_no_difference(client: &Client) {
     let table = table();
     let cases: Vec<_> = fields(&table["cases"]).flat_map(|(_, group)| fields(group)).collect();
@@ -77,7 +77,7 @@ async fn difference(name: &str, case: &mut Case, steps: &[Value]) -> Option<Stri
         for number in 0..written["times"].as_u64().unwrap_or(1) {
             let step = expand(written, number);
             let found = match case.answer(&step).await {
-                Ok(answer) if step["fails"].is_null() && step.get("is").is_none_or(|it| *it == answer) => {
+                Ok(answer) if step["fails"].is_null() && step.get("is").is_none_or(|expected| *expected == answer) => {
                     continue;
                 }
                 Err(error) if step["fails"] == kind_of(&error) => continue,

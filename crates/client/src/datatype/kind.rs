@@ -1,4 +1,4 @@
-//! Defines the differences between the data types.
+//! The behavior that differs between data types.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -28,41 +28,41 @@ pub trait Kind: sealed::Seal {
     /// Returns `None` if there are no operations.
     #[doc(hidden)]
     fn op(ops: &Self::Ops) -> Option<DtOp>;
-    /// A removal requires a context.
+    /// Returns whether the operations remove anything, which requires a context.
     #[doc(hidden)]
     fn removes(ops: &Self::Ops) -> bool {
         Self::removes_unseen(ops, None)
     }
-    /// Checks whether the operations remove something that the value lacks.
+    /// Returns whether the operations remove something that is not in the given value.
     #[doc(hidden)]
     fn removes_unseen(_: &Self::Ops, _: Option<&Self::Value>) -> bool {
         false
     }
-    /// Returns a sum of increments that the protocol cannot carry.
+    /// Returns a sum of increments that is too large for the protocol, if there is one.
     #[doc(hidden)]
     fn oversized_sum(_: &Self::Ops) -> Option<i128> {
         None
     }
-    /// Checks whether the result would differ if the operations were done twice.
+    /// Returns whether applying the operations twice would change the result.
     #[doc(hidden)]
     fn adds_up(_: &Self::Ops) -> bool {
         false
     }
 }
 
-/// Makes a handle a [`Counter`](super::Counter), whose value is an `i64`.
+/// The [`Kind`] of a [`Counter`](super::Counter), whose value is an `i64`.
 #[derive(Clone, Copy, Debug)]
 pub enum CounterKind {}
-/// Makes a handle a [`Set`](super::Set), whose value is a `BTreeSet<Bytes>`.
+/// The [`Kind`] of a [`Set`](super::Set), whose value is a `BTreeSet<Bytes>`.
 #[derive(Clone, Copy, Debug)]
 pub enum SetKind {}
-/// Makes a handle a [`Map`](super::Map), whose value is a [`MapValue`].
+/// The [`Kind`] of a [`Map`](super::Map), whose value is a [`MapValue`].
 #[derive(Clone, Copy, Debug)]
 pub enum MapKind {}
-/// Makes a handle a [`GSet`](super::GSet), whose value is a `BTreeSet<Bytes>`.
+/// The [`Kind`] of a [`GSet`](super::GSet), whose value is a `BTreeSet<Bytes>`.
 #[derive(Clone, Copy, Debug)]
 pub enum GSetKind {}
-/// Makes a handle an [`Hll`](super::Hll), whose value is the estimated number of elements as a `u64`.
+/// The [`Kind`] of an [`Hll`](super::Hll), whose value is the estimated number of elements as a `u64`.
 #[derive(Clone, Copy, Debug)]
 pub enum HllKind {}
 

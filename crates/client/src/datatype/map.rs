@@ -5,18 +5,18 @@ use cartwheel_riak::pb::message::{FlagOp, MapEntry, MapField, MapFieldType, MapO
 
 use super::ops::{CounterOps, FlagOps, RegisterOps, SetOps};
 
-/// A part of a field's identity: fields with the same name but different types are different fields.
+/// The type of a map field. Fields with the same name but different types are distinct.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FieldType {
     /// A number. Concurrent increments are added up.
     Counter,
     /// A set of byte strings. An addition wins over a concurrent removal.
     Set,
-    /// A byte string. Of concurrent assignments, the one with the latest clock wins.
+    /// A byte string. Among concurrent assignments, the one with the latest timestamp wins.
     Register,
     /// A boolean. It stays on if it is enabled and disabled concurrently.
     Flag,
-    /// An inner map, with fields of its own.
+    /// A nested map.
     Map,
 }
 
@@ -29,13 +29,13 @@ pub struct MapValue {
     pub sets: BTreeMap<Bytes, BTreeSet<Bytes>>,
     /// The latest value of each register, by field name.
     pub registers: BTreeMap<Bytes, Bytes>,
-    /// The state of each flag, by field name. `true` means that the flag is enabled.
+    /// Whether each flag is enabled, by field name.
     pub flags: BTreeMap<Bytes, bool>,
-    /// The fields of each inner map, by field name.
+    /// The fields of each nested map, by field name.
     pub maps: BTreeMap<Bytes, MapValue>,
 }
 
-/// The changes and removals of fields that the next [`store`](super::DataType::store) sends in one request.
+/// The field updates and removals that the next [`store`](super::DataType::store) sends in one request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MapOps {
     counters: BTreeMap<Bytes, CounterOps>,
@@ -76,32 +76,32 @@ impl MapValue {
 }
 
 impl MapOps {
-    /// Selects a counter to increment. The field gets no update until it is incremented.
+    /// Selects a counter field. Has no effect until the counter is incremented.
     pub fn counter(&mut self, name: impl Into<Bytes>) -> &mut CounterOps {
         self.counters.entry(name.into()).or_default()
     }
 
-    /// Selects a set to change. The field gets no update until an element is added or removed.
+    /// Selects a set field. Has no effect until an element is added or removed.
     pub fn set(&mut self, name: impl Into<Bytes>) -> &mut SetOps {
         self.sets.entry(name.into()).or_default()
     }
 
-    /// Selects a register to change. The field gets no update until a value is assigned.
+    /// Selects a register field. Has no effect until a value is assigned.
     pub fn register(&mut self, name: impl Into<Bytes>) -> &mut RegisterOps {
         self.registers.entry(name.into()).or_default()
     }
 
-    /// Selects a flag to change. The field gets no update until it is enabled or disabled.
+    /// Selects a flag field. Has no effect until the flag is enabled or disabled.
     pub fn flag(&mut self, name: impl Into<Bytes>) -> &mut FlagOps {
         self.flags.entry(name.into()).or_default()
     }
 
-    /// Selects an inner map to change. The field gets no update until one of its fields is changed or removed.
+    /// Selects a nested map. Has no effect until one of its fields is updated or removed.
     pub fn map(&mut self, name: impl Into<Bytes>) -> &mut MapOps {
         self.maps.entry(name.into()).or_default()
     }
 
-    /// Removes a field. If another client changes the field concurrently, that change stays.
+    /// Removes a field. A concurrent update of the field by another client survives the removal.
     pub fn remove(&mut self, field_type: FieldType, name: impl Into<Bytes>) -> &mut Self {
         self.removes.insert((name.into(), field_type));
         self

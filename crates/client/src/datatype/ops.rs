@@ -16,26 +16,26 @@ pub struct SetOps {
     removes: BTreeSet<Bytes>,
 }
 
-/// The elements that have not been sent yet to a set that only grows, or to a HyperLogLog.
+/// The pending additions to a grow-only set or a HyperLogLog.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ElementOps {
     pub(super) adds: BTreeSet<Bytes>,
 }
 
-/// An assignment that has not been sent yet. It replaces any earlier one that is still pending.
+/// A pending assignment to a register. Only the last assignment counts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RegisterOps {
     pub(super) value: Option<Bytes>,
 }
 
-/// The state of a flag that has not been sent yet. Only the last call of `enable` or `disable` counts.
+/// A pending change to a flag. Only the last call to `enable` or `disable` counts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FlagOps {
     pub(super) on: Option<bool>,
 }
 
 impl CounterOps {
-    /// Adds `by`, which can be negative. [`store`](super::DataType::store) refuses a sum beyond the range of `i64`.
+    /// Adds `by`, which can be negative. [`store`](super::DataType::store) rejects a sum that overflows `i64`.
     pub fn increment(&mut self, by: i64) -> &mut Self {
         *self.by.get_or_insert(0) += i128::from(by);
         self
@@ -52,7 +52,7 @@ impl CounterOps {
 }
 
 impl SetOps {
-    /// Adds an element, and cancels its removal by the same operation.
+    /// Adds an element, and cancels any pending removal of it.
     pub fn add(&mut self, element: impl Into<Bytes>) -> &mut Self {
         let element = element.into();
         self.removes.remove(&element);
@@ -60,7 +60,7 @@ impl SetOps {
         self
     }
 
-    /// Removes an element, and cancels its addition by the same operation.
+    /// Removes an element, and cancels any pending addition of it.
     pub fn remove(&mut self, element: impl Into<Bytes>) -> &mut Self {
         let element = element.into();
         self.adds.remove(&element);
@@ -76,7 +76,7 @@ impl SetOps {
         (op != SetOp::default()).then_some(op)
     }
 
-    /// Checks whether an element is removed that `seen` lacks.
+    /// Returns whether any removed element is missing from `seen`.
     pub(super) fn removes_unseen(&self, seen: Option<&BTreeSet<Bytes>>) -> bool {
         self.removes.iter().any(|element| !seen.is_some_and(|seen| seen.contains(element)))
     }
@@ -91,7 +91,7 @@ impl ElementOps {
 }
 
 impl RegisterOps {
-    /// Of concurrent assignments, the one with the latest clock wins.
+    /// Assigns a value. Among concurrent assignments, the one with the latest timestamp wins.
     pub fn assign(&mut self, value: impl Into<Bytes>) -> &mut Self {
         self.value = Some(value.into());
         self

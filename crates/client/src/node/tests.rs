@@ -41,7 +41,7 @@ fn node(listener: &TcpListener, credentials: Option<Credentials>) -> Arc<Node> {
     Arc::new(Node::new(listener.local_addr().expect("bound").to_string(), credentials, &LIMITS))
 }
 
-/// Returns credentials, which make the node's answers a part of connecting.
+/// Returns credentials, so that connecting requires a response from the node.
 fn credentials() -> Credentials {
     let tls = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
@@ -80,7 +80,7 @@ async fn a_node_that_accepts_connections_but_never_responds_is_avoided_for_longe
 }
 
 #[tokio::test]
-async fn a_login_is_tried_again_while_too_many_passwords_wait_for_their_check() {
+async fn a_login_is_retried_while_too_many_password_checks_are_queued() {
     let listener = listen().await;
     let node = node(&listener, Some(credentials()));
     let client = Client::new(ClientInner {

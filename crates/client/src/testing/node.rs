@@ -1,4 +1,4 @@
-//! Runs a node of a test cluster. Each node has its own runtime, so that it can be killed like a process.
+//! A node in a test cluster. Each has its own runtime, so that it can be killed like a process.
 
 use std::time::Duration;
 
@@ -7,11 +7,11 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, spawn_blocking};
 
-/// The time limit for the threads of a killed node to end.
+/// How long to wait for a killed node's threads to exit.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) struct TestNode {
-    /// `None`: the node was killed.
+    /// `None` once the node has been killed.
     runtime: Option<Runtime>,
     running: JoinHandle<()>,
     stop: oneshot::Sender<()>,
@@ -39,9 +39,9 @@ impl TestNode {
         let running = runtime.spawn(async move {
             match cartwheel_node::start(settings).await {
                 Ok(running) => {
-                    // If the caller of `start` has been dropped, so has the sender of `stopped`: the node then stops at once.
+                    // If the future of `start` was dropped, so was the sender of `stopped`, and the node stops immediately.
                     _ = started.send(Ok(()));
-                    // If the node ended with an error, its log contains the error.
+                    // The node logs any error itself.
                     _ = running.run_until(async { _ = stopped.await }).await;
                 }
                 Err(error) => {
@@ -63,7 +63,7 @@ impl TestNode {
         self.kill().await;
     }
 
-    /// Ends all tasks and threads of the node, wherever they are. When this returns, its sockets and files are closed.
+    /// Aborts all of the node's tasks and threads. Its sockets and files are closed when this returns.
     pub async fn kill(mut self) {
         if let Some(runtime) = self.runtime.take() {
             _ = spawn_blocking(move || runtime.shutdown_timeout(SHUTDOWN_TIMEOUT)).await;

@@ -1,5 +1,4 @@
-//! Creates bucket types. Only operators can do this, over HTTP, so this module sends the requests of `cartwheel admin
-//! bucket-type`.
+//! Bucket type creation, which is only available over HTTP. Sends the same requests as `cartwheel admin bucket-type`.
 
 use std::net::SocketAddr;
 

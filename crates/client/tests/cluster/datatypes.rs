@@ -65,7 +65,7 @@ async fn a_set_contains_what_was_added_and_not_removed() {
     laptop.remove("milk").add("tea").store().await.expect("stored");
     assert_eq!(phone.fetch().await.expect("read"), Some(&set(&["bread", "eggs", "tea"])));
 
-    // Nothing can be removed from a set that does not exist. The other parts of the operation are not done either.
+    // Nothing can be removed from a set that does not exist. The rest of the operation is not applied either.
     let mut nobody = carts.set("nobody");
     let error = nobody.add("jam").remove("nope").store().await.expect_err("the element is not in the set");
     assert!(matches!(error, Error::NotPresent(_)), "{error}");

@@ -16,12 +16,12 @@ async fn a_write_expires_and_its_key_is_free_again() {
     locks.put("k", "second").if_none_match().ttl(Duration::from_secs(3_600)).await.expect("written");
     let object = locks.get("k").await.expect("read");
     let values: Vec<_> =
-        object.values().map(|it| (it.to_text().into_owned(), it.expires() > it.modified())).collect();
+        object.values().map(|content| (content.to_text().into_owned(), content.expires() > content.modified())).collect();
     assert_eq!(values, [("second".to_owned(), true)]);
 }
 
 #[tokio::test]
-async fn a_counter_expires_by_its_bucket_type_and_begins_again() {
+async fn a_counter_expires_with_its_bucket_types_ttl_and_restarts_from_zero() {
     let cluster = TestCluster::start(3).await.expect("a cluster");
     let props = Props { datatype: Some("counter".to_owned()), ttl: Some(1), ..Props::default() };
     cluster.create_bucket_type("rates", &props).await.expect("a type");

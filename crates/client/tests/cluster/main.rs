@@ -1,4 +1,4 @@
-//! Tests the client with real nodes in the process.
+//! Tests the client against an in-process cluster of real nodes.
 
 mod datatypes;
 mod expiry;

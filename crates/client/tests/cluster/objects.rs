@@ -69,7 +69,7 @@ async fn unmet_conditions_and_invalid_requests_write_nothing() {
 }
 
 #[tokio::test]
-async fn a_write_repeated_with_its_id_is_done_once() {
+async fn a_write_retried_with_its_id_is_applied_once() {
     let cluster = TestCluster::start(3).await.expect("a cluster");
     let carts = cluster.client().bucket("carts");
     let id = RequestId::random();

@@ -1,5 +1,4 @@
-//! Tests how the client handles failures that are hard to provoke with real nodes, such as lost responses, silence and refused
-//! requests. A script takes the place of the node.
+//! Tests how the client handles failures that are hard to provoke with real nodes, such as lost responses, silence and rejected requests. A script stands in for the node.
 
 mod pool;
 mod scripted;
@@ -41,7 +40,7 @@ fn update_ids(node: &ScriptedNode) -> Vec<Option<Bytes>> {
 }
 
 #[tokio::test]
-async fn a_write_without_response_is_repeated_at_the_same_node_with_its_id() {
+async fn a_write_without_response_is_retried_at_the_same_node_with_its_id() {
     let lose_first = |earlier: usize| if earlier == 0 { Reply::Close } else { put_reply() };
     let nodes = [
         ScriptedNode::start(move |earlier, _| lose_first(earlier)).await,
@@ -106,7 +105,7 @@ async fn all_attempts_of_a_delete_remove_only_what_the_client_had_read() {
 }
 
 #[tokio::test]
-async fn a_user_who_may_only_delete_can_delete_but_the_client_does_not_repeat_it() {
+async fn a_user_who_may_only_delete_can_delete_but_the_client_does_not_retry_it() {
     let node = ScriptedNode::start(|earlier, _| match earlier {
         0 | 2 => Reply::error("Permission denied: User 'u' does not have 'riak_kv.get' on default/b"),
         1 => Reply::bare(code::DEL_RESP),
@@ -121,7 +120,7 @@ async fn a_user_who_may_only_delete_can_delete_but_the_client_does_not_repeat_it
 }
 
 #[tokio::test]
-async fn an_unconfirmed_update_is_repeated_with_its_id_before_the_next_one() {
+async fn an_unconfirmed_update_is_retried_with_its_id_before_the_next_one() {
     let node = ScriptedNode::start(|earlier, _| match earlier {
         0 => Reply::error("timeout"),
         sum => Reply::message(&DtUpdateResp {
@@ -170,7 +169,7 @@ async fn the_fate_of_an_update_is_unknown_until_a_node_confirms_it() {
 }
 
 #[tokio::test]
-async fn without_ids_counter_updates_are_not_repeated() {
+async fn without_ids_counter_updates_are_not_retried() {
     let node = ScriptedNode::start(|_, _| Reply::Close).await;
     let client = Client::builder().named_writes(false).backoff(Duration::from_millis(1));
     let client = client.build([node.address()]).expect("settings");
@@ -187,11 +186,11 @@ async fn without_ids_counter_updates_are_not_repeated() {
         "an increment with an unknown result is not sent again"
     );
     client.bucket("b").put_new("v").await.expect_err("the result is unknown");
-    assert_eq!(node.requests(code::PUT_REQ).len(), 1, "each attempt would make a key of its own");
+    assert_eq!(node.requests(code::PUT_REQ).len(), 1, "each attempt would generate a new key");
 }
 
 #[tokio::test]
-async fn overloaded_nodes_are_avoided_and_invalid_requests_are_not_repeated() {
+async fn overloaded_nodes_are_avoided_and_invalid_requests_are_not_retried() {
     let busy = ScriptedNode::start(|_, _| Reply::error("overload")).await;
     let available = ScriptedNode::start(|_, _| put_reply()).await;
     let client = client(&[&busy, &available]);
@@ -209,11 +208,11 @@ async fn the_port_for_http_is_recognized() {
     let response = b"HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Length: 0\r\n\r\n";
     let node = ScriptedNode::start(|_, _| Reply::Bytes(BytesMut::from(&response[..]))).await;
     let error = Client::connect([node.address()]).await.expect_err("no message").to_string();
-    assert!(error.contains("name its port for protocol buffers"), "{error}");
+    assert!(error.contains("use its protocol buffers port"), "{error}");
 }
 
 #[tokio::test]
-async fn an_update_is_repeated_if_the_node_is_stopping() {
+async fn an_update_is_retried_if_the_node_is_stopping() {
     let node = ScriptedNode::start(|earlier, _| match earlier {
         0 => Reply::error("the node is stopping"),
         _ => Reply::message(&DtUpdateResp { counter_value: Some(1), ..DtUpdateResp::default() }),
@@ -277,7 +276,7 @@ async fn a_failed_node_gets_only_pings_until_it_answers_one() {
 }
 
 #[tokio::test]
-async fn attempts_in_doubt_are_counted_if_the_client_has_drawn_the_id() {
+async fn attempts_in_doubt_are_counted_if_the_client_generated_the_id() {
     let node = ScriptedNode::start(|earlier, _| match earlier % 4 {
         0 => Reply::error("overload"),
         1 => Reply::Close,
@@ -291,9 +290,9 @@ async fn attempts_in_doubt_are_counted_if_the_client_has_drawn_the_id() {
     delete.clone().await.expect_err("timed out");
     delete.request_id(RequestId(2)).await.expect_err("timed out");
     let puts =
-        node.requests(code::PUT_REQ).into_iter().map(|it| RpbPutReq::decode(it).expect("a put").attempt());
+        node.requests(code::PUT_REQ).into_iter().map(|body| RpbPutReq::decode(body).expect("a put").attempt());
     let deletes =
-        node.requests(code::DEL_REQ).into_iter().map(|it| RpbDelReq::decode(it).expect("a delete").attempt());
+        node.requests(code::DEL_REQ).into_iter().map(|body| RpbDelReq::decode(body).expect("a delete").attempt());
     assert_eq!([Vec::from_iter(puts), Vec::from_iter(deletes)], [[0, 0, 1, 2, 0, 0, 0, 0]; 2]);
 }
 

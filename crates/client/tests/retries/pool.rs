@@ -1,4 +1,4 @@
-//! Tests that a request gets only its own response, whatever has happened to the connections before.
+//! Tests that a request only ever gets its own response, whatever happened to the connections before.
 
 use cartwheel_client::{Client, Error, Fate};
 use cartwheel_riak::pb::code;
@@ -21,7 +21,7 @@ async fn a_response_of_the_wrong_kind_closes_its_connection_and_another_node_is_
 }
 
 #[tokio::test]
-async fn a_response_without_the_generated_key_is_no_success() {
+async fn a_response_without_the_generated_key_is_an_error() {
     let node = ScriptedNode::start(|_, _| put_reply()).await;
     let result = client(&[&node]).bucket("b").put_new("v").await;
     assert!(matches!(result, Err(Error::Protocol { fate: Fate::Unknown, .. })), "{result:?}");
@@ -37,7 +37,7 @@ async fn a_connection_is_not_kept_after_an_error_that_ends_it() {
 }
 
 #[tokio::test]
-async fn runtimes_can_share_a_client_while_some_of_them_rest() {
+async fn runtimes_can_share_a_client_while_some_of_them_are_idle() {
     let node = ScriptedNode::start(|_, _| Reply::bare(code::PING_RESP)).await;
     let client = Client::builder().attempts(1).build([node.address()]).expect("settings");
     let pings = tokio::task::spawn_blocking(move || {

@@ -1,4 +1,4 @@
-//! Tests what ends a call, with a paused clock and with pipes in the place of sockets. The address of a node says how it behaves.
+//! Tests timeouts, with a paused clock and pipes instead of sockets. A node's address encodes its behavior.
 
 use std::io;
 use std::rc::Rc;
@@ -108,7 +108,7 @@ async fn all_requests_of_a_call_share_its_timeout() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn default_limits_hold_only_while_another_node_is_left() {
+async fn default_limits_apply_only_while_another_node_is_left() {
     for nodes in [["response:999", "response:15"], ["connect:999", "connect:15"]] {
         bucket(Client::builder(), &nodes).put("k", "v").await.expect("written");
     }
@@ -131,7 +131,7 @@ async fn a_dropped_request_leaves_no_response_behind_and_its_node_is_avoided() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refusal_is_read_even_if_the_request_could_not_be_sent_to_its_end() {
+async fn a_refusal_is_read_even_if_the_request_was_not_sent_completely() {
     let result = bucket(Client::builder(), &["chunk:0"]).put("k", VALUE.repeat(3)).await;
     assert!(matches!(result, Err(Error::Refused(_))), "{result:?}");
 }

@@ -1,4 +1,4 @@
-//! Decodes the operations and encodes the values of data types, in the JSON format of Riak's HTTP API.
+//! The JSON format of data type operations and values in Riak's HTTP API.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -14,7 +14,7 @@ use super::{binary, field_name, kind_name};
 use crate::estimate::estimate;
 use crate::json_text::InvalidBytes;
 
-/// The texts are Riak's.
+/// An invalid operation. The messages are Riak's.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpError {
     #[error("Couldn't decode JSON: {{case_clause,{}}}\n", binary(.0))]
@@ -92,7 +92,7 @@ fn set(kind: &'static str, op: &OperationJson) -> Result<SetOp, OpError> {
     Ok(set_op)
 }
 
-/// Decodes an operation on a set that only grows, or on a HyperLogLog.
+/// Decodes an operation on a grow-only set or a HyperLogLog.
 fn adds(kind: &'static str, op: &OperationJson) -> Result<Vec<Bytes>, OpError> {
     let SetOp { adds, removes } = set(kind, op)?;
     let removes_nothing = !op.fields().unwrap_or_default().iter().any(|(verb, _)| verb == "remove_all");
@@ -147,10 +147,10 @@ fn field_op(kind: FieldKind, op: &OperationJson) -> Result<FieldOp, OpError> {
 /// Decodes the name of a map field: `n_counter` is the counter `n`.
 fn field(text: &Bytes) -> Result<Field, OpError> {
     let invalid_name = || OpError::Field(String::from_utf8_lossy(text).into_owned());
-    let at = text.iter().rposition(|byte| *byte == b'_').ok_or_else(invalid_name)?;
+    let separator = text.iter().rposition(|byte| *byte == b'_').ok_or_else(invalid_name)?;
     let kinds = [FieldKind::Counter, FieldKind::Set, FieldKind::Register, FieldKind::Flag, FieldKind::Map];
-    let kind = kinds.into_iter().find(|kind| field_name(*kind).as_bytes() == &text[at + 1..]);
-    Ok(Field { name: text.slice(..at), kind: kind.ok_or_else(invalid_name)? })
+    let kind = kinds.into_iter().find(|kind| field_name(*kind).as_bytes() == &text[separator + 1..]);
+    Ok(Field { name: text.slice(..separator), kind: kind.ok_or_else(invalid_name)? })
 }
 
 fn string(what: &OperationJson) -> Option<Vec<Bytes>> {

@@ -4,9 +4,9 @@ use serde::de::value::SeqAccessDeserializer;
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
 
-/// An object keeps several fields with the same name, because all of these changes count.
+/// A JSON value whose objects keep duplicate field names, because every one of those operations must be applied.
 pub enum OperationJson {
-    /// The fields, in the order in which the client has sent them.
+    /// The fields, in the order in which the client sent them.
     Object(Vec<(String, OperationJson)>),
     Other(Value),
 }

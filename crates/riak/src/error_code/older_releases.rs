@@ -1,5 +1,4 @@
-//! Finds the code of an error by its text, for Riak and for nodes before 0.1.1, which send no codes. No other Rust code reads these texts.
-//! A text can quote keys, patterns and values, so its middle never decides.
+//! Derives an error code from the error text, for Riak and for nodes before 0.1.1, which send no codes. No other Rust code parses these texts. A text can quote keys, patterns and values, so only its start and end are matched.
 
 use super::ErrorCode::{self, *};
 use crate::http::Response;
@@ -56,12 +55,12 @@ const INVALID: &[&str] = &[
     "Invalid max_results",
     "Invalid term regular expression",
     "Can not use term regular expression",
-    // After these first words, Riak also reports crashes, which can happen after a write.
+    // Riak also reports crashes with this prefix, and those can happen after a write, so match more than the prefix.
     "Error processing incoming message: vclock cannot be decoded",
     "Error processing incoming message: a message of",
 ];
 
-/// Other refusals begin with a number, and go on with these words.
+/// Other rejections start with a number, followed by one of these.
 const AFTER_A_NUMBER: [&str; 2] = [" is not followed by its message", " removes already wait for"];
 
 const UNPROCESSED: &str = "Error processing incoming message: ";

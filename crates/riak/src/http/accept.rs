@@ -6,8 +6,7 @@ use http::header::{ACCEPT, ACCEPT_ENCODING, HeaderName};
 /// The ranges of an `Accept` or `Accept-Encoding` header, most preferred first. If there are none, the client accepts
 /// everything.
 ///
-/// Of ranges with the same quality, the client prefers the last one, as in Riak. Riak's client for PHP sends
-/// `*/*, multipart/mixed`, and needs siblings as `multipart/mixed`.
+/// Among ranges of equal quality, the last one is preferred, as in Riak. Riak's PHP client sends `*/*, multipart/mixed`, and needs siblings as `multipart/mixed`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct AcceptHeader(Vec<String>);
 

@@ -25,7 +25,7 @@ pub struct Defaults {
 }
 
 impl Defaults {
-    /// Returns the defaults of a cluster whose members can have any release.
+    /// Returns the defaults for a cluster whose members may run any release.
     pub const fn new(n: u8) -> Self {
         Self { n, context_format: ContextFormat::Plain }
     }
@@ -37,7 +37,7 @@ pub(super) struct Head<'a> {
     pub query: Query<'a>,
 }
 
-/// Puts, and changes of data types and properties, also need the body of the request.
+/// A parsed request head. Puts, data type updates and property changes also need the request body.
 #[derive(Clone, Debug)]
 pub enum Call {
     Ping,
@@ -52,7 +52,7 @@ pub enum Call {
 }
 
 impl Call {
-    /// Parses the head of a request, so that an invalid request is refused before its body is read.
+    /// Parses the head of a request, so that an invalid request is rejected before its body is read.
     pub fn parse(head: &Parts, defaults: &Defaults) -> Result<Self, Refusal> {
         let route = Route::parse(head.uri.path())?;
         route.check_method(&head.method)?;
@@ -105,7 +105,7 @@ impl Call {
         })
     }
 
-    /// Parses a read of a bucket by its older path. The response contains the properties, the keys, or both.
+    /// Parses a read of a bucket at its legacy path. The response contains the properties, the keys, or both.
     fn show_old_bucket(bucket: Bucket, head: &Head) -> Result<Self, Refusal> {
         let props = match head.query.text("props") {
             Some("false") => None,
@@ -121,8 +121,7 @@ impl Call {
     }
 }
 
-/// Parses the header `X-Cartwheel-Request-Id`, which contains 32 hexadecimal digits. The client chooses this id, and sends the
-/// same id if it repeats the request, so that the request is not executed twice.
+/// Parses the `X-Cartwheel-Request-Id` header, which contains 32 hexadecimal digits. The client chooses the ID and reuses it for retries, so that the request is not executed twice.
 pub fn request_id(headers: &HeaderMap) -> Result<Option<RequestId>, Refusal> {
     let Some(header) = headers.get(const { HeaderName::from_static("x-cartwheel-request-id") }) else {
         return Ok(None);
@@ -134,8 +133,7 @@ pub fn request_id(headers: &HeaderMap) -> Result<Option<RequestId>, Refusal> {
     u128::from_str_radix(digits, 16).map(|id| Some(RequestId(id))).map_err(|_| Refusal::RequestId)
 }
 
-/// Parses the header `X-Cartwheel-Attempt`: the number of earlier attempts that a node may have executed. It counts only beside an
-/// id of the client.
+/// Parses the `X-Cartwheel-Attempt` header: the number of earlier attempts that a node may have executed. It is ignored unless the client also sends a request ID.
 pub(super) fn attempt(headers: &HeaderMap) -> Result<u32, Refusal> {
     let Some(header) = headers.get(const { HeaderName::from_static("x-cartwheel-attempt") }) else {
         return Ok(0);

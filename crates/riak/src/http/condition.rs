@@ -17,7 +17,7 @@ use crate::vtag;
 
 const IF_NOT_MODIFIED: &str = "X-Riak-If-Not-Modified";
 
-/// The members of all lines of `If-Match` or `If-None-Match`, as they were sent.
+/// The entity tags from all `If-Match` or `If-None-Match` lines, as they were sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct EntityTags(Vec<Vec<u8>>);
 
@@ -52,7 +52,7 @@ impl EntityTags {
 fn date(headers: &HeaderMap, name: &HeaderName) -> Option<SystemTime> {
     let mut lines = headers.get_all(name).iter();
     let text = lines.next().filter(|_| lines.next().is_none())?.to_str().ok()?;
-    // `httpdate` refuses a wrong day of the week and the years before 1970, but such dates are conditions too.
+    // `httpdate` rejects an incorrect weekday and years before 1970, but such dates must still act as conditions.
     let parse = |text: &str| {
         let (day, rest) = text.split_at(text.find([',', ' '])?);
         ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"].iter().find_map(
@@ -70,12 +70,12 @@ fn date(headers: &HeaderMap, name: &HeaderName) -> Option<SystemTime> {
     })
 }
 
-/// The node compares the preconditions of a request with these values.
+/// The values that a request's preconditions are compared with.
 #[derive(Clone, Copy, Debug, Default)]
 struct Resource<'a> {
     exists: bool,
     etag: Option<&'a str>,
-    /// The time has whole seconds. For a deleted key, it is the time of the delete.
+    /// In whole seconds. For a deleted key, the time of the delete.
     modified: Option<SystemTime>,
 }
 
@@ -85,7 +85,7 @@ pub(super) struct Preconditions {
     unmodified_since: Option<SystemTime>,
     none_match: Option<EntityTags>,
     modified_since: Option<SystemTime>,
-    /// A reader that has the current object gets 304 instead of 412.
+    /// Whether the request is a read, which gets 304 instead of 412 if the client has the current object.
     is_read: bool,
 }
 
@@ -103,7 +103,7 @@ impl Preconditions {
         }
     }
 
-    /// Only the coordinator of a put checks Riak's own condition, so other changes refuse it.
+    /// Only a put's coordinator checks `X-Riak-If-Not-Modified`, so other writes reject it.
     pub fn for_other_change(headers: &HeaderMap) -> Result<Self, Refusal> {
         if headers.contains_key(IF_NOT_MODIFIED) {
             return Err(Refusal::Condition { header: IF_NOT_MODIFIED });
@@ -154,7 +154,7 @@ impl Preconditions {
         self.response(Resource { exists: true, etag: Some(etag), modified: Some(modified) })
     }
 
-    /// Returns the response if a precondition does not hold for something that exists, but shows neither a tag nor a date.
+    /// Returns the response if a precondition does not hold for a resource that exists but has neither an entity tag nor a date.
     pub fn refusal_without_tag(&self) -> Option<Response> {
         self.response(Resource { exists: true, ..Resource::default() })
     }

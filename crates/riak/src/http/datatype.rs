@@ -1,4 +1,4 @@
-//! Handles requests for data types, `/types/T/buckets/B/datatypes[/K]`, and Riak's older counters, `/buckets/B/counters/K`.
+//! Requests for data types, `/types/T/buckets/B/datatypes[/K]`, and for Riak's legacy counters, `/buckets/B/counters/K`.
 //!
 //! The bucket type determines the kind of the values. The node's HTTP server looks up the properties of [`DataType::bucket`],
 //! passes them to [`DataType::check_bucket`], and only then reads the body.
@@ -29,19 +29,19 @@ use crate::{ErrorCode, Fill, vtag};
 #[derive(Clone, Debug)]
 pub struct DataType {
     path: BucketPath,
-    /// `None`: the node generates a key for a new value. A read without a key finds nothing.
+    /// `None` if the node generates the key. A read without a key finds nothing.
     key: Option<Key>,
     api: Api,
     verb: Verb,
     pub(crate) fill: Fill,
     includes_context: bool,
     invalid_bytes: InvalidBytes,
-    /// The client expects one of these data types, with commas between them. JSON does not tell their operations apart.
+    /// The comma-separated data types that the client expects. Needed because their operations look the same in JSON.
     expected_kinds: Option<String>,
     pub timeout: Option<Duration>,
     pub(crate) attempt: u32,
     preconditions: Preconditions,
-    /// The options of the read that checks the preconditions of a change.
+    /// The options for the read that checks an update's preconditions.
     check: Option<ReadOptions>,
     context_format: ContextFormat,
 }
@@ -50,7 +50,7 @@ pub struct DataType {
 pub(super) enum Api {
     /// A path with a bucket type. The bodies are JSON.
     Typed,
-    /// The path of the older counters. The bodies are plain numbers.
+    /// The path of a legacy counter. The bodies are plain numbers.
     Counter,
 }
 
@@ -113,13 +113,12 @@ impl DataType {
         })
     }
 
-    /// Returns the read that is needed to check the preconditions of a change, if there are any.
+    /// Returns the read that is needed to check an update's preconditions, if it has any.
     pub(crate) fn read_op(&self) -> Option<ClientOp> {
         self.check.map(ClientOp::Get)
     }
 
-    /// Returns the final response if a precondition does not hold, or if the read failed. An earlier attempt of the same
-    /// `request` may have changed the key already, and its preconditions held.
+    /// Returns the final response if a precondition does not hold, or if the read failed. If an earlier attempt of the same `request` has already changed the key, the preconditions are considered to hold.
     pub(crate) fn check_preconditions(
         &self,
         request: RequestId,
@@ -144,7 +143,7 @@ impl DataType {
         matches!(self.verb, Verb::Read(_) | Verb::Change { returns_value: true, .. })
     }
 
-    /// Returns the error response if the bucket has no values of this kind. `None`: the bucket type does not exist.
+    /// Returns the bucket's data type, or an error response if the bucket does not fit the request. `props` is `None` if the bucket type does not exist.
     pub fn check_bucket(&self, props: Option<&EffectiveProps>) -> Result<BucketDataType, Box<Response>> {
         let refuse =
             |status, text: &str| Err(Box::new(ErrorCode::WrongType.add_to(response::text(status, text))));
@@ -170,7 +169,7 @@ impl DataType {
         };
         let name = kind_name(kind);
         if let Some(expected) = &self.expected_kinds
-            && !expected.split(',').any(|it| it == name)
+            && !expected.split(',').any(|listed| listed == name)
         {
             return refuse(
                 StatusCode::BAD_REQUEST,
@@ -279,7 +278,7 @@ impl DataType {
     }
 }
 
-/// Parses the body of a request to one of the older counters: the number to add.
+/// Parses the body of a legacy counter update: the number to add.
 fn amount(body: &[u8]) -> Result<i64, Box<Response>> {
     let text = std::str::from_utf8(body).ok();
     text.and_then(|text| text.parse().ok())

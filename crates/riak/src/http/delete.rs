@@ -1,4 +1,4 @@
-//! Handles the DELETE of a key. The node writes a tombstone, like any other value.
+//! DELETE requests for a key. The node writes a tombstone, like any other value.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ use super::route::BucketPath;
 pub struct Delete {
     pub key: Key,
     context: Option<Context>,
-    /// This is 0 without a context, because each attempt then deletes other versions.
+    /// Always 0 without a context, because each attempt may then delete different versions.
     pub(crate) attempt: u32,
     read: ReadOptions,
     write: WriteOptions,
@@ -50,8 +50,7 @@ impl Delete {
         })
     }
 
-    /// Returns the client's context if it is enough to delete the key. `None`: the node has to read the key first, because the
-    /// client sent no context, or because there are preconditions to check.
+    /// Returns the client's context if it is enough to delete the key. Returns `None` if the node has to read the key first, because the client sent no context or there are preconditions to check.
     pub fn context(&self) -> Option<&Context> {
         self.context.as_ref().filter(|_| self.preconditions.is_empty())
     }
@@ -64,8 +63,7 @@ impl Delete {
         ClientOp::Get(self.read)
     }
 
-    /// Returns the context for the tombstone, from the result of this read. The error is the final response. An earlier
-    /// attempt of the same `request` may have deleted the key already.
+    /// Returns the context for the tombstone, given the result of the read, or the final response as an error. An earlier attempt of the same `request` may already have deleted the key.
     pub fn context_from_read(
         &self,
         request: RequestId,
@@ -74,7 +72,7 @@ impl Delete {
         let context = |answer: &Answer| self.context.clone().unwrap_or_else(|| answer.context());
         let response = match result {
             Ok(answer) if answer.siblings.by_request(request).is_some() => return Ok(context(answer)),
-            // Preconditions do not count for a request that would fail without them.
+            // Preconditions are ignored for a request that would fail without them.
             Ok(answer) if self.context.is_none() && !answer.siblings.is_found() => {
                 response::not_found(answer, self.context_format)
             }

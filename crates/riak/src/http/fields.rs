@@ -46,7 +46,7 @@ pub(super) fn vclock(answer: &Answer, format: ContextFormat) -> String {
     BASE64_STANDARD.encode(format.encode(&answer.context()))
 }
 
-/// Returns the media type exactly as the client sent it. The response to the write repeats it.
+/// Returns the media type exactly as the client sent it. The response to the write echoes it.
 pub(super) fn raw_content_type(headers: &HeaderMap) -> Bytes {
     headers.get(CONTENT_TYPE).map(|value| Bytes::copy_from_slice(value.as_bytes())).unwrap_or_default()
 }
@@ -113,9 +113,9 @@ fn indexes(headers: &HeaderMap) -> Result<Vec<Pair>, Refusal> {
 /// one value.
 fn split_values(mut values: &[u8]) -> Vec<&[u8]> {
     let mut parts = Vec::new();
-    while let Some(at) = values.windows(2).position(|pair| pair[0] == b',' && pair[1].is_ascii_whitespace()) {
-        parts.push(&values[..at]);
-        values = &values[at + 2..];
+    while let Some(comma) = values.windows(2).position(|pair| pair[0] == b',' && pair[1].is_ascii_whitespace()) {
+        parts.push(&values[..comma]);
+        values = &values[comma + 2..];
     }
     parts.push(values);
     parts

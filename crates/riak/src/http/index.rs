@@ -1,4 +1,4 @@
-//! Handles queries of secondary indexes: `/buckets/B/index/FIELD/V1[/V2]`.
+//! Secondary index queries: `/buckets/B/index/FIELD/V1[/V2]`.
 
 use bytes::Bytes;
 use cartwheel_core::bucket::Bucket;
@@ -49,14 +49,14 @@ impl Index {
         let returns_terms = flag(&head.query, "return_terms")? && index_request.has_terms;
         let is_streamed = flag(&head.query, "stream")?;
         // In a query string, `+` stands for a space. A client may have sent the continuation without percent-encoding it.
-        let after = head.query.text("continuation").map(|it| it.replace(' ', "+").into_bytes());
+        let after = head.query.text("continuation").map(|token| token.replace(' ', "+").into_bytes());
         let listing = Listing {
             query: index_request.query.clone(),
             limit: max_results(&head.query)?,
             after: after.as_deref().map(index::decode_continuation).transpose().map_err(to_refusal)?,
             timeout: head.query.timeout_unless_zero()?,
         };
-        // This parameter has no effect, but an invalid value is refused.
+        // This parameter has no effect, but an invalid value is rejected.
         flag(&head.query, "pagination_sort")?;
         let is_head = head.method == Method::HEAD;
         Ok(Self {
@@ -94,11 +94,11 @@ impl Index {
 
     pub fn whole(&self, entries: &[Entry]) -> Response {
         let continuation = self.continuation(entries.len(), entries.last());
-        let continuation = continuation.map(|it| format!("\"continuation\":\"{it}\",")).unwrap_or_default();
+        let continuation = continuation.map(|token| format!("\"continuation\":\"{token}\",")).unwrap_or_default();
         response::json(StatusCode::OK, format!("{{{continuation}{}}}", self.json_field(entries.iter())))
     }
 
-    /// Creates the response for a query that failed before the response began.
+    /// Creates the response for a query that failed before the response started.
     pub fn failed(&self, error: &ListingError) -> Response {
         let response = match error {
             ListingError::NoType => {

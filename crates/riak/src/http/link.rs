@@ -10,7 +10,7 @@ use super::route::{percent_encoded, quote, unquote};
 pub(super) enum PathForm {
     /// `/buckets/B/keys/K`.
     Buckets,
-    /// `/riak/B/K`, the older form.
+    /// `/riak/B/K`, the legacy form.
     Riak,
 }
 
@@ -32,8 +32,7 @@ impl PathForm {
     }
 }
 
-/// Skips the link to the bucket (`rel="up"`). Each response has one, and clients may send it back, but it is not a
-/// link of the value.
+/// Parses a `Link` header, skipping the link to the bucket (`rel="up"`). Every response has one and clients may send it back, but it does not belong to the value.
 pub(super) fn parse(header: &str) -> Result<Vec<Link>, Refusal> {
     let mut links = Vec::new();
     for item in header.split(',').map(str::trim).filter(|item| !item.is_empty()) {
@@ -57,7 +56,7 @@ fn parse_link(item: &str) -> Option<Option<Link>> {
     }
 }
 
-/// Parses the path `/buckets/B/keys/K` or the older `/riak/B/K`. Without a key, it is the path of a bucket.
+/// Parses the path `/buckets/B/keys/K` or the legacy `/riak/B/K`. Without a key, it is the path of a bucket.
 fn target_of(path: &str) -> Option<(&str, Option<&str>)> {
     let segments: Vec<&str> = path.strip_prefix('/')?.split('/').collect();
     match segments.as_slice() {

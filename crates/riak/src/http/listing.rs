@@ -1,6 +1,6 @@
 //! Lists the keys of a bucket, or the buckets of a bucket type.
 //!
-//! The older path of a bucket can return its properties, too.
+//! A bucket's legacy path can also return its properties.
 //!
 //! With `keys=true`, the response is a single object. With `keys=stream`, it is a sequence of objects:
 //! `{"keys":[..]}{"keys":[..]}`. Without either, it is `{}`. Errors have the same form, `{"error":".."}`, because the head of
@@ -34,7 +34,7 @@ pub enum ResponseForm {
     /// An empty object, because the client did not ask for the items.
     Nothing,
     Whole,
-    /// A sequence of objects, sent while the nodes still find items.
+    /// A sequence of objects, sent while the nodes are still finding items.
     Stream,
 }
 
@@ -44,8 +44,7 @@ pub struct ListRequest {
     pub form: ResponseForm,
     timeout: Option<Duration>,
     invalid_bytes: InvalidBytes,
-    /// The response also contains the properties of the bucket, if this is set. [`all`](Self::all) and
-    /// [`opening`](Self::opening) then need the result of this request.
+    /// If set, the response also contains the bucket's properties. [`all`](Self::all) and [`opening`](Self::opening) then need the result of this request.
     pub props: Option<BucketProps>,
 }
 
@@ -123,8 +122,7 @@ impl ListRequest {
         json!({ "error": index::reason(error) }).to_string().into()
     }
 
-    /// Returns the response to an error that is not reported in the body of the listing. `None`: the caller must use
-    /// [`error`](Self::error).
+    /// Returns the response for an error that is not reported in the body of the listing, or `None` if the caller must use [`error`](Self::error) instead.
     pub fn refusal(&self, error: &ListingError) -> Option<Response> {
         match error {
             ListingError::NoType => Some(response::no_such_type()),

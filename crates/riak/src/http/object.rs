@@ -14,7 +14,7 @@ use super::response::{self, Response, set, with};
 use crate::content::{Content, ContentError};
 use crate::{datatype, vtag};
 
-/// A request can have no more header fields either. Protocol buffers can store more, but few HTTP clients could read them.
+/// The same as the limit on request headers. Protocol buffers can store more fields, but few HTTP clients could read them.
 const CUSTOM_HEADERS_MAX: usize = 1_000;
 
 pub(super) struct RenderedVersion {
@@ -91,7 +91,7 @@ impl RenderedVersion {
         let mut response = response::with_body(StatusCode::OK, content_type.as_bytes(), value);
         set(&mut response, HeaderName::from_static(fields::VCLOCK), vclock.as_bytes());
         for (name, value) in self.custom_headers() {
-            // Another API has stored a name that is not a valid HTTP header. Only that API returns it.
+            // Skip names that were stored through another API and are not valid HTTP header names.
             if let Ok(name) = HeaderName::try_from(name) {
                 response.headers_mut().append(name, response::header_value(&value));
             }
@@ -125,8 +125,7 @@ pub(super) fn undecodable(error: &ContentError) -> Response {
         .add_to(response::text(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")))
 }
 
-/// Converts the time of a write to the precision of HTTP dates, which have whole seconds. HTTP dates end with the year 9999,
-/// but the time from a wrong clock can be later.
+/// Truncates the time of a write to the whole seconds of an HTTP date. Also clamps it to the year 9999, the last that HTTP dates support, because a faulty clock can report a later time.
 pub(super) fn modified(written_at: WallTime) -> SystemTime {
     const YEAR_10000: u64 = 253_402_300_800;
     SystemTime::UNIX_EPOCH + Duration::from_secs((written_at.0 / 1_000_000).min(YEAR_10000 - 1))
@@ -137,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_after_the_year_9999_are_cut() {
+    fn times_after_the_year_9999_are_clamped() {
         assert_eq!(httpdate::fmt_http_date(modified(WallTime(u64::MAX))), "Fri, 31 Dec 9999 23:59:59 GMT");
     }
 }

@@ -24,7 +24,7 @@ pub struct BucketProps {
 pub enum PropsVerb {
     Show,
     Set,
-    /// The request resets the bucket to the properties of its type. [`BucketProps::done`] creates the response.
+    /// Resets the bucket to the properties of its type. [`BucketProps::done`] creates the response.
     Reset,
 }
 
@@ -47,7 +47,7 @@ impl BucketProps {
         props::read(values, self.defaults.n).map_err(Refusal::Property)
     }
 
-    /// `None`: the bucket type does not exist.
+    /// `effective` is `None` if the bucket type does not exist.
     pub fn render(&self, effective: Option<&OwnerProps>) -> Response {
         match effective {
             Some(effective) => response::json(StatusCode::OK, self.json(effective).to_string()),
@@ -67,7 +67,7 @@ impl BucketProps {
 
     pub fn refused(&self, error: &PropsError) -> Response {
         match PropertyError::of(error) {
-            Some(trouble) => Self::not_set(&trouble.json()),
+            Some(problem) => Self::not_set(&problem.json()),
             None => ErrorCode::NoSuchType.add_to(Self::not_set(&json!("no_type"))),
         }
     }
@@ -164,8 +164,8 @@ mod tests {
             let text = refusal(erlang).to_string();
             assert!(text.contains("Erlang functions, which Cartwheel does not run"), "{text}");
         }
-        assert!(refusal("\"consistent\":true").to_string().contains("not built"));
-        assert!(refusal("\"n_val\":300").to_string().contains("allowed are 1..=3"));
+        assert!(refusal("\"consistent\":true").to_string().contains("not implemented"));
+        assert!(refusal("\"n_val\":300").to_string().contains("must be in 1..=3"));
         // "tree not supported ...": Riak encodes this text as a list of character codes.
         assert!(
             refusal("\"datatype\":\"tree\"").to_string().starts_with("{\"datatype\":[116,114,101,101,32,")

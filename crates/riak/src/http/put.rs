@@ -1,4 +1,4 @@
-//! Handles PUT and POST of a key, and POST to a bucket, for which the node generates the key.
+//! PUT and POST requests for a key, and POST requests to a bucket, for which the node generates the key.
 
 use std::time::Duration;
 
@@ -25,12 +25,12 @@ use crate::{index, vtag};
 #[derive(Clone, Debug)]
 pub struct Put {
     path: BucketPath,
-    /// `None`: the node generates the key.
+    /// `None` if the node generates the key.
     key: Option<Key>,
     context: Context,
     pub(crate) attempt: u32,
     content: Content,
-    /// The options of the read that checks the preconditions.
+    /// The options for the read that checks the preconditions.
     read: ReadOptions,
     options: WriteOptions,
     pub timeout: Option<Duration>,
@@ -64,8 +64,7 @@ impl Put {
         put.check().map(|()| put)
     }
 
-    /// Refuses requests whose response the client would not accept, and index entries that are too long for the store. This must
-    /// happen before the write.
+    /// Rejects requests whose response the client would not accept, and index entries that are too long for the store. This must happen before the write.
     fn check(&self) -> Result<(), Refusal> {
         if self.returns_object && !self.accept.admits(&String::from_utf8_lossy(&self.raw_content_type)) {
             return Err(Refusal::NotAcceptable);
@@ -89,8 +88,7 @@ impl Put {
         (!self.preconditions.is_empty()).then(|| ClientOp::Get(self.read))
     }
 
-    /// Returns the final response if a precondition does not hold, or if the read failed. An earlier attempt of the same
-    /// `request` may have changed the key already, and its preconditions held.
+    /// Returns the final response if a precondition does not hold, or if the read failed. If an earlier attempt of the same `request` has already changed the key, the preconditions are considered to hold.
     pub fn check_preconditions(
         &self,
         request: RequestId,

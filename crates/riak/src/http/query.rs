@@ -10,7 +10,7 @@ use super::refusal::Refusal;
 use crate::json_text::InvalidBytes;
 use crate::{Fill, quorum};
 
-/// If a parameter occurs twice, the first one counts.
+/// A parsed query string. If a parameter occurs twice, the first one wins.
 pub(super) struct Query<'a> {
     parameters: Vec<Parameter>,
     pub defaults: &'a Defaults,
@@ -19,7 +19,7 @@ pub(super) struct Query<'a> {
 struct Parameter {
     name: String,
     bytes: Vec<u8>,
-    /// Bytes that are not UTF-8 are replaced here.
+    /// The value as text, with invalid UTF-8 replaced.
     text: String,
 }
 
@@ -36,11 +36,11 @@ impl<'a> Query<'a> {
     }
 
     pub fn text(&self, name: &str) -> Option<&str> {
-        self.parameters.iter().find(|it| it.name == name).map(|it| it.text.as_str())
+        self.parameters.iter().find(|parameter| parameter.name == name).map(|parameter| parameter.text.as_str())
     }
 
     pub fn bytes(&self, name: &str) -> Option<Vec<u8>> {
-        self.parameters.iter().find(|it| it.name == name).map(|it| it.bytes.clone())
+        self.parameters.iter().find(|parameter| parameter.name == name).map(|parameter| parameter.bytes.clone())
     }
 
     pub fn invalid_bytes(&self) -> InvalidBytes {
@@ -149,7 +149,7 @@ impl<'a> Query<'a> {
         }
     }
 
-    /// Checks whether a parameter is exactly `true`. Riak ignores all other values of some parameters.
+    /// Returns whether a parameter is exactly `true`. For some parameters, Riak ignores any other value.
     pub fn is_true(&self, name: &str) -> bool {
         self.text(name) == Some("true")
     }
@@ -171,7 +171,7 @@ impl<'a> Query<'a> {
         }
     }
 
-    /// Parses a quorum that may be 0. It returns `None` if the bucket's default applies.
+    /// Parses a quorum that may be 0. Returns `None` if the bucket's default applies.
     fn optional_quorum(&self, name: &'static str) -> Result<Option<Quorum>, Refusal> {
         let quorum = self.quorum(name)?.filter(|quorum| *quorum != Quorum::Default);
         quorum.map(|quorum| self.count(quorum).map(|_| quorum)).transpose()
@@ -187,8 +187,7 @@ impl<'a> Query<'a> {
         Ok(Some(Quorum::Count(count)))
     }
 
-    /// Returns the number of nodes in `quorum`, and checks it against N. For the default quorum, which is always valid, the
-    /// result has no meaning.
+    /// Returns the number of nodes in `quorum`, after checking it against N. The result is meaningless for the default quorum, which is always valid.
     fn count(&self, quorum: Quorum) -> Result<u8, Refusal> {
         let n = self.n()?.unwrap_or(self.defaults.n);
         quorum.resolve(Quorum::One, n).or(match quorum {

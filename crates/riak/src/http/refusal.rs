@@ -1,24 +1,24 @@
-//! Defines the errors in requests, with the texts that clients get.
+//! Reasons for rejecting an HTTP request, with the messages that clients get.
 
 use http::StatusCode;
 
 use crate::ErrorCode;
 use crate::props::PropertyError;
 
-/// A refused request has no effect.
+/// Why a request was rejected. A rejected request has no effect.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     #[error("The requested document was not found on this server.")]
     NoSuchPage,
     #[error("The server does not support the \"{0}\" method.")]
     UnknownMethod(String),
-    #[error("method not allowed; allowed are {allow}")]
+    #[error("method not allowed; use one of {allow}")]
     MethodNotAllowed { allow: &'static str },
     #[error("not acceptable")]
     NotAcceptable,
     #[error("MapReduce is not supported\n")]
     MapReduce,
-    /// A path below a key with which Riak would follow links.
+    /// A path below a key that Riak would treat as a link walk.
     #[error("Link walking is not supported: read the key, and then the keys in its Link header\n")]
     LinkWalk,
     /// A path below a key that has no meaning in Riak either.
@@ -40,7 +40,7 @@ pub enum Refusal {
     QuorumBeyondN { n: u8 },
     #[error("{name}=0: a quorum must be at least 1\n")]
     QuorumZero { name: &'static str },
-    #[error("n_val={asked}: allowed are 1..={n}\n")]
+    #[error("n_val={asked}: must be in 1..={n}\n")]
     Replicas { asked: String, n: u8 },
     #[error("too many passwords wait for their check; try again later\n")]
     TooManyPasswordChecks,
@@ -102,7 +102,7 @@ pub enum Refusal {
     NeedsTooMuchMemory { limit: usize },
     #[error("Security is enabled and Riak does not accept credentials over HTTP. Try HTTPS instead.")]
     TlsRequired,
-    /// The response does not tell whether the client sent no credentials or wrong ones; the log does.
+    /// The response does not reveal whether the credentials were missing or wrong, but the log does.
     #[error("Unauthorized")]
     Unauthenticated,
     #[error("{0}")]

@@ -17,7 +17,7 @@ use crate::serve::Unavailable;
 /// A complete response. For a HEAD request, the node's HTTP server omits the body; the headers still contain its length.
 pub type Response = http::Response<Bytes>;
 
-/// This header contains Cartwheel's own error message with its numbers. The body contains Riak's text.
+/// The header with Cartwheel's own, more detailed error message. The body contains Riak's text.
 pub(super) const ERROR: HeaderName = HeaderName::from_static("x-cartwheel-error");
 pub(super) const DELETED: HeaderName = HeaderName::from_static("x-riak-deleted");
 pub(super) const JSON: &[u8] = b"application/json";
@@ -39,7 +39,7 @@ pub(super) fn with_body(status: StatusCode, content_type: &[u8], body: Bytes) ->
     response
 }
 
-/// The response has no content length.
+/// Creates a response without a body or a content length.
 pub(super) fn empty(status: StatusCode) -> Response {
     let mut response = Response::new(Bytes::new());
     *response.status_mut() = status;
@@ -72,7 +72,7 @@ pub(super) fn set(response: &mut Response, name: HeaderName, value: &[u8]) {
     response.headers_mut().insert(name, header_value(value));
 }
 
-/// Sets headers to texts that the node has made. They share one buffer, because each allocation counts in a get.
+/// Sets headers whose values the node generates. They share one buffer, because allocations are significant in the cost of a get.
 pub(super) fn set_texts<const N: usize>(response: &mut Response, headers: [(HeaderName, &dyn Display); N]) {
     let mut buffer = BytesMut::with_capacity(256);
     for (name, text) in headers {
@@ -164,7 +164,7 @@ pub fn failed(error: &ClientError) -> Response {
 fn in_riaks_words(error: &ClientError) -> Response {
     let own_text = || format!("{error}\n");
     let (status, body) = match error {
-        // A condition that does not hold and the removal of a missing element are normal results. Their responses need no numbers.
+        // A failed condition and the removal of a missing element are normal outcomes, so they get no detailed error header.
         ClientError::Unfit(UnmetCondition::Found) => return plain_page(StatusCode::PRECONDITION_FAILED),
         ClientError::Unfit(_) => return plain_page(StatusCode::CONFLICT),
         // Riak crashes in this case, and clients get this text.
@@ -215,9 +215,9 @@ mod tests {
         assert_eq!(failed(&error).headers()["x-cartwheel-error"], error.to_string().as_str());
     }
 
-    /// Proxies and Riak's clients repeat a request after a status from 500 on.
+    /// Proxies and Riak's clients retry a request after a 5xx status.
     #[test]
-    fn a_request_beyond_a_limit_is_an_error_of_the_client() {
+    fn a_request_beyond_a_limit_is_a_client_error() {
         let changes = [
             DataTypeRefusal::TooDeep { max: 16 },
             DataTypeRefusal::TooManyDeferred { max: 1_024 },

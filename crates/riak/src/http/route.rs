@@ -12,16 +12,16 @@ pub(super) enum Route {
     Ping,
     Root,
     Bucket(BucketPath),
-    /// A bucket by its older path: its properties, its keys, or a new key.
+    /// A bucket at its legacy path: its properties, its keys, or a new key.
     OldBucket(BucketPath),
     Object(BucketPath, Vec<u8>),
-    /// `None`: the node generates the key.
+    /// The key is `None` if the node generates it.
     DataType(BucketPath, Option<Vec<u8>>),
-    /// One of Riak's older counters.
+    /// One of Riak's legacy counters.
     Counter(BucketPath, Vec<u8>),
     Props(BucketPath),
     TypeProps(Vec<u8>),
-    /// The field is the bucket type.
+    /// The buckets of the given bucket type.
     Buckets(Vec<u8>),
     /// The bucket, the name of the index, and one or two values.
     Index(BucketPath, Vec<u8>, Vec<Vec<u8>>),
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_tell_what_is_not_built() {
+    fn errors_report_unsupported_features() {
         assert_eq!(Route::parse("/mapred"), Err(Refusal::MapReduce));
         for (path, expected) in [
             ("/riak/b/k/_,_,1", Refusal::LinkWalk),

@@ -22,7 +22,7 @@ pub(super) fn form_of_read(accept: &AcceptHeader) -> Option<&'static str> {
     accept.choose(&[TAG_LIST, MULTIPART])
 }
 
-/// The write has been done, so there must be a response in any case: after an error, the client would write again.
+/// Never fails, because the write has been applied: after an error, the client would write again.
 pub(super) fn form_of_write(accept: &AcceptHeader) -> &'static str {
     accept.choose(&[MULTIPART, TAG_LIST]).unwrap_or(TAG_LIST)
 }

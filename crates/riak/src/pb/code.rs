@@ -1,4 +1,4 @@
-//! Defines the byte that precedes each message in a frame, and identifies its type.
+//! Message codes: the byte that precedes each message in a frame and identifies its type.
 
 pub const ERROR_RESP: u8 = 0;
 pub const PING_REQ: u8 = 1;

@@ -1,6 +1,6 @@
-//! Reads and changes data types.
+//! Fetches and updates of data types.
 //!
-//! The bucket type determines the kind of the values. Buckets of the default type contain Riak's older counters.
+//! The bucket type determines the kind of the values. Buckets of the default type contain Riak's legacy counters.
 
 mod op;
 mod values;
@@ -27,8 +27,7 @@ use super::versions::context_of;
 use crate::datatype::{self, kind_name};
 use crate::http::Defaults;
 
-/// Returns the kind of the values in `bucket`. `props` are its effective properties. `None`: the bucket type does not
-/// exist.
+/// Returns the kind of the values in `bucket`. `props` are its effective properties, or `None` if the bucket type does not exist.
 pub fn kind_of(bucket: &Bucket, props: Option<&EffectiveProps>) -> Result<Kind, Refusal> {
     let Some(props) = props else { return Err(Refusal::NoDataTypeOf(bucket.bucket_type.clone())) };
     match props.datatype {
@@ -38,13 +37,12 @@ pub fn kind_of(bucket: &Bucket, props: Option<&EffectiveProps>) -> Result<Kind, 
     }
 }
 
-/// Changes of sets and maps need the context of the client's last read.
+/// Updates of sets and maps need the context of the client's last read.
 fn has_context(kind: Kind) -> bool {
     matches!(kind, Kind::Set | Kind::Map)
 }
 
-/// Treats a quorum or timeout of zero as missing. `basho/riak-go-client` sends zeros for all options of a change that the
-/// program has not set. Riak then asks at least one home, and uses its default timeout.
+/// Treats a quorum or timeout of zero as missing. `basho/riak-go-client` sends zero for every update option that the program has not set. Riak then waits for at least one replica, and uses its default timeout.
 fn non_zero(value: Option<u32>) -> Option<u32> {
     value.filter(|value| *value > 0)
 }
@@ -100,7 +98,7 @@ impl DtFetch {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DtUpdate {
     pub bucket: Bucket,
-    /// `None`: the node generates the key.
+    /// `None` if the node generates the key.
     key: Option<Key>,
     op: Op,
     context: Option<Context>,
@@ -180,7 +178,7 @@ impl DtUpdate {
     }
 }
 
-/// A request to read or change one of Riak's older counters. They are in buckets of the default type that keep siblings.
+/// A request to read or update one of Riak's legacy counters, which live in buckets of the default type that keep siblings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LegacyCounter {
     pub bucket: Bucket,
@@ -246,7 +244,7 @@ mod tests {
     use super::*;
     use crate::pb::message::{CounterOp, DtOp};
 
-    /// The requests are those of `basho/riak-go-client` if the program sets no options.
+    /// `basho/riak-go-client` sends these requests if the program sets no options.
     #[test]
     fn zeros_in_a_change_are_treated_as_missing() {
         let defaults = Defaults::new(3);

@@ -17,7 +17,7 @@ use crate::http::Defaults;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delete {
     pub key: Key,
-    /// `None`: the node has to read the key first.
+    /// `None` if the node has to read the key first.
     pub context: Option<Context>,
     read: ReadOptions,
     write: WriteOptions,
@@ -63,8 +63,7 @@ impl Delete {
         ClientOp::Get(self.read)
     }
 
-    /// Returns the context for the tombstone from the result of this read. `None`: the key does not exist, so there is nothing
-    /// to delete.
+    /// Returns the context for the tombstone, given the result of the read, or `None` if the key does not exist and there is nothing to delete.
     pub fn context_from_read(answer: &Answer) -> Option<Context> {
         answer.siblings.is_found().then(|| answer.context())
     }

@@ -19,7 +19,7 @@ impl Frame {
     }
 }
 
-/// After this error, the rest of the connection cannot be decoded.
+/// An invalid frame. Nothing after it on the connection can be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     #[error("a frame without a message code")]
@@ -40,7 +40,7 @@ pub fn put<M: CodedMessage>(out: &mut BytesMut, message: &M) {
     _ = message.encode(out);
 }
 
-/// Writes a request that asks for the codes of errors.
+/// Writes a request that asks for error codes.
 pub fn put_request<M: CodedMessage>(out: &mut BytesMut, message: &M) {
     let options = RpbRequestOptions { return_error_codes: Some(true) };
     let length = message.encoded_len() + options.encoded_len();
@@ -58,8 +58,7 @@ fn put_head(out: &mut BytesMut, code: u8, length: usize) {
     out.put_u8(code);
 }
 
-/// Returns the size of the first frame in `buffer`, including the message code but not the length field. `None`: the length
-/// field is still incomplete. A wrong size is detected before any more of the frame is received.
+/// Returns the size of the first frame in `buffer`, including the message code but not the length field, or `None` if the length field is still incomplete. Detects an invalid size before the rest of the frame is received.
 pub fn announced(buffer: &[u8], max: usize) -> Result<Option<usize>, FrameError> {
     let Some(length) = buffer.first_chunk::<LENGTH_BYTES>() else { return Ok(None) };
     match u32::from_be_bytes(*length) as usize {

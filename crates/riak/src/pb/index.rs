@@ -44,7 +44,7 @@ impl Index {
         if request.max_results == Some(0) {
             return Err(Refusal::Invalid("Invalid max_results 0: it must be positive".to_owned()));
         }
-        let after = request.continuation.as_deref().filter(|it| !it.is_empty());
+        let after = request.continuation.as_deref().filter(|token| !token.is_empty());
         let listing = Listing {
             query: index_request.query.clone(),
             after: after.map(index::decode_continuation).transpose().map_err(invalid)?,
@@ -89,7 +89,7 @@ impl Index {
         (key, ClientOp::Get(ReadOptions::default()))
     }
 
-    /// Returns `None` if the object was deleted after the index query had found it.
+    /// Returns `None` if the object was deleted after the index query found it.
     pub fn object(
         key: &Key,
         answer: &Answer,

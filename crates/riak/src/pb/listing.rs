@@ -28,7 +28,7 @@ pub fn listing_refusal(query: &Query, error: &ListingError) -> Refusal {
         ListingError::NoType => {
             format!("No bucket-type named '{}'", String::from_utf8_lossy(query.bucket_type()))
         }
-        // Clients know this text from all other requests, and ask another node.
+        // Clients recognize this text from other requests, and try another node.
         ListingError::NotAMember => error.to_string(),
         error => index::reason(error).to_owned(),
     };

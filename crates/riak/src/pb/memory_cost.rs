@@ -1,5 +1,4 @@
-//! Estimates the memory that a decoded message needs in addition to its encoded bytes. Each element of a list becomes a
-//! structure of its own, although its encoding can be as short as two bytes.
+//! Estimates the memory that a decoded message needs in addition to its encoded bytes. Each list element becomes a separate struct, although its encoding can be as short as two bytes.
 
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 
@@ -32,7 +31,7 @@ impl MessageKind {
             (Self::Put, 4) => (0, Some(Self::Content)),
             (Self::Content, 6 | 9 | 10) | (Self::Map, 1) => (MESSAGE_BYTES, None),
             (Self::Update, 5) => (0, Some(Self::Op)),
-            // Sets, HyperLogLogs and sets that only grow have lists of strings in the same fields.
+            // Sets, HyperLogLogs and grow-only sets have lists of strings in the same fields.
             (Self::Op, 2 | 4 | 5) | (Self::MapUpdate, 3) => (0, Some(Self::Set)),
             (Self::Op, 3) | (Self::MapUpdate, 6) => (0, Some(Self::Map)),
             (Self::Set, 1 | 2) => (STRING_BYTES, None),
@@ -41,8 +40,7 @@ impl MessageKind {
         }
     }
 
-    /// Returns the size of all lists in a message. It stops at the first invalid field, because the decoder stops there
-    /// too.
+    /// Returns the size of all lists in a message. Stops at the first invalid field, as the decoder does.
     fn list_bytes(self, mut bytes: &[u8], depth: u32) -> usize {
         let mut weight = 0;
         while !bytes.is_empty() && depth <= DEPTH_MAX {

@@ -1,4 +1,4 @@
-//! Contains the Rust types for the messages in `proto/riak.proto`, and gives each its message code. `just protos` writes the included file.
+//! The Rust types for the messages in `proto/riak.proto`, with their message codes. `just protos` generates the included file.
 
 use prost::Message;
 

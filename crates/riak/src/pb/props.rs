@@ -9,9 +9,9 @@ use super::refusal::Refusal;
 use crate::ErrorCode;
 use crate::props::{self, Owner, OwnerProps, PropertyError};
 
-/// `n` is the N of the cluster.
+/// `n` is the cluster's N.
 pub fn parse(message: &RpbBucketProps, n: u8) -> Result<Props, Refusal> {
-    props::read(&props::from_message(message), n).map_err(|trouble| invalid(&trouble))
+    props::read(&props::from_message(message), n).map_err(|problem| invalid(&problem))
 }
 
 /// `effective` is `None` if the bucket type does not exist.
@@ -31,7 +31,7 @@ pub fn render(owner: &Owner, effective: Option<&OwnerProps>) -> Result<RpbGetBuc
 
 pub fn to_refusal(owner: &Owner, error: &PlanError) -> Refusal {
     let of_props =
-        |error| PropertyError::of(error).map_or_else(|| no_type(owner), |trouble| invalid(&trouble));
+        |error| PropertyError::of(error).map_or_else(|| no_type(owner), |problem| invalid(&problem));
     match error {
         PlanError::Props(error) | PlanError::Type(TypeError::Props(error)) => of_props(error),
         PlanError::Type(TypeError::Default) => invalid(&"no_default_update"),

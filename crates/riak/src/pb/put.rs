@@ -21,13 +21,13 @@ use crate::{index, index_entry};
 #[derive(Clone, Debug, PartialEq)]
 pub struct Put {
     bucket: cartwheel_core::bucket::Bucket,
-    /// `None`: the node generates the key.
+    /// `None` if the node generates the key.
     key: Option<Key>,
     context: Context,
     content: Content,
     options: WriteOptions,
     pub timeout: Option<Duration>,
-    /// The parts of the object that the response contains. `None`: the response does not contain the object.
+    /// How much of the object the response contains, or `None` if it omits the object.
     response_extent: Option<Extent>,
     context_format: ContextFormat,
 }
@@ -67,7 +67,7 @@ impl Put {
             },
             content: content(request.content)?,
         };
-        // Refuse entries that are too long for the store before the write begins.
+        // Reject entries that are too long for the store before the write starts.
         match index::find_too_long(&put.content, &put.key(RequestId(0))?) {
             Some(entry) => Err(Refusal::IndexTooLong(String::from_utf8_lossy(&entry.key).into_owned())),
             None => Ok(put),
@@ -102,8 +102,7 @@ impl Put {
     }
 }
 
-/// The client's context alone is not a condition. If both conditions are set, the stronger one counts: the key must
-/// not exist.
+/// The client's context alone is not a condition. If both conditions are set, the stronger one wins: the key must not exist.
 fn condition(request: &RpbPutReq, context: &Context) -> Option<Condition> {
     match (request.if_none_match, request.if_not_modified) {
         (Some(true), _) => Some(Condition::NoneMatch),
@@ -114,7 +113,7 @@ fn condition(request: &RpbPutReq, context: &Context) -> Option<Condition> {
 
 /// Omits the fields that the node sets, such as tags and dates.
 fn content(sent: Content) -> Result<Content, Refusal> {
-    let entries = sent.indexes.iter().map(|it| (&it.key[..], it.value.as_deref().unwrap_or_default()));
+    let entries = sent.indexes.iter().map(|pair| (&pair.key[..], pair.value.as_deref().unwrap_or_default()));
     let indexes = index_entry::normalize(entries)?;
     Ok(Content {
         indexes,

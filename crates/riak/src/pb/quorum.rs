@@ -1,5 +1,4 @@
-//! Defines the encoding of quorums as 32-bit numbers. Small numbers stand for themselves. The words, such as `all`,
-//! have numbers just below the largest one.
+//! The encoding of quorums as 32-bit numbers. Small numbers are literal counts. Symbolic quorums, such as `all`, use values just below the maximum.
 
 use cartwheel_core::Quorum;
 
@@ -31,12 +30,12 @@ pub fn code_of(quorum: Quorum) -> u32 {
     }
 }
 
-/// Returns the default of the bucket if the quorum is missing. `n` is only for the error.
+/// Returns the bucket's default if the quorum is missing. `n` is only used in the error.
 pub(super) fn required(code: Option<u32>, n: u8) -> Result<Quorum, Refusal> {
     Ok(optional(code, n)?.unwrap_or_default())
 }
 
-/// Returns `None` if the bucket's default applies. `n` is only for the error.
+/// Returns `None` if the bucket's default applies. `n` is only used in the error.
 pub(super) fn optional(code: Option<u32>, n: u8) -> Result<Option<Quorum>, Refusal> {
     let Some(code) = code else { return Ok(None) };
     let quorum = quorum_of(code).ok_or(Refusal::QuorumBeyondN { n })?;
@@ -54,7 +53,7 @@ pub(super) fn confirms(code: Option<u32>, n: u8) -> Result<Option<u8>, Refusal> 
     }))
 }
 
-/// Decodes the N of a request. `n` is the N of the cluster, and the largest allowed value.
+/// Decodes a request's N. `n` is the cluster's N, which is the largest allowed value.
 pub(super) fn homes(n_val: Option<u32>, n: u8) -> Result<Option<u8>, Refusal> {
     match n_val.map(u8::try_from) {
         None => Ok(None),

@@ -1,4 +1,4 @@
-//! Defines the errors in requests, with the texts that clients get. The texts are Riak's, because clients compare them.
+//! Reasons for rejecting a protocol buffers request. The messages are Riak's, because clients match on them.
 
 use bytes::Bytes;
 use cartwheel_core::{ClientError, InvalidRequest, QuorumKind, UnmetCondition};
@@ -10,7 +10,7 @@ use crate::ErrorCode;
 use crate::content::ContentError;
 use crate::index_entry::IndexEntryError;
 
-/// The text of a refusal is the error message for the client.
+/// Why a request was rejected. Its `Display` output is the error message for the client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     #[error("Unknown message code: {0}")]
@@ -32,14 +32,14 @@ pub enum Refusal {
     KeyTooLong,
     #[error("{{n_val_violation,{n}}}")]
     QuorumBeyondN { n: u8 },
-    #[error("n_val {asked}: allowed are 1..={n}")]
+    #[error("n_val {asked}: must be in 1..={n}")]
     Replicas { asked: u32, n: u8 },
     /// The timeout is zero, so it has already expired.
     #[error("timeout")]
     TimedOut,
     #[error("Error processing incoming message: vclock cannot be decoded: {0}")]
     Vclock(String),
-    #[error("request_id: {bytes} bytes; allowed are 16")]
+    #[error("request_id: {bytes} bytes, expected 16")]
     RequestId { bytes: usize },
     #[error("{}", precommit(.0))]
     IndexEntry(#[from] IndexEntryError),
@@ -76,7 +76,7 @@ pub enum Refusal {
     NoSecurity,
     #[error("Security is enabled, please authenticate first")]
     Unauthenticated,
-    /// The response does not tell whether the name or the password was wrong; the log does.
+    /// The response does not reveal whether the name or the password was wrong, but the log does.
     #[error("Authentication failed")]
     AuthenticationFailed,
     #[error("too many passwords wait for their check; try again later")]
@@ -95,7 +95,7 @@ impl Refusal {
         RpbErrorResp { errmsg: Bytes::from(self.to_string()), ..RpbErrorResp::default() }
     }
 
-    /// Returns the message for a client that has asked for codes. `is_last`: the node hangs up after it.
+    /// Returns the message for a client that has asked for error codes. `is_last` is whether the node closes the connection after it.
     pub fn message_with_code(&self, is_last: bool) -> RpbErrorResp {
         RpbErrorResp { code: Some(self.code().name().into()), closes: Some(is_last), ..self.message() }
     }
@@ -116,7 +116,7 @@ impl Refusal {
         }
     }
 
-    /// Checks whether the node closes the connection after this error. Riak does so after errors that make it crash.
+    /// Returns whether the node closes the connection after this error. Riak does so after errors that make it crash.
     pub fn closes(&self) -> bool {
         matches!(
             self,

@@ -1,9 +1,6 @@
-//! Defines the ids of requests. The client chooses the id, and sends the same id if it repeats the request, so that the
-//! request is not executed twice.
+//! Request IDs. The client chooses the ID and reuses it for retries, so that the request is not executed twice.
 //!
-//! Riak's messages have no such id. In Cartwheel, all messages that write have the field `request_id` with the number 1000. It
-//! contains 16 bytes: the big-endian form of the 32 digits in the HTTP header `X-Cartwheel-Request-Id`. Riak ignores unknown
-//! fields, so clients can send the id to both.
+//! Riak's messages have no such ID. In Cartwheel, every write message has a `request_id` field with the number 1000. It contains 16 bytes: the big-endian form of the 32 digits in the `X-Cartwheel-Request-Id` HTTP header. Riak ignores unknown fields, so clients can send the ID to both.
 
 use bytes::Bytes;
 use cartwheel_core::id::RequestId;

@@ -9,7 +9,7 @@ use crate::vtag;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Extent {
     Whole,
-    /// The field for the value is present but empty.
+    /// Only the metadata. The value field is present but empty.
     Head,
 }
 
@@ -31,8 +31,7 @@ fn content(version: &Version, extent: Extent) -> Result<Content, Refusal> {
         Value::DataType(value) => crate::datatype::as_content(value),
         Value::Tombstone => Content::default(),
     };
-    // A `u32` of seconds overflows in the year 2106. A later time is left out, because an error would let one wrong
-    // clock make the value unreadable.
+    // A `u32` of seconds overflows in the year 2106. Later times are omitted, because an error would let one faulty clock make the value unreadable.
     let seconds = u32::try_from(version.written_at.0 / 1_000_000).ok();
     Ok(Content {
         value: match extent {

@@ -9,11 +9,11 @@ pub struct PropertyError {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Problem {
-    /// One of Riak's words, such as `not_integer`.
+    /// One of Riak's atoms, such as `not_integer`.
     Word(&'static str),
-    /// One of Riak's sentences. In JSON, Riak encodes a sentence as a list of character codes.
+    /// One of Riak's messages. In JSON, Riak encodes these as lists of character codes.
     Sentence(String),
-    /// Cartwheel's own sentence, for problems that Riak does not have.
+    /// Cartwheel's own message, for problems that Riak does not have.
     Ours(String),
 }
 
@@ -30,8 +30,7 @@ impl PropertyError {
         Self { name: name.to_owned(), problem: Problem::Ours(sentence.into()) }
     }
 
-    /// Converts an error of the core. It returns `None` if the problem is not a property: the bucket type does not
-    /// exist.
+    /// Converts an error from the core. Returns `None` if the bucket type does not exist, which is not a problem with any one property.
     pub fn of(error: &PropsError) -> Option<Self> {
         let ours = |name: &str| Some(Self::ours(name, error.to_string()));
         match error {

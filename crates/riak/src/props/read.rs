@@ -8,13 +8,13 @@ use crate::quorum;
 
 const NOT_A_QUORUM: &str = "not_valid_quorum";
 
-/// Parses and checks the properties that a client sets. `n` is the N of the cluster.
+/// Parses and validates the properties that a client sets. `n` is the cluster's N.
 pub fn read(values: &Map<String, Value>, n: u8) -> Result<Props, PropertyError> {
     let mut props = Props::default();
     for (name, value) in values {
         set(&mut props, name, value, n)?;
     }
-    // The core checks this, too. But the flight recorder could not read back an input with a longer list.
+    // The core checks this too, but the flight recorder could not read back an input with a longer list.
     props.check_others().map_err(|error| PropertyError::ours("others", error.to_string()))?;
     Ok(props)
 }
@@ -40,7 +40,7 @@ fn set(props: &mut Props, name: &str, value: &Value, n: u8) -> Result<(), Proper
         "hll_precision" => props.hll_precision = Some(precision(value)?),
         "ttl" => props.ttl = Some(ttl(value)?),
         "consistent" if boolean(name, value) == Ok(false) => {}
-        "consistent" => return Err(PropertyError::ours(name, "strong consistency is not built")),
+        "consistent" => return Err(PropertyError::ours(name, "strong consistency is not implemented")),
         // These fields describe the bucket or the bucket type. They cannot be set.
         "name" | "active" | "claimant" => {}
         "precommit" | "postcommit" | "chash_keyfun" | "linkfun" => check_fixed(name, value)?,
@@ -52,13 +52,12 @@ fn set(props: &mut Props, name: &str, value: &Value, n: u8) -> Result<(), Proper
     Ok(())
 }
 
-/// Accepts a property that names Erlang functions only if it has its fixed value, because Cartwheel cannot run Erlang
-/// functions.
+/// Accepts a property that refers to Erlang functions only if it has its fixed value, because Cartwheel cannot run them.
 fn check_fixed(name: &str, value: &Value) -> Result<(), PropertyError> {
     if fixed_props().iter().any(|(known, fixed_value)| *known == name && fixed_value == value) {
         return Ok(());
     }
-    let why = "it names Erlang functions, which Cartwheel does not run; allowed is what is shown";
+    let why = "it refers to Erlang functions, which Cartwheel does not run; it cannot be changed";
     Err(PropertyError::ours(name, why))
 }
 
@@ -91,7 +90,7 @@ pub(super) fn stored_switch(props: &Props, name: &str) -> Option<bool> {
     boolean(name, &stored_value(props, name)?).ok()
 }
 
-/// Returns a stored property without an effect. `None`: it is not set.
+/// Returns a property that is stored but has no effect, or `None` if it is not set.
 pub(super) fn stored_value(props: &Props, name: &str) -> Option<Value> {
     serde_json::from_slice(props.others.get(name.as_bytes())?).ok()
 }
@@ -100,12 +99,12 @@ fn n_val(value: &Value, n: u8) -> Result<u8, PropertyError> {
     let requested = value.as_u64().filter(|requested| *requested > 0);
     let requested = requested.ok_or_else(|| PropertyError::word("n_val", "not_integer"))?;
     let beyond = |_| {
-        PropertyError::ours("n_val", format!("n_val = {requested}: allowed are 1..={n} (the cluster's n)"))
+        PropertyError::ours("n_val", format!("n_val = {requested}: must be in 1..={n} (the cluster's n)"))
     };
     u8::try_from(requested).map_err(beyond)
 }
 
-/// This also accepts numbers and words, like Riak.
+/// Also accepts numbers and strings, as Riak does.
 fn boolean(name: &str, value: &Value) -> Result<bool, PropertyError> {
     let is_on = match value {
         Value::Bool(is_on) => Some(*is_on),
@@ -144,5 +143,5 @@ fn precision(value: &Value) -> Result<u8, PropertyError> {
 
 fn ttl(value: &Value) -> Result<u32, PropertyError> {
     let seconds = value.as_u64().and_then(|seconds| u32::try_from(seconds).ok());
-    seconds.ok_or_else(|| PropertyError::ours("ttl", format!("ttl = {value}: allowed is {TTL_ALLOWED}")))
+    seconds.ok_or_else(|| PropertyError::ours("ttl", format!("ttl = {value}: expected {TTL_ALLOWED}")))
 }

@@ -12,11 +12,11 @@ pub struct OwnerProps {
     /// The properties that were set. For a bucket, its own properties override those of its type.
     pub props: Props,
     pub effective_props: EffectiveProps,
-    /// Clients can only use an active bucket type. The default type ignores this field.
+    /// Whether the bucket type is active, and so usable by clients. Ignored for the default type.
     pub is_active: bool,
-    /// The member that is reported as Riak's claimant. The default type ignores this field.
+    /// The member that is reported as Riak's claimant. Ignored for the default type.
     pub claimant: String,
-    /// This applies only to untyped buckets.
+    /// Whether Riak's defaults apply. Only affects untyped buckets.
     pub riak_defaults: bool,
 }
 
@@ -77,7 +77,7 @@ pub fn render(owner: &Owner, effective: &OwnerProps) -> Map<String, Value> {
     if let Some(seconds) = props.ttl {
         add("ttl", json!(seconds));
     }
-    // A `ttl` that an older release has stored has no effect. A client that sent it back would give it one.
+    // A `ttl` stored by an older release has no effect, but would take effect if a client sent it back.
     for (name, _) in props.others.iter().filter(|(name, _)| *name != b"ttl") {
         let name = String::from_utf8_lossy(name);
         add(&name, stored_value(props, &name).unwrap_or(Value::Null));

@@ -1,4 +1,4 @@
-//! Serves objects and data types over HTTP. An error is a response too.
+//! Serves objects and data types over HTTP. Errors are returned as responses too.
 
 use bytes::Bytes;
 use cartwheel_core::id::RequestId;
@@ -14,7 +14,7 @@ fn boxed(refusal: &Refusal) -> Box<Response> {
     Box::new(refused(refusal))
 }
 
-/// Renders the result of a get, and adds the number of homes that have answered.
+/// Renders the result of a get, and adds the number of homes that answered.
 fn with_homes(
     result: Result<Reply, ClientError>,
     render: impl FnOnce(&Result<Answer, ClientError>) -> Response,
@@ -44,7 +44,7 @@ pub async fn put(node: &impl Node, id: RequestId, put: &Put, body: Bytes) -> Res
             && *context == Context::default()
             && !found.siblings.is_found()
         {
-            // The conditions hold because of the tombstones that were read, so these must not stay as siblings of the value.
+            // The conditions hold because of the tombstones that were read, so the write must replace them rather than become their sibling.
             *context = found.context();
         }
     }
@@ -68,8 +68,7 @@ pub async fn delete(node: &impl Node, id: RequestId, delete: &Delete) -> Result<
     Ok(delete.render(&write.after_attempts(delete.attempt).run(node).await))
 }
 
-/// The data type of a value depends on the bucket, so this first reads the properties of the bucket. It awaits `body` only for a
-/// change that the bucket allows, and keeps its result until the change is done.
+/// Reads the bucket's properties first, because they determine the data type. Awaits `body` only for an update that the bucket allows, and holds on to it until the update completes.
 pub async fn data_type<B: AsRef<Bytes>>(
     node: &impl Node,
     id: RequestId,

@@ -34,7 +34,7 @@ pub async fn put(node: &impl Node, request: RpbPutReq) -> Result<RpbPutResp, Ref
 pub async fn delete(node: &impl Node, request: &RpbDelReq) -> Result<(), Refusal> {
     let Some(delete) = Delete::new(request, node.defaults())? else { return Ok(()) };
     let id = request_id_or_new(node, request.request_id.as_ref())?;
-    // Without a context, each attempt deletes other versions.
+    // Without a context, each attempt may delete different versions.
     let attempt =
         if request.request_id.is_some() && delete.context.is_some() { request.attempt() } else { 0 };
     let context = match &delete.context {
@@ -109,7 +109,7 @@ async fn effective_props(node: &impl Node, bucket: &Bucket) -> Result<Option<Eff
     Ok(props?.map(|props| props.effective_props))
 }
 
-/// A client that repeats a request must send the same id.
+/// A client that retries a request must send the same ID.
 fn request_id_or_new(node: &impl Node, field: Option<&Bytes>) -> Result<RequestId, Refusal> {
     Ok(request_id(field)?.unwrap_or_else(|| node.new_request_id()))
 }

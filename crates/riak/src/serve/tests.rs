@@ -20,7 +20,7 @@ const ID: RequestId = RequestId(7);
 const NAMED: (&str, &str) = ("x-cartwheel-request-id", "00000000000000000000000000000007");
 const THIRD: (&str, &str) = ("x-cartwheel-attempt", "2");
 
-/// One home of this node answers each step with `held`.
+/// A node that answers every step with `held`, as if from a single home.
 struct FixedNode {
     held: Siblings,
     steps: RefCell<Vec<Step>>,
@@ -52,7 +52,7 @@ impl Node for FixedNode {
 fn finish<T>(steps: impl Future<Output = T>) -> T {
     let Poll::Ready(result) = std::pin::pin!(steps).poll(&mut task::Context::from_waker(Waker::noop()))
     else {
-        panic!("the node answers at once")
+        panic!("the node answers immediately")
     };
     result
 }
@@ -82,7 +82,7 @@ impl FixedNode {
         })
     }
 
-    /// Returns the attempt number of the last write. No get before it may be filled.
+    /// Returns the attempt number of the last write, and asserts that no get before it allowed a sloppy read.
     fn attempt(&self) -> u64 {
         let mut steps = self.steps.take();
         let Some(Step { op: ClientOp::Put { context, .. }, .. }) = steps.pop() else { panic!("no write") };
@@ -136,7 +136,7 @@ fn a_bad_attempt_or_fill_is_refused() {
 }
 
 #[test]
-fn each_result_of_a_get_says_how_many_homes_have_answered() {
+fn each_result_of_a_get_reports_how_many_homes_answered() {
     for (values, headers, status) in
         [(0, &[][..], 404), (1, &[], 200), (2, &[], 300), (1, &[("if-none-match", "*")], 304)]
     {

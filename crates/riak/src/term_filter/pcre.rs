@@ -1,19 +1,17 @@
-//! Translates a pattern of PCRE, which Riak uses, for the `regex` crate, which matches in linear time.
+//! Translates PCRE patterns, which Riak uses, for the `regex` crate, which matches in linear time.
 //!
-//! The two read many patterns differently without an error: `\<`, `\v`, `[a&&b]`, `a*+`, `$`, and each byte above 127. So no
-//! text is passed through. The translation names each byte by its number, and whatever is not known here is refused. Only
-//! whether a term matches is preserved, not where.
+//! The two silently interpret many patterns differently: `\<`, `\v`, `[a&&b]`, `a*+`, `$`, and every byte above 127. So no text is passed through. The translation writes each byte as a numeric escape, and rejects any syntax that it does not know. It only preserves whether a term matches, not where.
 
 use std::fmt::Write as _;
 
 type Parsed<T> = Result<T, &'static str>;
 
 const DEPTH_MAX: usize = 50;
-/// This is the limit of PCRE.
+/// PCRE's limit.
 const REPEATS_MAX: u32 = 65_535;
-/// `$` also matches before a final line feed. The translation consumes that byte, so nothing may have to match behind it.
+/// `$` also matches before a final line feed. The translation consumes that byte, so nothing may have to match after it.
 const END: &str = r"(?:\n?\z)";
-const BEHIND_END: &str = r"`$` and `\Z` are supported only at the end of the pattern; `\z` works anywhere";
+const AFTER_END: &str = r"`$` and `\Z` are supported only at the end of the pattern; `\z` works anywhere";
 
 pub(super) fn translate(pattern: &[u8]) -> Parsed<String> {
     if pattern.contains(&0) {
@@ -33,7 +31,7 @@ struct Flags {
 struct Parser<'a> {
     rest: &'a [u8],
     flags: Flags,
-    /// The parser is between `\Q` and `\E`.
+    /// Whether the parser is between `\Q` and `\E`.
     is_quoting: bool,
 }
 
@@ -43,7 +41,7 @@ impl Parser<'_> {
     }
 
     fn byte(&mut self) -> Parsed<u8> {
-        self.rest.split_off_first().copied().ok_or("it ends too early")
+        self.rest.split_off_first().copied().ok_or("the pattern ends unexpectedly")
     }
 
     fn number(&mut self, radix: u32, digits_max: usize) -> Option<u32> {
@@ -70,7 +68,7 @@ impl Parser<'_> {
             } else {
                 let item = self.repeated(depth)?;
                 if has_ended && item != END {
-                    return Err(BEHIND_END);
+                    return Err(AFTER_END);
                 }
                 has_ended |= item.contains(END);
                 text += &item;
@@ -107,7 +105,7 @@ impl Parser<'_> {
         // A lazy quantifier matches the same terms.
         self.eat("?");
         if min > 1 && item.contains(END) {
-            return Err(BEHIND_END);
+            return Err(AFTER_END);
         }
         Ok(format!("{item}{{{min},{}}}", max.map(|max| max.to_string()).unwrap_or_default()))
     }
@@ -117,7 +115,7 @@ impl Parser<'_> {
         if let Some((_, bounds)) = signs.into_iter().find(|(sign, _)| self.eat(sign)) {
             return Ok(Some(bounds));
         }
-        // Other braces stand for themselves.
+        // Any other brace is a literal.
         let inner = self.rest.iter().skip(1).take_while(|byte| b"0123456789, \t".contains(byte)).count();
         if inner == 0 || self.rest.get(inner + 1) != Some(&b'}') || !self.eat("{") {
             return Ok(None);
@@ -129,7 +127,7 @@ impl Parser<'_> {
         if is_valid { Ok(Some((min, max))) } else { Err(invalid) }
     }
 
-    /// Parses what follows a `(`. The result is empty if it only sets flags, which hold until the enclosing group ends.
+    /// Parses what follows a `(`. The result is empty if the group only sets flags, which apply until the enclosing group ends.
     fn group(&mut self, depth: usize) -> Parsed<String> {
         if depth == DEPTH_MAX {
             return Err("groups are nested too deeply");
@@ -182,16 +180,16 @@ impl Parser<'_> {
     /// Parses what follows a `[`.
     fn class(&mut self) -> Parsed<ByteSet> {
         if self.is_at_posix_class() {
-            return Err("a class such as [:alpha:] must be inside of brackets");
+            return Err("a class such as [:alpha:] must be inside brackets");
         }
         let is_negated = self.eat("^");
         let mut set = ByteSet::of(|_| false);
-        // A `]` stands for itself if it comes first.
+        // A leading `]` is a literal.
         loop {
             let mut member = self.member()?;
             if !self.rest.starts_with(b"-]") && self.eat("-") {
                 let ends = member.only().zip(self.member()?.only()).filter(|(from, to)| from <= to);
-                let (from, to) = ends.ok_or("a range must lead from one byte to a higher one")?;
+                let (from, to) = ends.ok_or("a range must go from one byte to a higher one")?;
                 member = ByteSet::of(|byte| (from..=to).contains(byte));
             }
             set = ByteSet::of(|byte| set.has(*byte) || member.has(*byte));
@@ -209,7 +207,7 @@ impl Parser<'_> {
         }
     }
 
-    /// Checks whether what follows a `[` has the form of `[:alpha:]`, `[.a.]` or `[=a=]`.
+    /// Returns whether what follows a `[` has the form `[:alpha:]`, `[.a.]` or `[=a=]`.
     fn is_at_posix_class(&self) -> bool {
         let [mark @ (b':' | b'.' | b'='), rest @ ..] = self.rest else { return false };
         let end = rest.windows(2).find(|pair| pair[1] == b']' && pair[0] != b'\\');
@@ -240,7 +238,7 @@ impl Parser<'_> {
         Ok(self.with_other_case(&ByteSet::of(has)).negated_if(is_negated))
     }
 
-    /// Parses what follows a backslash, if it stands for one byte.
+    /// Parses what follows a backslash, if it matches a single byte.
     fn escape(&mut self) -> Parsed<ByteSet> {
         let letter = self.byte()?;
         let class = |has: fn(&u8) -> bool| Ok(ByteSet::of(has).negated_if(letter.is_ascii_uppercase()));
@@ -261,11 +259,11 @@ impl Parser<'_> {
             b'x' if self.eat("{") => self.number(16, 8).filter(|_| self.eat("}")),
             b'x' => self.number(16, 2),
             b'1'..=b'9' => return Err("back references are not supported"),
-            _ if letter.is_ascii_alphabetic() => return Err("it has an escape that is not supported"),
+            _ if letter.is_ascii_alphabetic() => return Err("it contains an unsupported escape"),
             _ => Some(letter.into()),
         };
         let byte = number.and_then(|number| u8::try_from(number).ok());
-        byte.map(ByteSet::from).ok_or(r"\x must name a byte, from \x00 to \xff")
+        byte.map(ByteSet::from).ok_or(r"\x must specify a byte, from \x00 to \xff")
     }
 }
 

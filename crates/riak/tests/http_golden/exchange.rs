@@ -86,7 +86,7 @@ impl Exchange {
             .iter()
             .map(|(name, value)| (name.to_string(), String::from_utf8_lossy(value.as_bytes()).into_owned()))
             .collect();
-        // Riak has no codes. Of our responses, all errors have one, and a missing key is no error.
+        // Riak has no error codes. All our error responses have one, and a missing key is not an error.
         let is_missing =
             response.body().starts_with(b"not found") || response.body().ends_with(b"\"notfound\"}");
         let has_code = ours.remove("x-cartwheel-error-code").is_some();
@@ -106,7 +106,7 @@ impl Exchange {
         }
         check_equal(&self.comparable(self.answer_headers.clone()), &self.comparable(ours))?;
         // The node's HTTP server omits the body for HEAD requests.
-        if self.method == "HEAD" || self.is_cut() {
+        if self.method == "HEAD" || self.is_truncated() {
             return Ok(());
         }
         match (props(&self.answer), props(&body)) {
@@ -115,8 +115,8 @@ impl Exchange {
         }
     }
 
-    /// Checks whether the recording contains only the beginning of the body.
-    fn is_cut(&self) -> bool {
+    /// Returns whether the recorded body is truncated.
+    fn is_truncated(&self) -> bool {
         let length = self.answer_headers.get("content-length").and_then(|length| length.parse().ok());
         length.is_some_and(|length: usize| self.answer.len() < length)
     }

@@ -1,4 +1,4 @@
-//! Provides an in-memory store that takes the place of a node. It uses the core to apply writes, but has no cluster.
+//! An in-memory store that stands in for a node. It uses the core to apply writes, but has no cluster.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use cartwheel_riak::index;
 use cartwheel_riak::props::{Owner, OwnerProps};
 use http::request::Parts;
 
-/// This store is configured like the recorded node: with Riak's defaults, and with the bucket types of the recording.
+/// A store configured like the recorded node: with Riak's defaults and the recording's bucket types.
 pub struct InMemoryNode {
     keys: HashMap<Key, Siblings>,
     cluster: Cluster,
@@ -224,7 +224,7 @@ impl InMemoryNode {
     }
 }
 
-/// Applies a change of a data type in the same way as a real store.
+/// Applies a data type update as a real store would.
 fn apply_change(siblings: &Siblings, value: WriteContent, write: u64) -> Result<Change, ClientError> {
     let record = Record { siblings: siblings.clone(), ..Record::default() };
     let request = RequestId(u128::from(write));

@@ -1,8 +1,8 @@
-//! Lists the recordings, and the writes that must precede them.
+//! The recordings, and the writes that must precede them.
 
 pub struct Recording {
     pub text: &'static str,
-    /// The writes that were done before the recording began: paths, headers and bodies.
+    /// The writes made before the recording started: paths, headers and bodies.
     pub before: &'static [(&'static str, &'static str, &'static str)],
 }
 

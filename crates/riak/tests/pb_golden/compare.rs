@@ -60,10 +60,10 @@ impl ReplacedValues {
     pub fn comparable(&mut self, code: u8, theirs: &Bytes, ours: &Bytes) -> (String, String) {
         match code {
             code::ERROR_RESP => {
-                format_each(theirs, ours, |it: &mut RpbErrorResp| it.errmsg = join_lines(&it.errmsg))
+                format_each(theirs, ours, |response: &mut RpbErrorResp| response.errmsg = join_lines(&response.errmsg))
             }
             code::GET_SERVER_INFO_RESP => {
-                format_each(theirs, ours, |it: &mut RpbGetServerInfoResp| clear(&mut it.node))
+                format_each(theirs, ours, |response: &mut RpbGetServerInfoResp| clear(&mut response.node))
             }
             code::GET_RESP => format_both(theirs, ours, |theirs: &mut RpbGetResp, ours| {
                 self.add(&mut theirs.vclock, &mut ours.vclock);
@@ -87,8 +87,8 @@ impl ReplacedValues {
             }),
             code::GET_BUCKET_RESP => format_each(theirs, ours, |_: &mut RpbGetBucketResp| ()),
             code::GET_BUCKET_KEY_PREFLIST_RESP => {
-                format_each(theirs, ours, |it: &mut RpbGetBucketKeyPreflistResp| {
-                    it.preflist.iter_mut().for_each(|keeper| keeper.partition = 0);
+                format_each(theirs, ours, |response: &mut RpbGetBucketKeyPreflistResp| {
+                    response.preflist.iter_mut().for_each(|keeper| keeper.partition = 0);
                 })
             }
             code::DT_FETCH_RESP => format_both(theirs, ours, |theirs: &mut DtFetchResp, ours| {
@@ -127,7 +127,7 @@ fn format_each<M: Message + Default + Debug>(
     format_both(theirs, ours, |theirs, ours| [theirs, ours].into_iter().for_each(&change))
 }
 
-/// Empties a value, but keeps the information whether it is present.
+/// Empties a value, but preserves whether it is present.
 fn clear(name: &mut Option<Bytes>) {
     *name = name.take().map(|_| Bytes::new());
 }

@@ -12,15 +12,15 @@ use super::{DEFAULTS, framed, recording};
 fn answer(node: &mut InMemoryNode, request: &Request) -> Result<Frame, Refusal> {
     let bucket = |of: Option<&[u8]>, name: &[u8]| Owner::Bucket(bucket_of(of, name));
     let (owner, props) = match request {
-        Request::GetBucket(it) => (bucket(it.bucket_type.as_deref(), &it.bucket), None),
-        Request::GetBucketType(it) => (Owner::Type(it.bucket_type.to_vec()), None),
-        Request::SetBucket(it) => (bucket(it.bucket_type.as_deref(), &it.bucket), Some(&it.props)),
-        Request::SetBucketType(it) => (Owner::Type(it.bucket_type.to_vec()), Some(&it.props)),
-        Request::ResetBucket(it) => {
-            node.reset(&bucket(it.bucket_type.as_deref(), &it.bucket));
+        Request::GetBucket(message) => (bucket(message.bucket_type.as_deref(), &message.bucket), None),
+        Request::GetBucketType(message) => (Owner::Type(message.bucket_type.to_vec()), None),
+        Request::SetBucket(message) => (bucket(message.bucket_type.as_deref(), &message.bucket), Some(&message.props)),
+        Request::SetBucketType(message) => (Owner::Type(message.bucket_type.to_vec()), Some(&message.props)),
+        Request::ResetBucket(message) => {
+            node.reset(&bucket(message.bucket_type.as_deref(), &message.bucket));
             return Ok(Frame { code: code::RESET_BUCKET_RESP, body: Bytes::new() });
         }
-        other => panic!("{other:?} is about no properties"),
+        other => panic!("{other:?} is not a property request"),
     };
     match props {
         None => Ok(framed(&render(&owner, node.effective_props(&owner).as_ref())?)),
@@ -42,7 +42,7 @@ fn property_requests_match_the_recording() {
             continue;
         }
         let [ResponsePart::Frame(theirs)] = answers.as_slice() else {
-            panic!("{name}: not one whole answer")
+            panic!("{name}: expected a single complete response")
         };
         let request = Request::read(request).expect("a request");
         let ours = answer(&mut node, &request).unwrap_or_else(|refusal| framed(&refusal.message()));

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from .run import Run
 
 _UPTIME_NS = 2**25 * 10**9
-"""This is about a year, so a time that a module has read at its import lies in the past."""
+"""About a year, so that a time that a module read at import lies in the past."""
 _FLOAT_ERROR_NS = 240
 _YIELD_NS = 100_000
 _READS_MAX = 1_000_000
@@ -48,7 +48,7 @@ def _wall_ns() -> int:
 
 
 def at_least_ns(seconds: float) -> int:
-    """After a real sleep, two readings of a clock never differ by less than its length, although floats round."""
+    """Pads a sleep, so that clock readings around it differ by at least its length despite float rounding."""
     return ns(seconds) + (0 if float(seconds * 512).is_integer() else _FLOAT_ERROR_NS)
 
 
@@ -64,7 +64,7 @@ def _clock_ns(run: "Run", real: Real, clock: int) -> int:
 
 
 def rewind() -> None:
-    """`uuid` never goes back behind the time of its last value, but each run does."""
+    """Resets `uuid`, which never goes back before the time of its last value, although each run's clock does."""
     vars(uuid).update({name: None for name in vars(uuid) if name.startswith("_last_timestamp")})
 
 

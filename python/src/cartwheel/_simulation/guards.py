@@ -1,4 +1,4 @@
-"""Notices work of a visit that would escape the simulation, or would never be done."""
+"""Detects work by a visit that would escape the simulation, or would never run."""
 
 import gc
 import multiprocessing.process  # noqa: F401 - `install` looks it up
@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     from .run import Run
 
 REAL_CONNECTION = (
-    "it opens a real connection or starts a process. Use a client of cartwheel for the store, and replace other "
-    "services by fakes in the test"
+    "it opens a real connection or starts a process. Use a cartwheel client for the store, and replace other "
+    "services with fakes in the test"
 )
 _NO_CONTEXT = "it uses a client in a greenlet or an empty `contextvars.Context`. Use a thread, or `copy_context()`"
 
@@ -36,14 +36,14 @@ _WORK_FOR_PROCESSES = [
 _STARTS_OF_PROCESSES = frozenset(["subprocess.Popen", "os.exec", "os.posix_spawn", "os.spawn"])
 
 _fed: WeakSet[object] = WeakSet()
-"""Has the queues that a visit has put something into, the real threads that have read them, and a visit's greenlets."""
+"""The queues that a visit has added to, the real threads that have read from them, and the greenlets of visits."""
 _environments: list[MutableMapping[str, str]] = []
-"""The application's own dictionaries that have got the variable for subprocesses."""
+"""The application's own environment dictionaries to which the variable for subprocesses was added."""
 _collectors: set[int] = set()
 
 
 def _connect(run: "Run", real: Real, connection: socket.socket, address: Any) -> Any:
-    """A blocking socket takes no simulated time. The simulated event loop cannot wait for any other."""
+    """A blocking socket takes no simulated time. The simulated event loop cannot wait for a non-blocking one."""
     if connection.type == socket.SOCK_STREAM and not connection.getblocking():
         connection.close()
         run.refuse(REAL_CONNECTION)
@@ -103,7 +103,7 @@ def _on_collection(phase: str, _: object) -> None:
 
 
 def _on_dropped_coroutine(run: "Run", real: Real, coroutine: Any) -> None:
-    """What the garbage collector finds may come from another visit, or another test."""
+    """Ignores coroutines that the garbage collector finds, because they may come from another visit or test."""
     if threading.get_ident() not in _collectors and not run.visit.dropped_coroutine:
         message = f"`{coroutine.__qualname__}` was never awaited, so it has not run. Put `await` before the call"
         run.visit.dropped_coroutine = {"place": run.place(), "message": message}
@@ -132,6 +132,6 @@ def install(patches: Patches) -> None:
     patches.callback(gc.callbacks.remove, _on_collection)
 
 
-# The guard stays after a campaign, because a thread may still have jobs of its visits then.
+# The guard stays installed after a campaign, because a thread may still have jobs from its visits.
 _escapes.GUARDS.append(_works_for_visit)
 sys.addaudithook(_audit)

@@ -1,4 +1,4 @@
-"""Implements event loops whose timers are those of the simulator."""
+"""Event loops whose timers are driven by the simulator."""
 
 import asyncio
 import asyncio.mixins
@@ -24,7 +24,7 @@ _CANCELLATIONS_MAX = 10
 
 
 class _Task(asyncio.Task[Any]):
-    """Its hash is not its address, so a set of tasks has the same order in each run."""
+    """A task whose hash does not depend on its address, so that a set of tasks has the same order in each run."""
 
     def __init__(self, number: int, coroutine: Any, **options: Any) -> None:
         self._number = number
@@ -34,14 +34,14 @@ class _Task(asyncio.Task[Any]):
         return self._number
 
     def cancel(self, msg: Any = None) -> bool:
-        """The cancellation would replace an assertion that is on its way."""
+        """Reports any assertion error that is propagating, because the cancellation would replace it."""
         if (run := HERE.run) and not self.done() and (assertion := pending_assertion(self)):
             run.fail(run.visit, assertion)
         return super().cancel(msg)
 
 
 class _Callbacks:
-    """Holds the callbacks that one thread has to run."""
+    """The callbacks that one thread has to run."""
 
     def __init__(self, run: "Run") -> None:
         self._scheduler = run.scheduler
@@ -61,7 +61,7 @@ class _Callbacks:
             self._idle, self._rounds = HERE.thread, 0
             self._scheduler.park()
         elif self._rounds % _ROUNDS_AT_ONCE_MAX == 0:
-            # A task that polls with `sleep(0)` must not stop the time.
+            # A task that polls with `sleep(0)` must not keep time from advancing.
             self._scheduler.sleep(_ROUNDS_NS * (self._rounds // _ROUNDS_AT_ONCE_MAX))
         for _ in range(len(self.handles)):
             if not (handle := self.handles.popleft()).cancelled():
@@ -163,7 +163,7 @@ class Loop(asyncio.BaseEventLoop):
         return task  # type: ignore[no-any-return]
 
     def default_exception_handler(self, context: dict[str, Any]) -> None:
-        """Only callbacks count here, because the garbage collector reports futures at no fixed time."""
+        """Only reports callbacks, because the garbage collector reports futures at unpredictable times."""
         if "handle" in context or ("task" in context and "exception" in context):
             self._run.fail(self._run.visit, context["exception"])
 
@@ -176,10 +176,10 @@ class Loop(asyncio.BaseEventLoop):
 
 
 class SharedLoop(Loop):
-    """Runs all async visits, which can thus share tasks and locks.
+    """The loop that runs all async visits, so that they can share tasks and locks.
 
-    The callbacks of each client have a thread. So a blocking call stops the tasks of its client, as it would stop one
-    process in production, and hides no race with the other clients.
+    Each client's callbacks have their own thread. So a blocking call only stalls that client's tasks, as it would stall
+    one process in production, and hides no races with other clients.
     """
 
     def __init__(self, run: "Run") -> None:
@@ -187,7 +187,7 @@ class SharedLoop(Loop):
         self._of_client: dict[int, _Callbacks] = {}
 
     def __del__(self) -> None:
-        """It has nothing to close."""
+        """There is nothing to close."""
 
     @property
     def has_tasks(self) -> bool:
@@ -208,7 +208,7 @@ class SharedLoop(Loop):
         self._serve(callbacks, lambda: False)
 
     def unwind(self) -> None:
-        """Ends all tasks, so that they release the locks that outlive the run."""
+        """Cancels all tasks, so that they release any locks that outlive the run."""
         for callbacks in self._of_client.values():
             self._callbacks.handles += callbacks.handles
         for _ in range(_CANCELLATIONS_MAX):
@@ -231,5 +231,5 @@ def install(patches: Patches) -> None:
     for module in (asyncio, asyncio.events):
         patches.attribute(module, "new_event_loop", lambda run, real: Loop(run))
     patches.set(asyncio.tasks, "set", switch(set, _set))
-    # A lock or a queue of a module would stay bound to the loop of the first run.
+    # A module-level lock or queue would stay bound to the first run's loop.
     patches.attribute(asyncio.mixins._LoopBoundMixin, "_get_loop", lambda *_: asyncio.get_running_loop())

@@ -1,8 +1,8 @@
-"""Replaces functions of the standard library for the threads of a run. All other threads get the real function.
+"""Replaces standard library functions for the threads of a run. All other threads get the real function.
 
-After `from time import sleep`, or with `default_factory=time.monotonic`, an application holds the built-in function
-itself, so a new attribute of the module would not reach it. This module changes the function object in place, as
-time-machine does. That library covers only the wall clock.
+After `from time import sleep`, or with `default_factory=time.monotonic`, an application holds a reference to the
+built-in function itself, so replacing the module attribute would have no effect. This module therefore modifies the
+function object in place, as time-machine does. That library only covers the wall clock.
 """
 
 import ctypes
@@ -17,7 +17,7 @@ from .scheduler import HERE
 
 Real = Callable[..., Any]
 Replacement = Callable[..., Any]
-"""It takes the run, the real function, and the arguments."""
+"""Takes the run, the real function, and the arguments."""
 
 _MISSING = object()
 _METH_VARARGS_AND_KEYWORDS = 3
@@ -40,7 +40,7 @@ class _Target(ModuleType):
         self.definition = _MethodDef(function.__name__.encode(), call, _METH_VARARGS_AND_KEYWORDS)
         self.function, self._replacement = function, replacement
         self._copy = _new_builtin(*_fields(function)[:2], id(__name__))
-        # The garbage collector counts the reference of the patched function.
+        # The garbage collector counts the patched function's reference to the target.
         ctypes.pythonapi.Py_IncRef(ctypes.py_object(self))
 
     def __call__(self, *arguments: Any, **options: Any) -> Any:
@@ -49,11 +49,11 @@ class _Target(ModuleType):
 
 
 _targets: dict[int, _Target] = {}
-"""No target is freed, because another thread may still be in its call when the patch ends."""
+"""Targets are never freed, because another thread may still be calling one when the patch is removed."""
 
 
 class Patches(ExitStack):
-    """Closing it restores everything."""
+    """A set of patches, all of which are undone on close."""
 
     def attribute(self, owner: Any, name: str, replacement: Replacement) -> None:
         self.set(owner, name, switch(getattr(owner, name), replacement))
@@ -63,13 +63,13 @@ class Patches(ExitStack):
         _store(owner, name, value)
 
     def builtin(self, function: Real, replacement: Replacement) -> None:
-        """A mock that the test has put in place of the function stays as it is, and so does a target's copy."""
+        """Patches a built-in function in place. Leaves a mock installed by the test alone, and also a target's copy."""
         if type(function) is not BuiltinFunctionType or function.__module__ == __name__:
             return
         fields = _fields(function)
         size = BuiltinFunctionType.__basicsize__ - object.__basicsize__
         if size != ctypes.sizeof(fields) or fields[1] != id(function.__self__):
-            raise RuntimeError("cartwheel.fuzz does not know this interpreter; use CPython 3.11 to 3.15")
+            raise RuntimeError("cartwheel.fuzz does not support this interpreter; use CPython 3.11 to 3.15")
         target = _targets.get(id(function)) or _targets.setdefault(id(function), _Target(function, replacement))
         self.callback(_point, function, fields[0], fields[1], fields[4])
         _point(function, ctypes.addressof(target.definition), id(target), None)
@@ -80,7 +80,7 @@ def _fields(function: Real) -> Any:
 
 
 def _point(function: Real, definition: int, target: int, vectorcall: int | None) -> None:
-    """One assignment changes all fields, so no other thread sees half of the change."""
+    """Changes all fields in one assignment, so that no other thread sees a partial change."""
     fields = _fields(function)
     fields[:] = definition, target, fields[2], fields[3], vectorcall
 
@@ -98,7 +98,7 @@ def _store(owner: Any, name: str, value: object) -> None:
     """Unlike `setattr`, this also changes built-in types."""
     is_type = isinstance(owner, type)
     members = gc.get_referents(vars(owner))[0] if is_type else vars(owner)
-    # The interpreter's caches borrow the former value until they are told.
+    # The interpreter's caches borrow the former value until they are invalidated.
     former = members.get(name)
     if value is _MISSING:
         del members[name]

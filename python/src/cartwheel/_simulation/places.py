@@ -1,4 +1,4 @@
-"""Finds the line of the application that a message should name, and not one in a library that it has called."""
+"""Finds the application's source line for a message, skipping lines in the libraries that it called."""
 
 import linecache
 import os
@@ -8,7 +8,7 @@ from types import FrameType
 from typing import Any
 
 Frames = Iterable[tuple[FrameType, int]]
-"""Each frame comes with its line. The innermost one is the last."""
+"""Frames with their line numbers, innermost last."""
 
 _RUNTIME = (os.path.dirname(os.path.dirname(__file__)) + os.sep, "<frozen ")
 _LIBRARIES = (*_RUNTIME, os.path.dirname(os.__file__) + os.sep)
@@ -34,7 +34,7 @@ def awaited(coroutine: Any) -> Iterator[tuple[FrameType, int]]:
 
 def _last_own(frames: Frames) -> tuple[str, int]:
     lines = [(frame.f_code.co_filename, line) for frame, line in frames]
-    return max(reversed(lines), key=lambda it: (is_own(it[0]), _is_installed(it[0])), default=("?", 0))
+    return max(reversed(lines), key=lambda entry: (is_own(entry[0]), _is_installed(entry[0])), default=("?", 0))
 
 
 def place(frames: Frames) -> str:
@@ -50,5 +50,5 @@ def mistake(exception: BaseException) -> dict[str, str]:
 
 
 def text(value: object) -> str:
-    """JSON cannot carry half of a surrogate pair."""
+    """Escapes lone surrogates, which JSON cannot carry."""
     return str(value).encode(errors="backslashreplace").decode()

@@ -1,8 +1,8 @@
 """Derives all random numbers of a visit from its seed.
 
-A generator that the application has seeded in this run keeps its own state. All others draw from the visit, and keep
-their state for later: the global one, those of modules, and those without a seed. `uuid`, `secrets` and `SystemRandom`
-use `os.urandom`.
+A generator that the application has seeded in this run uses its own state. All others draw from the visit's stream, and
+their state is left untouched: the global generator, module-level ones, and unseeded ones. `uuid`, `secrets` and
+`SystemRandom` use `os.urandom`.
 """
 
 import gc
@@ -29,7 +29,7 @@ def _draw(run: "Run", real: Real, generator: random.Random, *arguments: Any) -> 
 
 
 def _draw_bound(run: "Run", real: Any, *arguments: Any) -> Any:
-    """A method that was bound before the campaign, such as `random.random`, does not look at its class again."""
+    """A method that was bound before the campaign, such as `random.random`, does not see patches to its class."""
     return getattr(random.Random, real.__name__)(real.__self__, *arguments)
 
 
@@ -51,7 +51,7 @@ def _bytes(run: "Run", real: Real, size: int, flags: int = 0) -> bytes:
 
 
 def _import(run: "Run", real: Real, name: str, *arguments: Any) -> Any:
-    """Only the first run imports a module, so what the module draws must not change the numbers of the visit."""
+    """Only the first run imports a module, so random numbers used at import must not affect those of the visit."""
     visit = run.visit
     seed, streams = visit.seed, visit.streams
     visit.seed, visit.streams = name, {}
@@ -66,11 +66,15 @@ def install(patches: Patches) -> None:
         patches.attribute(random.Random.__base__, name, _draw)
     for name in ("seed", "setstate"):
         patches.attribute(random.Random.__base__, name, _seed)
-    spare = property(lambda it: _members(it).get("gauss_next"), lambda it, new: _members(it).update(gauss_next=new))
+    spare = property(lambda rng: _members(rng).get("gauss_next"), lambda rng, new: _members(rng).update(gauss_next=new))
     patches.set(random.Random, "gauss_next", spare)
-    for it in [random.random, random.getrandbits, *gc.get_objects()]:
-        if type(it) is BuiltinFunctionType and it.__name__ in _DRAWS and isinstance(it.__self__, random.Random):
-            patches.builtin(it, _draw_bound)
+    for value in [random.random, random.getrandbits, *gc.get_objects()]:
+        if (
+            type(value) is BuiltinFunctionType
+            and value.__name__ in _DRAWS
+            and isinstance(value.__self__, random.Random)
+        ):
+            patches.builtin(value, _draw_bound)
     patches.builtin(os.urandom, _bytes)
     if sys.platform == "linux" and hasattr(os, "getrandom"):
         patches.builtin(os.getrandom, _bytes)

@@ -1,4 +1,4 @@
-"""Runs an application with one seed: begins its visits, and tells the simulator how each of them ends."""
+"""A single run of an application: starts its visits, and reports to the simulator how each of them ends."""
 
 import asyncio
 import inspect
@@ -39,15 +39,15 @@ _VISIT_NS_MAX = ns(600)
 _WATCH_NS_MIN = ns(0.1)
 _CHECK_CHILDREN_SECONDS_MAX = 60
 
-_EARLIER_RUN = "it uses the `v` or `v.client` of an earlier run. Keep them in `self`, which each run gets anew"
+_EARLIER_RUN = "it uses the `v` or `v.client` of an earlier run. Keep them in `self`, which is new in each run"
 _ENDLESS = (
-    "it has not ended after ten simulated minutes, and waits here. Look for a deadlock, a loop without an end, or a "
+    "it has not ended after ten simulated minutes, and waits here. Look for a deadlock, an infinite loop, or a "
     "thread or task that was started outside of the run: start that in `setup`"
 )
 
 
 FailedChild = Callable[[], BaseException | None]
-"""Returns the exception of a task, unless the application has asked for it."""
+"""Returns a task's exception, unless the application has retrieved it."""
 
 
 class Run:
@@ -64,7 +64,7 @@ class Run:
         self.pools: dict[object, Any] = {}
         self.failed_children: list[tuple[VisitState, FailedChild]] = []
         self.blocked_at_line = -1
-        """The last line after which a thread was blocked in native code for a while."""
+        """The last simulator line after which a thread was blocked in native code for a while."""
         self._class, self._unwinder = app, Unwinder()
         self._crashes = session.crashes if start["allows_crashes"] else 0
         self._clocks: list[list[list[int]]] = start["clocks"]
@@ -78,9 +78,12 @@ class Run:
         self._is_watching = self._has_crashed = False
         token = object()
         self._clusters = [
-            Simulated(token, len(it), World(self, it), AsyncWorld(self, it), self._on_error) for it in start["nodes"]
+            Simulated(token, len(nodes), World(self, nodes), AsyncWorld(self, nodes), self._on_error)
+            for nodes in start["nodes"]
         ]
-        self._clients = [Client(_names(it), **app.client_options, _world=it.world) for it in self._clusters]
+        self._clients = [
+            Client(_names(cluster), **app.client_options, _world=cluster.world) for cluster in self._clusters
+        ]
         self._async_clients: dict[Client, AsyncClient] = {}
         self.creation = VisitState("__init__", 0, 0, self._clusters[0], str(self.seed), 0, ending="done")
 
@@ -109,7 +112,7 @@ class Run:
 
     def begin(self, line: Line) -> None:
         client, name = line["client"], line["name"]
-        # Two visits can have the same seed, but must not draw the same UUID.
+        # Two visits can have the same seed, but must not generate the same UUID.
         seed = line["seed"] if line["id"] else f"{name} {self.seed}"
         self._seeds[seed] += 1
         visit = self.visits[client] = VisitState(
@@ -131,7 +134,7 @@ class Run:
             self.spawn(visit, partial(self._context.copy().run, self._serve, [job]))
 
     def _serve(self, jobs: list[tuple[VisitState, Visit]]) -> None:
-        """A client keeps its thread, unless that still unwinds a crash when the next visit begins."""
+        """A client reuses its thread, unless that thread is still unwinding a crash when the next visit starts."""
         self.scheduler.wait_until(lambda: self.app is not None)
         while True:
             visit, v = jobs.pop()
@@ -174,8 +177,8 @@ class Run:
             self.scheduler.end(TypeError(f"{name} returns a generator, which would never run; remove its `yield`"))
         elif result is False and visit.name == "check":
             place = f"{self._class.__name__}.check"
-            self._end(visit, {"failed": {"place": place, "message": "it has returned False"}})
-        # A task that is cancelled before its start drops its coroutines, and that is no mistake.
+            self._end(visit, {"failed": {"place": place, "message": "it returned False"}})
+        # A task that is cancelled before it starts drops its coroutines, which is not a bug.
         elif visit.dropped_coroutine and not visit.has_cancelled_task:
             self._end(visit, {"failed": visit.dropped_coroutine})
         elif visit.name == "check" and visit.children:
@@ -184,7 +187,7 @@ class Run:
             self._end(visit, "done")
 
     def _end_after_children(self, check: VisitState) -> None:
-        """The run ends with its check, so assertions in the tasks of the check would otherwise not run."""
+        """Waits for the check's tasks. The run ends with the check, so their assertions would otherwise not run."""
         self.scheduler.wait_until(lambda: not check.children, _CHECK_CHILDREN_SECONDS_MAX)
         self._end(check, "done")
 
@@ -194,9 +197,9 @@ class Run:
         if visit.ending or self.scheduler.has_ended:
             return
         exception = worst_of(exception)
-        # The simulator judges what nodes refuse, but does not see what the client itself refuses.
+        # The simulator checks requests that nodes reject, but does not see those that the client itself rejects.
         is_invalid = type(exception) is Refused and visit.last_status < 400 and not self._class.allow_invalid_requests
-        # A crash takes with it the visits that wait for one of its tasks.
+        # A crash also takes down the visits that are waiting for one of its tasks.
         if self._has_crashed and isinstance(exception, asyncio.CancelledError):
             exception = Stopped().with_traceback(exception.__traceback__)
         if is_invalid or is_mistake(exception):
@@ -218,20 +221,20 @@ class Run:
             self.scheduler.steps.append({"end": [visit.client, ending]})
 
     def report_failed_children(self, only: VisitState | None = None) -> None:
-        """Reports the exceptions that nobody has asked for, of the tasks of visits that have ended."""
+        """Reports unretrieved exceptions from the tasks of visits that have ended."""
         if self.failed_children:
-            for visit, child in [it for it in self.failed_children if it[0].ending and only in (None, it[0])]:
+            for visit, child in [pair for pair in self.failed_children if pair[0].ending and only in (None, pair[0])]:
                 self.failed_children.remove((visit, child))
                 if exception := child():
                     self.fail(visit, exception)
 
     def fail(self, visit: VisitState, exception: BaseException) -> None:
-        """Takes the exception of a task, a thread or a callback."""
+        """Reports an exception from a task, a thread or a callback."""
         exception = worst_of(exception)
         is_excused = visit.ending == "crashed" and not assertion_in(exception)
         if is_mistake(exception) and not is_excused and not self.scheduler.has_ended:
             mistake = self._mistake(visit, exception)
-            mistake["message"] += f" (in a task or thread that {visit.label} has started)"
+            mistake["message"] += f" (in a task or thread that {visit.label} started)"
             self.scheduler.steps.append({"fail": [visit.client, mistake]})
 
     def _on_error(self, error: Error) -> None:
@@ -253,7 +256,7 @@ class Run:
         oldest = next(iter(self.visits.values()), None)
         self._is_watching = oldest is not None
         if oldest and (age_ns := self.scheduler.now_ns - oldest.began_ns) < _VISIT_NS_MAX:
-            # The timer is short while visits are, because the run waits for it.
+            # Keep the timer short while visits are short, because the run waits for it.
             self.scheduler.after(min(max(age_ns, _WATCH_NS_MIN), _VISIT_NS_MAX - age_ns), self._watch)
         elif oldest:
             place = places.place(oldest.frames())
@@ -261,7 +264,7 @@ class Run:
             self._end(oldest, {"failed": {"place": place, "message": _ENDLESS}})
 
     def live_visit(self) -> VisitState:
-        """Returns the visit of the caller, if that may still act."""
+        """Returns the caller's visit, or raises if that visit may no longer act."""
         if HERE.run is not self:
             if HERE.run:
                 HERE.run.refuse(_EARLIER_RUN)
@@ -275,7 +278,7 @@ class Run:
     def before_request(self) -> VisitState:
         visit = self.live_visit()
         may_crash = self._crashes and visit.id and visit.requests and not visit.ending
-        # A crash in a `finally` block must not hide the assertion that is on its way.
+        # A crash in a `finally` block must not hide an assertion error that is propagating.
         if may_crash and visit.stream("crashes").random() < self._crashes and not assertion_in(sys.exception()):
             self._end(visit, "crashed")
             self._instances.pop(visit.client, None)
@@ -290,7 +293,7 @@ class Run:
         self._unwinder.stop()
 
     def place(self) -> str:
-        """A task can consist of library code alone. Then this is the place at which its visit waits."""
+        """Returns the caller's source location or, if a task only runs library code, where its visit is waiting."""
         return places.place([*self.visit.frames(), *places.stack(sys._getframe())])
 
     def refusal(self, place: str, why: str) -> Failure:
@@ -299,7 +302,7 @@ class Run:
         return failure
 
     def refuse(self, why: str) -> NoReturn:
-        """Ends the campaign, even if the application catches the exception."""
+        """Aborts the campaign, even if the application catches the exception."""
         self.scheduler.end(self.refusal(self.place(), why))
         self.stop()
 

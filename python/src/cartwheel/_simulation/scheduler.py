@@ -1,7 +1,7 @@
-"""Lets one thread of a run work at a time, in an order that depends only on the lines of the simulator.
+"""Lets one thread of a run execute at a time, in an order that only depends on the simulator's lines.
 
-The scheduler has no thread of its own. A thread that has to wait looks for the next one that can work. If there is
-none, it sends the steps of all, and reads the next line. Only then does simulated time pass.
+The scheduler has no thread of its own. A thread that has to wait looks for the next runnable one. If there is none, it
+sends the steps of all threads and reads the next line. Only then does simulated time advance.
 """
 
 import asyncio
@@ -37,7 +37,7 @@ class SimulatedThread:
 
 class _Here(threading.local):
     run: "Run | None" = None
-    """The threads that no run has started have none, and see the real world."""
+    """`None` in threads that no run has started, which see the real world."""
     thread: SimulatedThread
 
 
@@ -46,7 +46,7 @@ HERE = _Here()
 
 @contextmanager
 def outside() -> Iterator[None]:
-    """The thread keeps its turn, and sees the real world."""
+    """Lets the thread see the real world without giving up its turn."""
     run, HERE.run = HERE.run, None
     try:
         yield
@@ -66,15 +66,15 @@ class Scheduler:
         self._tickets = 0
         self.ready: deque[SimulatedThread] = deque()
         self.threads: dict[threading.Thread, SimulatedThread] = {}
-        """The threads that have not ended."""
+        """The threads that have not exited."""
         self.started: WeakSet[threading.Thread] = WeakSet()
         self.working: SimulatedThread | None = None
-        """No thread works while the simulator does."""
+        """`None` while the simulator is running."""
         self.steps: list[Any] = []
         self.now_ns = self.lines = self.clock_reads = 0
         self.has_ended = False
         self.result: SimpleQueue[Line | BaseException] = SimpleQueue()
-        """The first line that does not belong to this run, or the reason to give up the campaign."""
+        """The first line that does not belong to this run, or the reason to abort the campaign."""
 
     def start(self, real: threading.Thread, work: Callable[[], None]) -> SimulatedThread:
         thread = SimulatedThread(real)
@@ -92,7 +92,7 @@ class Scheduler:
                 self.end(exception)
             HERE.run = None
 
-        # A thread that is blocked for good must not keep the interpreter from ending.
+        # A permanently blocked thread must not keep the interpreter from exiting.
         real.daemon, vars(real)["run"] = True, run
         with outside():
             threading.Thread.start(real)
@@ -136,7 +136,7 @@ class Scheduler:
         self.park()
 
     def wait_until(self, condition: Callable[[], object], seconds: float | None = None) -> bool:
-        """Returns whether the condition holds. Other threads evaluate it, so it must change nothing."""
+        """Returns whether the condition holds. Other threads evaluate it, so it must have no side effects."""
         if condition() or (seconds is not None and seconds <= 0):
             return bool(condition())
         late: list[bool] = []
@@ -147,7 +147,7 @@ class Scheduler:
         return not late
 
     def park(self) -> None:
-        """Returns when somebody has made this thread ready, and it is its turn."""
+        """Blocks until this thread has been made ready and its turn has come."""
         thread = HERE.thread
         if not self.has_ended:
             # A task that blocks its thread must let the other threads of its loop run their tasks.
@@ -179,7 +179,7 @@ class Scheduler:
     def _handle_next_line(self) -> None:
         self._run.report_failed_children()
         self.working, steps = None, []
-        # The simulator takes no steps in the answer to the start of a run.
+        # The simulator accepts no steps in response to the start of a run.
         if self.lines:
             steps, self.steps = self.steps, []
         line = self._exchange(steps)

@@ -1,4 +1,4 @@
-"""Answers the lines of the simulator, with one run after the other."""
+"""Responds to the simulator's lines, one run after another."""
 
 import asyncio
 import ctypes
@@ -35,7 +35,7 @@ _refusals = ""
 
 @contextmanager
 def patched() -> Iterator[str]:
-    """Yields the file of refused requests. Campaigns that run at the same time share it, and the patches."""
+    """Yields the file of blocked requests. Concurrent campaigns share that file and the patches."""
     global _campaigns, _refusals
     if HERE.run:
         raise RuntimeError("a visit cannot call `fuzz`")
@@ -63,15 +63,15 @@ class Session:
     blocked_seconds: float
     has_teardown: bool
     refusals: str
-    """Threads and processes write the places of their refused requests into this file."""
+    """The file in which threads and processes record the source locations of their blocked requests."""
     output: IO[bytes]
     input: IO[bytes]
     expects_outsiders: bool = field(default_factory=lambda: threading.active_count() > 1)
-    """A thread from outside may answer the jobs that visits put into queues. It holds until one waits in vain."""
+    """Whether an outside thread may be handling jobs that visits put into queues. Cleared when a wait times out."""
     escapes: list[str] = field(default_factory=list)
-    """At these places, a thread from outside has tried to use a client for a visit."""
+    """The source locations at which an outside thread tried to use a client on behalf of a visit."""
     exceptions: dict[str, BaseException | None] = field(default_factory=dict)
-    """The places at which runs have failed, each with its last exception."""
+    """The source locations at which runs failed, each with its last exception."""
 
     def exchange(self, message: Any) -> Line:
         try:
@@ -89,7 +89,7 @@ class Session:
         return line
 
     def serve(self, line: Line, after_run: Callable[[], None]) -> Line:
-        """Returns the result of the campaign, or `END` if the simulator has ended without one."""
+        """Returns the result of the campaign, or `END` if the simulator exited without one."""
         steps: list[Any] = []
         while line["kind"] in ("start", "finish"):
             if line["kind"] == "finish":
@@ -106,20 +106,20 @@ class Session:
         return line
 
     def collect_garbage(self) -> None:
-        """The finalizers of the runs' objects may use a client, so they must run before real nodes are allowed again."""
+        """Runs the finalizers of the runs' objects before real nodes are allowed again, as they may use a client."""
         for exception in self.exceptions.values():
             for cause in causes(exception):
                 traceback.clear_frames(cause.__traceback__)
         gc.collect()
 
     def _tear_down(self, run: Run) -> list[Any]:
-        """Returns the step that reports a mistake, if there is one."""
+        """Runs `teardown`, and returns the step that reports its failure, if any."""
         if not self.has_teardown or run.app is None:
             return []
         try:
             result = run.app.teardown()
             if inspect.isawaitable(result):
-                # The caller may be within an event loop.
+                # The caller may be inside an event loop.
                 with ThreadPoolExecutor(1) as pool:
                     pool.submit(asyncio.run, _awaited(result)).result()
         except KeyboardInterrupt:
@@ -163,7 +163,7 @@ async def _awaited(awaitable: Awaitable[None]) -> None:
 
 
 def _unwind(run: Run, watchdog: Watchdog | None) -> None:
-    """Ends one thread after the other. Without a watchdog, it leaves a thread behind that does not end at once."""
+    """Stops the threads one at a time. Without a watchdog, abandons any thread that does not exit promptly."""
     scheduler = run.scheduler
 
     def end_threads() -> None:

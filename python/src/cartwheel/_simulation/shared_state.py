@@ -1,4 +1,4 @@
-"""Tells whether a run has changed anything that outlives it, and that the code of the application can reach."""
+"""Detects whether a run has changed any state that outlives it and that the application's code can reach."""
 
 import functools
 import gc
@@ -26,9 +26,9 @@ _OPAQUE = (Client, AsyncClient, _DataType, Visit, logging.Logger, threading.loca
 
 
 def fingerprint(app: type) -> int | None:
-    """Returns nothing if there are too many objects to look at."""
+    """Hashes the state that is reachable from `app`. Returns `None` if there are too many objects to inspect."""
     package = app.__module__.partition(".")[0]
-    todo: list[Any] = [app, CONNECTIONS, *(it for it in (sys.stdout, sys.stderr) if hasattr(it, "getvalue"))]
+    todo: list[Any] = [app, CONNECTIONS, *(out for out in (sys.stdout, sys.stderr) if hasattr(out, "getvalue"))]
     seen: dict[int, object] = {}
     facts: list[object] = []
     while todo:
@@ -47,13 +47,13 @@ def fingerprint(app: type) -> int | None:
 
 def filled_caches() -> list[str]:
     """Returns the names of the application's functions that have results in an `lru_cache`."""
-    caches: list[Any] = [it for it in gc.get_objects() if type(it) is functools._lru_cache_wrapper]
+    caches: list[Any] = [value for value in gc.get_objects() if type(value) is functools._lru_cache_wrapper]
     codes = [(cache, getattr(cache.__wrapped__, "__code__", None)) for cache in caches if cache.cache_info().currsize]
     return sorted({f"`{cache.__qualname__}`" for cache, code in codes if code and is_own(code.co_filename)})
 
 
 def _parts(value: Any, package: str) -> Iterable[object]:
-    """The classes and modules of libraries have caches, and no facts of a test."""
+    """Returns what `value` refers to. Skips library classes and modules, which hold caches rather than test state."""
     kind = type(value)
     if kind is dict:
         return itertools.chain.from_iterable(value.copy().items())

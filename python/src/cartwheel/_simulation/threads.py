@@ -1,6 +1,6 @@
 """Makes the threads that a visit starts part of its run, and lets them wait for each other in simulated time.
 
-Conditions, events, semaphores, queues and futures all wait for a lock, so they need nothing of their own.
+Conditions, events, semaphores, queues and futures all wait on a lock, so they need no patches of their own.
 """
 
 import subprocess
@@ -25,7 +25,7 @@ _used_outside: WeakSet[Any] = WeakSet()
 
 
 def _is_free(lock: Any) -> bool:
-    """Before Python 3.14, an `RLock` shows its state only in its text."""
+    """Before Python 3.14, an `RLock` only exposes its state in its `repr`."""
     return not lock.locked() if hasattr(lock, "locked") else repr(lock).startswith("<unlocked")
 
 
@@ -37,7 +37,7 @@ def _acquire_with(real: Real) -> Real:
         if run is None or not blocking:
             return real(lock, blocking, timeout)
         while not real(lock, False):
-            # A real thread may hold the lock of a log, or work on a job of the visit. That takes no simulated time.
+            # A real thread may hold a logging lock, or be working on a job for the visit. That takes no simulated time.
             if lock in _used_outside or (run.session.expects_outsiders and run.visit.has_queued):
                 if real(lock, True, _OUTSIDER_SECONDS_MAX):
                     break
@@ -96,7 +96,7 @@ def _really(run: "Run", real: Real, *arguments: Any, **options: Any) -> Any:
 
 
 class _Job(Future[Any]):
-    """Its hash is not its address, so a set of futures has the same order in each run."""
+    """A future whose hash does not depend on its address, so that a set of futures has the same order in each run."""
 
     def __init__(self, number: int, visit: VisitState, work: Callable[[], Any]) -> None:
         super().__init__()
@@ -115,7 +115,7 @@ class _Job(Future[Any]):
         return exception
 
     def add_done_callback(self, fn: Callable[[Future[Any]], object]) -> None:
-        """A future would only log the failed assertion of a callback."""
+        """Reports a failed assertion in the callback, which a future would only log."""
 
         def call(job: Future[Any]) -> None:
             try:
@@ -127,7 +127,7 @@ class _Job(Future[Any]):
         super().add_done_callback(call)
 
     def _get_snapshot(self) -> Any:
-        """Since Python 3.15, asyncio reads a future in this way."""
+        """asyncio reads a future through this method since Python 3.15."""
         self._is_seen = True
         return super()._get_snapshot()  # type: ignore[misc]
 
@@ -146,7 +146,7 @@ class _Job(Future[Any]):
 
 
 class _Pool:
-    """Does the jobs of an executor in threads of the run, because the executor's own threads may outlive the run."""
+    """Runs an executor's jobs on threads of the run, because the executor's own threads may outlive the run."""
 
     def __init__(self) -> None:
         self.jobs: deque[_Job] = deque()
@@ -196,6 +196,6 @@ def install(patches: Patches) -> None:
     patches.attribute(threading.Thread, "is_alive", _is_alive)
     patches.attribute(ThreadPoolExecutor, "submit", _submit)
     patches.attribute(ThreadPoolExecutor, "shutdown", _shutdown)
-    # A child process works in real time, so its timeouts must be real too.
+    # A child process runs in real time, so its timeouts must be real too.
     for name in ("wait", "communicate"):
         patches.attribute(subprocess.Popen, name, _really)

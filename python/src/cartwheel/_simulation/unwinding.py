@@ -1,4 +1,4 @@
-"""Stops threads and tasks, also those that catch every exception and try again."""
+"""Stops threads and tasks, even those that catch every exception and retry."""
 
 import asyncio
 import sys
@@ -23,7 +23,7 @@ class Unwinder:
         if self._stops[who] > _CATCHES_MAX:
             frames = [frame for frame, _ in places.stack(sys._getframe())]
             if earlier := self._stacks.pop(who, None):
-                # The innermost frame that has survived the last stop has the loop. It now raises outside of its `try`.
+                # The innermost frame that survived the last stop contains the loop. Make it raise outside its `try`.
                 next(frame for frame in reversed(frames) if frame in earlier).f_trace = _raise
                 sys.settrace(lambda *_: None)
                 self._stops[who] = 0

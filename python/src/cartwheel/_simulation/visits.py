@@ -1,4 +1,4 @@
-"""Keeps what the threads and tasks of one visit share."""
+"""The state that the threads and tasks of one visit share."""
 
 import asyncio
 import gc
@@ -28,14 +28,14 @@ class VisitState:
     seed: str
     began_ns: int
     clock: list[list[int]] = field(default_factory=list)
-    """Each entry has a time of the run, and the error of the wall clock from then on."""
+    """Each entry is a simulated time, and the wall clock's offset from then on."""
     instances: dict[object, Any] = field(default_factory=dict)
     """The results of `per_client`."""
     ending: Any = None
     requests: int = 0
     last_status: int = 0
     children: int = 0
-    """The number of its threads and tasks that have not ended."""
+    """The number of the visit's threads and tasks that are still running."""
     thread: threading.Thread | None = None
     task: asyncio.Task[None] | None = None
     dropped_coroutine: dict[str, str] | None = None
@@ -52,7 +52,7 @@ class VisitState:
         SIMULATED.set(self.cluster)
 
     def stream(self, purpose: str) -> random.Random:
-        """The numbers for one purpose depend neither on other purposes nor on other visits."""
+        """Returns the generator for `purpose`, which is independent of other purposes and of other visits."""
         if purpose not in self.streams:
             with outside():
                 self.streams[purpose] = Stream(f"{purpose} {self.seed}")
@@ -68,7 +68,10 @@ VISIT: ContextVar[VisitState] = ContextVar("cartwheel visit")
 
 
 def identity_of(create: Callable[[], object]) -> object:
-    """Each visit makes its lambda or its partial anew. They count as the same unless they capture other names or classes."""
+    """Returns a key for `create`, which may be a new lambda or partial in each visit.
+
+    They count as equal unless they capture different names or classes.
+    """
     if isinstance(create, partial):
         code = identity_of(create.func)
         captured = [*create.args, *create.keywords.values()]
@@ -81,7 +84,7 @@ def identity_of(create: Callable[[], object]) -> object:
 
 
 def pending_assertion(task: asyncio.Task[Any]) -> BaseException | None:
-    """Returns the assertion during which `task` waits in a `finally` block. Only the garbage collector can see it."""
+    """Returns the assertion error propagating while `task` waits in a `finally` block. Only `gc` can see it."""
     coroutine: Any = task.get_coro()
     while frame := getattr(coroutine, "cr_frame", None):
         named = {id(value) for value in frame.f_locals.values()}
@@ -93,13 +96,17 @@ def pending_assertion(task: asyncio.Task[Any]) -> BaseException | None:
 
 
 def worst_of(exception: BaseException) -> BaseException:
-    """A group of exceptions counts as the worst of them, and no later exception hides a failed assertion."""
-    return assertion_in(exception) or max(_leaves(exception), key=lambda it: (is_mistake(it), isinstance(it, Stopped)))
+    """Returns the most serious exception in a group. A later exception never hides a failed assertion."""
+    return assertion_in(exception) or max(
+        _leaves(exception), key=lambda leaf: (is_mistake(leaf), isinstance(leaf, Stopped))
+    )
 
 
 def assertion_in(exception: BaseException | None) -> BaseException | None:
     """Returns the failed assertion that `exception` is, contains, or has interrupted."""
-    return next((it for it in causes(exception) if isinstance(it, AssertionError) or _is_of_pytest(it)), None)
+    return next(
+        (cause for cause in causes(exception) if isinstance(cause, AssertionError) or _is_of_pytest(cause)), None
+    )
 
 
 def _is_of_pytest(exception: BaseException) -> bool:
@@ -108,7 +115,7 @@ def _is_of_pytest(exception: BaseException) -> bool:
 
 
 def causes(exception: BaseException | None) -> Iterator[BaseException]:
-    """Yields `exception` and all that have led to it."""
+    """Yields `exception` and all the exceptions that led to it."""
     todo = [exception]
     seen: set[int] = set()
     while todo:

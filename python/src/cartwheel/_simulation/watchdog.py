@@ -1,6 +1,7 @@
-"""Notices a thread that keeps its turn, because it is blocked or computes without an end.
+"""Detects a thread that never gives up its turn, because it is blocked or computes forever.
 
-It counts its own ticks and the CPU time, and reads no clock. So a machine that is slow or suspended raises no alarm.
+The watchdog counts its own ticks and CPU time rather than reading a clock, so a slow or suspended machine causes no
+false alarm.
 """
 
 import sys
@@ -41,7 +42,7 @@ class Watchdog:
             why = (
                 f"it has been blocked for {self._limit:g} s by something that is not simulated, such as a socket, a "
                 "native library, or a thread or event loop from outside the run. Create that in `setup`, or replace it "
-                "by a fake"
+                "with a fake"
             )
             blocked = next((visit for visit in list(self._run.visits.values()) if visit.thread is thread.real), None)
             if advice := native_locks.advice(self._run, blocked, "It may have"):

@@ -1,8 +1,8 @@
-"""Spreads the seeds over forked processes, which thus have the application wherever it was defined.
+"""Spreads the seeds over forked processes, which inherit the application wherever it was defined.
 
-A test may gather facts in a class attribute or a closure, and would miss those of other processes. So a worker whose
-run has changed such state ends before it confirms the run, as it does after any other trouble. The simulator then
-gives the seed to another process, and in the end to that of the test.
+A test may collect results in a class attribute or a closure, and would miss those of other processes. So a worker whose
+run has changed such state exits before it confirms the run, as it does after any other problem. The simulator then
+gives the seed to another process, and ultimately to the test's own.
 """
 
 import os
@@ -18,7 +18,7 @@ from .session import Session
 from .shared_state import fingerprint
 
 _cores_lock = threading.Lock()
-"""One campaign at a time has workers, because they would inherit the pipes of another and keep them open."""
+"""Only one campaign at a time has workers, because they would inherit another campaign's pipes and keep them open."""
 
 
 def cores() -> int:
@@ -27,7 +27,7 @@ def cores() -> int:
 
 
 class Workers(ExitStack):
-    """No worker outlives the `with` block."""
+    """The worker processes, none of which outlives the `with` block."""
 
     def __init__(self, *, watches_state: bool) -> None:
         super().__init__()
@@ -54,7 +54,7 @@ class Workers(ExitStack):
         return descriptors
 
     def after_run(self, session: Session) -> None:
-        """The first seed runs twice. Its first run fills the caches, and its second shows what each run changes."""
+        """The first seed runs twice. The first run fills the caches, and the second shows what every run changes."""
         self._runs += 1
         if not self._pipes:
             return
@@ -82,10 +82,10 @@ class Workers(ExitStack):
 
     def _fork(self, session: Session, output: IO[bytes], input: IO[bytes]) -> None:
         _flush()
-        # Ctrl-C must wait until the parent knows its child, and the child can no longer return into the test.
+        # Defer Ctrl-C until the parent knows its child, and the child can no longer return into the test.
         mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
         try:
-            # A lock that another thread holds now blocks the worker, which then gives up.
+            # A lock that another thread holds during the fork blocks the worker, which then exits.
             with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
                 child = os.fork()
             if not child:
@@ -96,7 +96,7 @@ class Workers(ExitStack):
 
     def _work(self, parent: Session, output: IO[bytes], input: IO[bytes]) -> NoReturn:
         def after_run() -> None:
-            # The test's own process repeats a run that has failed, since the fork may be its cause.
+            # The test's own process repeats a failed run, because the fork may have caused the failure.
             if session.exceptions or self._has_changed_state(session):
                 os._exit(0)
             _flush()

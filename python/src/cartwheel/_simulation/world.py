@@ -1,4 +1,4 @@
-"""Carries the requests of clients to the simulated cluster."""
+"""Carries client requests to the simulated cluster."""
 
 import asyncio
 from collections.abc import Callable
@@ -58,7 +58,7 @@ class _Nodes:
         if line["outcome"] == "refused":
             raise Unreachable(f"{name} cannot be reached")
         if line["outcome"] == "timed_out":
-            raise TimedOut(f"{name} has not responded within {timeout:.3g} s")
+            raise TimedOut(f"{name} did not respond within {timeout:.3g} s")
         raise Broken(f"{name} hung up")
 
 

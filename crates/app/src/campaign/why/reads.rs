@@ -1,4 +1,4 @@
-//! Finds the write whose value a read should have returned, and says what has become of it.
+//! Finds the write whose value a read should have returned, and explains what happened to it.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::gateway::Replacement;
 use crate::run::Variation;
 use crate::story::{Access, answer_in_words, value_in_words};
 
-/// A search tries the latest writes of a key, and no more than these.
+/// How many of a key's latest writes a search tries.
 const WRITES_MAX: usize = 24;
 
 impl<'a> Inquiry<'a> {
@@ -21,13 +21,13 @@ impl<'a> Inquiry<'a> {
     pub(super) fn passes_with(&self, index: usize, siblings: Siblings) -> bool {
         let read = &self.accesses[index];
         let Some(original) = read.answer() else { return false };
-        // A write that follows must not name dots that nobody has issued.
+        // Keep the original context, so that a subsequent write does not refer to dots that were never issued.
         let answer = Answer { siblings, seen: Some(original.context()), ..original.clone() };
         let replacement = Replacement { index, result: Ok(answer), after_ns: read.ended_ns - read.at_ns };
         self.passes(Variation::Request(replacement))
     }
 
-    /// Looks for a write that was acknowledged before the read began, and that it lacks.
+    /// Looks for a write that was acknowledged before the read started, but is missing from its result.
     pub(super) fn stale_read(&self, index: usize) -> Option<Finding> {
         let read = &self.accesses[index];
         let answer = read.answer()?;
@@ -45,7 +45,7 @@ impl<'a> Inquiry<'a> {
             Finding::new(&read.key, [
                 read.in_words(),
                 format!(
-                    "That read was stale, as it may be unless PR + PW > N: {}, which was acknowledged before the read began. With a fresh \
+                    "That read was stale, which is possible unless PR + PW > N: {}, which was acknowledged before the read began. With a fresh \
                      response, the run passes",
                     last.first.in_words()
                 ),
@@ -53,7 +53,7 @@ impl<'a> Inquiry<'a> {
         })
     }
 
-    /// Looks for values that the read lacks, or beside which it has too many.
+    /// Looks for values that are missing from the read, or that it should have returned without their siblings.
     pub(super) fn wrong_values(&self, index: usize) -> Option<Finding> {
         let read = &self.accesses[index];
         let answer = read.answer()?;
@@ -71,7 +71,7 @@ impl<'a> Inquiry<'a> {
             .filter(|write| !shown().any(|value| Some(value) == write.first.value()))
             .collect();
         if passes_beside(&missing) {
-            // A later value may contain an earlier one. The latest that is needed was lost.
+            // A later value may include an earlier one, so the lost value is the latest one that is still needed.
             while passes_beside(&missing[1..]) {
                 missing.remove(0);
             }
@@ -81,8 +81,7 @@ impl<'a> Inquiry<'a> {
         let passes_alone = |write: &&&Write<'_>| {
             self.passes_with(index, as_siblings(write.first.value().into_iter(), answer))
         };
-        // A check can pass with less data, although the key is intact. So the write must have something that is lost, or have removed
-        // something that is back.
+        // A check can pass with less data even though the key is intact. So require that the write added something that is now missing, or removed something that has reappeared.
         let present: BTreeSet<String> = shown().flat_map(words).collect();
         let is_undone = |write: &&&Write<'_>| {
             let own = words_of(write);
@@ -102,7 +101,7 @@ impl<'a> Inquiry<'a> {
         let is_shown =
             answer.siblings.versions().iter().any(|version| Some(&version.value) == wanted.first.value());
         if wanted.is_among(answer) && !is_shown {
-            finding.sentences.push(format!("{wrote}. Its time to live was up, so it had expired"));
+            finding.sentences.push(format!("{wrote}. Its time to live had ended, so it had expired"));
         } else if wanted.is_among(answer) {
             finding.sentences.extend(self.concurrency(answer, Some(wanted)));
         } else if wanted.has_unmet_condition() && !wanted.is_done() {
@@ -110,15 +109,15 @@ impl<'a> Inquiry<'a> {
                 "{wrote}, on a condition that did not hold. The node refused it, and stored nothing"
             ));
         } else if !wanted.is_done() {
-            finding.sentences.push(format!("{wrote}, but got an error, and no read has shown that value"));
+            finding.sentences.push(format!("{wrote}, but got an error, and no read returned that value"));
         } else if let Some(replacing) = replacing {
             finding.sentences.push(wrote);
-            self.tell_replacement(wanted, replacing, &mut finding)?;
+            self.explain_replacement(wanted, replacing, &mut finding)?;
         } else if wanted.versions.iter().any(|version| version.expiry != Expiry::NEVER) {
             finding.sentences.push(format!("{wrote}. No write replaced it, but it had a time to live"));
         } else if wanted.is_known_to(answer) {
             finding.sentences.push(format!(
-                "{wrote}. Another write replaced it without having read it, as in a bucket with one value"
+                "{wrote}. Another write replaced it without reading it, as happens in a single-value bucket"
             ));
         } else {
             finding.sentences.push(format!("{wrote}, and the read does not show that yet"));
@@ -127,8 +126,8 @@ impl<'a> Inquiry<'a> {
         Some(finding)
     }
 
-    /// Returns `None` if the replacing value has only added to the old one. Such a key is intact, even if a check passes with less data.
-    fn tell_replacement(&self, old: &Write<'a>, new: &Write<'a>, finding: &mut Finding) -> Option<()> {
+    /// Returns `None` if the new value only added to the old one. Such a key is intact, even if a check passes with less data.
+    fn explain_replacement(&self, old: &Write<'a>, new: &Write<'a>, finding: &mut Finding) -> Option<()> {
         let is_own_read =
             |access: &&Access| access.is_read() && access.who == new.first.who && access.key == *new.key();
         let reads: Vec<&Answer> =
@@ -152,7 +151,7 @@ impl<'a> Inquiry<'a> {
         Some(())
     }
 
-    /// Names two of the writes whose values `read` has as siblings, and `first` among them if it can.
+    /// Describes two concurrent writes whose values are siblings in `read`, including `first` if possible.
     pub(super) fn concurrency(&self, read: &Answer, first: Option<&Write<'a>>) -> Option<String> {
         let shown = || self.writes.iter().filter(|write| write.is_among(read));
         let one = first.filter(|write| write.is_among(read)).or_else(|| shown().next())?;
@@ -169,7 +168,7 @@ pub fn concurrency_in_words(one: &Write<'_>, other: &Write<'_>) -> String {
     )
 }
 
-/// Makes up concurrent versions with these values. `like` lends them its time.
+/// Builds concurrent versions with the given values, using the timestamp of `like`.
 fn as_siblings<'v>(values: impl Iterator<Item = &'v Value>, like: &Answer) -> Siblings {
     let versions = values.zip(1..).map(|(value, number)| Version {
         dot: Dot {

@@ -1,4 +1,4 @@
-//! Groups the attempts of a run into writes, and says how they relate. Dots and contexts link them, not times.
+//! Groups the attempts of a run into writes, and relates them by their dots and contexts rather than by time.
 
 use std::collections::BTreeMap;
 
@@ -9,15 +9,15 @@ use cartwheel_sim::internal::application::AttemptFailure;
 
 use crate::story::Access;
 
-/// A put or a change of a data type, with all its attempts.
+/// A put or a data type update, with all its attempts.
 pub struct Write<'a> {
-    /// The place of `first` among the accesses.
+    /// The index of `first` in the list of accesses.
     pub index: usize,
     pub first: &'a Access,
     pub last: &'a Access,
-    /// Whether an attempt has failed in a way that leaves its outcome open.
+    /// Whether any attempt failed with an unknown outcome.
     pub is_in_doubt: bool,
-    /// The versions of this write that any response has shown.
+    /// The versions of this write that appeared in any response.
     pub versions: Vec<&'a Version>,
 }
 
@@ -71,7 +71,7 @@ impl Write<'_> {
             .chain(self.acknowledgement().and_then(|answer| answer.dot))
     }
 
-    /// Returns whether a response has shown that the store has done this write.
+    /// Returns whether any response showed that this write was applied.
     pub fn is_done(&self) -> bool {
         self.dots().next().is_some()
     }
@@ -80,7 +80,7 @@ impl Write<'_> {
         read.siblings.versions().iter().any(|version| self.dots().any(|dot| dot == version.dot))
     }
 
-    /// Returns whether `read` shows this write, or one that has replaced it.
+    /// Returns whether `read` contains this write, or one that replaced it.
     pub fn is_known_to(&self, read: &Answer) -> bool {
         let context = read.context();
         self.dots().any(|dot| context.0.contains(dot))
@@ -91,7 +91,7 @@ impl Write<'_> {
             if self.key() == other.key() && other.dots().any(|dot| context.0.contains(dot)))
     }
 
-    /// Returns whether both are puts that were done, and neither has seen the other.
+    /// Returns whether both are applied puts, and neither saw the other.
     pub fn is_concurrent_with(&self, other: &Self) -> bool {
         let is_stored_put = |write: &Self| write.first.value().is_some() && write.is_done();
         self.index != other.index

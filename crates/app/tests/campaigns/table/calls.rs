@@ -1,4 +1,4 @@
-//! Makes the call that a step of the table names.
+//! Maps each step of a case to a client call.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ use super::values::{
     text,
 };
 
-/// Calls the setter of each option that the step has.
+/// Calls the setter for each option that the step specifies.
 macro_rules! with_options {
     ($request:expr, $step:expr, $($($name:ident)+: $convert:expr),+) => {{
         let mut request = $request;
@@ -44,7 +44,7 @@ impl Case {
         Self { client: client.clone(), number, bucket, saved: BTreeMap::new(), handles: BTreeMap::new() }
     }
 
-    /// The client asks the three nodes in turns.
+    /// Relies on the client querying the three nodes round-robin.
     pub async fn nodes_agree(&self) -> bool {
         let props = async || self.client.bucket(self.bucket.clone()).props().await.unwrap();
         let first = props().await;
@@ -88,7 +88,7 @@ impl Case {
             "put_new" => self.put(bucket.put_new(content(step)), step).await?,
             "delete" => {
                 let delete = with_options!(bucket.delete(key).w(Quorum::All), step, r w: quorum, timeout: seconds,
-                    context: |it| self.saved(it).map(Context), request_id: |it| self.id(it));
+                    context: |value| self.saved(value).map(Context), request_id: |value| self.id(value));
                 delete.await?.into()
             }
             "update" => {
@@ -133,7 +133,7 @@ impl Case {
     async fn put(&mut self, put: Put, step: &Value) -> Answer {
         let put = with_options!(put.w(Quorum::All), step, w pw dw: quorum, timeout ttl: seconds,
             sloppy_quorum n_val node_confirms: plain,
-            context: |it| self.saved(it).map(Context), request_id: |it| self.id(it));
+            context: |value| self.saved(value).map(Context), request_id: |value| self.id(value));
         let put = if step["if_none_match"] == true { put.if_none_match() } else { put };
         let put = if step["if_not_modified"] == true { put.if_not_modified() } else { put };
         self.save(step, Some(put.await?.key));
@@ -169,7 +169,7 @@ impl Case {
         let handle = self.handles.remove(&name).map_or(new, |handle| *handle.downcast().unwrap());
         let handle = handle.r(Quorum::Default).w(Quorum::All).ttl(Duration::ZERO);
         let mut handle = with_options!(handle, step, r w: quorum, ttl: seconds);
-        with_options!(&mut handle, step, request_id: |it| self.id(it));
+        with_options!(&mut handle, step, request_id: |value| self.id(value));
         let result = if step["do"] == "fetch" {
             handle.fetch().await
         } else {
@@ -189,7 +189,7 @@ fn appended(mut texts: Vec<String>, step: &Value) -> Vec<String> {
     texts
 }
 
-/// Pages and a stream must give the same keys.
+/// Also checks that paging and streaming return the same keys.
 async fn query(bucket: &Bucket, step: &Value) -> Answer {
     let term = &step["term"];
     let query = match (step["index"].as_str().unwrap().rsplit_once('_'), step.get("to")) {

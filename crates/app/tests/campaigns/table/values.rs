@@ -1,4 +1,4 @@
-//! Converts between the values of the table and those of the client.
+//! Conversions between the values in the table and the client's types.
 
 use std::time::Duration;
 
@@ -19,11 +19,11 @@ pub fn plain<T: DeserializeOwned>(value: &Value) -> T {
     T::deserialize(value).unwrap()
 }
 
-/// Replaces `<i>` and `<ab*3>`.
+/// Expands the placeholders `<i>` and `<ab*3>`.
 pub fn expand(value: &Value, number: u64) -> Value {
     match value {
-        Value::Object(_) => fields(value).map(|(name, it)| (name, expand(it, number))).collect(),
-        Value::Array(items) => items.iter().map(|it| expand(it, number)).collect(),
+        Value::Object(_) => fields(value).map(|(name, field)| (name, expand(field, number))).collect(),
+        Value::Array(items) => items.iter().map(|item| expand(item, number)).collect(),
         Value::String(text) => {
             let text = text.replace("<i>", &number.to_string());
             let repeated = text
@@ -36,7 +36,7 @@ pub fn expand(value: &Value, number: u64) -> Value {
     }
 }
 
-/// Replaces `<xff>`.
+/// Decodes escapes such as `<xff>`.
 pub fn bytes(value: &Value) -> Bytes {
     let mut parts = value.as_str().unwrap().split('<');
     let mut bytes = Vec::from(parts.next().unwrap());
@@ -165,11 +165,11 @@ pub fn change_map(ops: &mut MapOps, change: &Value) {
 }
 
 pub fn show_map(map: MapValue) -> Value {
-    let counters = map.counters.into_iter().map(|(name, it)| (name, "counter", it.into()));
-    let sets = map.sets.into_iter().map(|(name, it)| (name, "set", sorted(it)));
-    let registers = map.registers.into_iter().map(|(name, it)| (name, "register", text(&it).into()));
-    let flags = map.flags.into_iter().map(|(name, it)| (name, "flag", it.into()));
-    let maps = map.maps.into_iter().map(|(name, it)| (name, "map", show_map(it)));
+    let counters = map.counters.into_iter().map(|(name, value)| (name, "counter", value.into()));
+    let sets = map.sets.into_iter().map(|(name, value)| (name, "set", sorted(value)));
+    let registers = map.registers.into_iter().map(|(name, value)| (name, "register", text(&value).into()));
+    let flags = map.flags.into_iter().map(|(name, value)| (name, "flag", value.into()));
+    let maps = map.maps.into_iter().map(|(name, value)| (name, "map", show_map(value)));
     let all = counters.chain(sets).chain(registers).chain(flags).chain(maps);
     all.map(|(name, kind, value)| (format!("{}_{kind}", text(&name)), value)).collect()
 }

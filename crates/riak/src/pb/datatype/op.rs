@@ -4,13 +4,13 @@ use crate::pb::code;
 use crate::pb::message::{self as pb, CounterOp, DtOp, FlagOp, MapField, MapFieldType, MapUpdate};
 use crate::pb::refusal::Refusal;
 
-/// If the message contains several operations, the first one counts.
+/// If the message contains several operations, the first one wins.
 pub(super) fn decode(message: DtOp) -> Result<Op, Refusal> {
     match message {
         DtOp { counter_op: Some(op), .. } => Ok(Op::Counter(amount(&op))),
         DtOp { set_op: Some(op), .. } => Ok(Op::Set(set(op))),
         DtOp { map_op: Some(op), .. } => Ok(Op::Map(map(op)?)),
-        // The precision of the bucket replaces this default later.
+        // The bucket's precision replaces this default later.
         DtOp { hll_op: Some(op), .. } => Ok(Op::Hll { precision: PRECISION_DEFAULT, adds: op.adds }),
         DtOp { gset_op: Some(op), .. } => Ok(Op::GSet(op.adds)),
         _ => Err(contradiction("no operation")),
@@ -45,7 +45,7 @@ fn field(field: MapField) -> Result<Field, Refusal> {
 }
 
 fn kind_of(field: &MapField) -> Result<MapFieldType, Refusal> {
-    MapFieldType::try_from(field.field_type).map_err(|_| contradiction("a field of no known type"))
+    MapFieldType::try_from(field.field_type).map_err(|_| contradiction("a field of unknown type"))
 }
 
 fn field_op(update: MapUpdate) -> Result<FieldOp, Refusal> {

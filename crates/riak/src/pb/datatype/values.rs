@@ -18,7 +18,7 @@ impl CounterTooLarge {
         Refusal::Invalid(format!("{self}; nothing was done"))
     }
 
-    /// The text names the key, because the node may have generated it.
+    /// The message includes the key, because the node may have generated it.
     pub fn of_change(self, key: &Key) -> Refusal {
         let text = format!("the change was made to the key {}, but {self}", key.key().escape_ascii());
         Refusal::Other(ErrorCode::CounterTooLarge, text)
@@ -51,7 +51,7 @@ pub(super) fn value(of: &DataType) -> Result<DtValue, CounterTooLarge> {
     Ok(value)
 }
 
-/// Sets the value in the response to a change, which has its own fields for it.
+/// Sets the value in an update response, which has its own fields for it.
 pub(super) fn into_update(of: &DataType, response: &mut DtUpdateResp) -> Result<(), CounterTooLarge> {
     let DtValue { counter_value, set_value, map_value, hll_value, gset_value } = value(of)?;
     response.counter_value = counter_value;
