@@ -1,13 +1,12 @@
-//! Builds the files of `sim-scenarios` into the crate. The folder is a link, so that the package contains the scenarios
-//! too.
+//! Embeds the files in `sim-scenarios` in the crate. The directory is a symlink, so that the package includes the scenarios.
 
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
-/// The folder, the name and the path of a scenario.
+/// The folder, name and path of a scenario.
 type ScenarioFile = (String, String, PathBuf);
 
-/// Writes an expression with all scenarios, which `src/lib.rs` includes.
+/// Generates an expression listing all scenarios, for `src/lib.rs` to include.
 fn main() -> io::Result<()> {
     let directory = Path::new("sim-scenarios").canonicalize()?;
     println!("cargo::rerun-if-changed={}", directory.display());

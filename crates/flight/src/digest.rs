@@ -1,4 +1,4 @@
-//! Calculates digests of the outputs of a node, so that a replay can compare them with the recorded ones.
+//! Digests of a node's outputs, which a replay compares with the recorded ones.
 
 use std::hash::{Hash, Hasher};
 
@@ -10,16 +10,16 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::entry::Values;
 use crate::redact::redact_output;
 
-/// Keeps its buffer from one digest to the next.
+/// Computes digests, reusing one buffer.
 #[derive(Debug, Default)]
 pub struct OutputDigest {
     bytes: CanonicalBytes,
 }
 
 impl OutputDigest {
-    /// Returns the digest of all outputs of one input, in order, and of the time at which the node wants to be called
-    /// next. The digest is 32 bits of the xxh3 of their [canonical bytes](CanonicalBytes). If only hashes of the values
-    /// are recorded, it is the digest of the [redacted](redact_output) outputs.
+    /// Returns the digest of all outputs of one input, in order, and of the node's next timeout.
+    ///
+    /// The digest is 32 bits of the xxh3 of their [canonical bytes](CanonicalBytes). With `Values::Hashes`, the outputs are [redacted](redact_output) first.
     pub fn of(&mut self, outputs: &[Output], next: Option<Instant>, values: Values) -> u32 {
         self.bytes.clear();
         for output in outputs {
@@ -32,7 +32,7 @@ impl OutputDigest {
         xxh3_64(self.bytes.as_slice()) as u32
     }
 
-    /// A cluster state is large, so only its own digest is added.
+    /// Adds an output. A cluster state is large, so only its digest is added.
     fn add(&mut self, output: &Output) {
         match output {
             Output::Storage(request) => {

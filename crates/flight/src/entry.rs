@@ -1,4 +1,4 @@
-//! Encodes and decodes the content of the frames.
+//! Encoding and decoding of frame contents.
 
 use bytes::{Buf, Bytes};
 use cartwheel_core::id::{NodeId, StoreId};
@@ -33,7 +33,7 @@ pub struct Origin {
     pub software: String,
 }
 
-/// The start of a boot: everything that the core was given, and the digest of its first outputs.
+/// The start of a boot: everything that was passed to the core, and the digest of its first outputs.
 #[derive(Clone, Debug)]
 pub struct BootStart {
     pub config: NodeConfig,
@@ -46,20 +46,20 @@ pub struct BootStart {
 pub struct RecordedInput {
     pub now: Now,
     pub input: Input,
-    /// The digest of the outputs that followed. `None`: the node ended before it had handled the input.
+    /// The digest of the resulting outputs, or `None` if the node exited before it finished handling the input.
     pub digest: Option<u32>,
 }
 
 #[derive(Clone, Debug)]
 pub struct Head {
     pub origin: Origin,
-    /// The position of the segment among those of its boot, counted from 0.
+    /// The zero-based position of the segment within its boot.
     pub place: u64,
-    /// The number of the first input in the segment. In each boot, inputs are numbered from 0.
+    /// The number of the segment's first input. Each boot numbers its inputs from 0.
     pub first: u64,
-    /// The times in the segment are relative to this time.
+    /// The base for all times in the segment.
     pub since: Now,
-    /// Only the first segment of a boot contains the start.
+    /// The start of the boot. Only its first segment has one.
     pub birth: Option<BootStart>,
 }
 
@@ -101,8 +101,7 @@ struct BootStartSchema {
     digest: u32,
 }
 
-/// Each time is the difference to the previous entry. In the first entry of a frame, it is the difference to the head
-/// of the segment.
+/// An entry. Its times are relative to the previous entry, or to the segment header for the first entry of a frame.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 struct EntrySchema {
     #[prost(uint64, tag = "1")]
@@ -115,13 +114,13 @@ struct EntrySchema {
     input: Bytes,
 }
 
-/// The first byte of each field of an [`EntrySchema`]: its number, and how it is encoded.
+/// The protobuf keys (field number and wire type) of the fields of an [`EntrySchema`].
 const MONOTONIC_KEY: u8 = 1 << 3;
 const WALL_KEY: u8 = 2 << 3;
 const DIGEST_KEY: u8 = (3 << 3) | 5;
 const INPUT_TAG: u32 = 4;
 
-/// The size of a time that is written later. It is a varint with leading zeros.
+/// The size of a time that is filled in later, as a zero-padded varint.
 const TIME_BYTES: usize = 10;
 
 impl Head {
@@ -171,32 +170,31 @@ impl Head {
     }
 }
 
-/// Encodes inputs as the content of a frame. Each input is complete as soon as it is added, so that the recording
-/// contains it even if the node panics.
+/// A batch of inputs, encoded as the content of a frame. Each entry is valid as soon as it is added, so that the input is recorded even if the node panics on it.
 #[derive(Debug)]
 pub struct Entries {
     message: SplitMessage,
     began: Now,
     last: Now,
-    /// The length with which the last entry starts.
+    /// The length prefix of the last entry.
     last_entry: LengthSlot,
-    /// The position of the times in the first entry.
+    /// The offset of the first entry's times.
     times: usize,
     pub(crate) first: u64,
     pub(crate) count: u64,
-    /// The amendments in this batch can have their bases in earlier batches, which must be in the same segment.
+    /// Whether deltas in this batch may have their bases in earlier batches, which must then be in the same segment.
     pub(crate) needs_bases: bool,
-    /// The next batch can have its bases in this one.
+    /// Whether deltas in the next batch may have their bases in this one.
     pub(crate) leaves_bases: bool,
 }
 
 impl Entries {
-    /// `first` is the number of the first input.
+    /// Creates an empty batch whose first input will have the number `first`.
     pub fn new(first: u64) -> Self {
         Self::in_message(first, SplitMessage::default())
     }
 
-    /// Returns an empty batch for the inputs after these, which will probably have a similar size.
+    /// Returns an empty batch for the next inputs, preallocated for a similar size.
     pub(crate) fn successor(&self, bytes_max: usize) -> Self {
         let bytes = self.copied_bytes().min(bytes_max) * 5 / 4;
         let values = self.message.values().len() * 5 / 4;
@@ -219,12 +217,12 @@ impl Entries {
         }
     }
 
-    /// Adds an `input` that the node has received at `now`. If a peer has sent it, `encoded` can be its message.
+    /// Adds an `input` that the node received at `now`. For a peer message, `encoded` may hold its encoding.
     pub fn add(&mut self, now: Now, input: &Input, encoded: Option<&Bytes>) {
         self.add_with(now, |message| put_input(message, input, encoded));
     }
 
-    pub(crate) fn add_amendment(&mut self, now: Now, amendment: &[u8]) {
+    pub(crate) fn add_delta(&mut self, now: Now, amendment: &[u8]) {
         self.add_with(now, |message| message.bytes.extend_from_slice(amendment));
     }
 
@@ -257,7 +255,7 @@ impl Entries {
         }
     }
 
-    /// Returns the time of the first input. `None`: there are no inputs.
+    /// Returns the time of the first input, or `None` if the batch is empty.
     pub fn began(&self) -> Option<Now> {
         (self.count > 0).then_some(self.began)
     }
@@ -267,13 +265,12 @@ impl Entries {
         self.message.total_bytes()
     }
 
-    /// Returns the size of the entries without their large values, which the batch only refers to.
+    /// Returns the size of the entries excluding large values, which the batch only references.
     pub(crate) fn copied_bytes(&self) -> usize {
         self.message.bytes.len()
     }
 
-    /// Appends the content of a frame to `content`. The head of the segment contains the time `since`, and the frames
-    /// before this one contain the values `written`.
+    /// Appends the frame's content to `content`. `since` is the time in the segment header, and `written` tracks the values in earlier frames.
     pub fn write(&mut self, since: Now, written: &mut WrittenValues, content: &mut Vec<u8>) {
         if self.count > 0 {
             let monotonic_ns = self.began.monotonic.0.wrapping_sub(since.monotonic.0);

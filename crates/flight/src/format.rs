@@ -1,39 +1,38 @@
-//! Defines the format of the frames. After a `kill -9` at any byte, all complete frames can be read. Changes to a frame
-//! are detected.
+//! The frame format. After a `kill -9` at any byte, all complete frames are readable. Corrupted frames are detected.
 
 use bytes::Bytes;
 
-/// Every segment begins with these bytes. The last one is the version of the format.
+/// The first bytes of every segment. The last one is the format version.
 pub const MAGIC: [u8; 8] = *b"CWFLGHT\x03";
-/// The first bytes of a segment in format 2, which has no amendments.
+/// The first bytes of a segment in format 2, which has no deltas.
 pub const MAGIC_2: [u8; 8] = *b"CWFLGHT\x02";
-/// The first bytes of a segment in format 1. Its frames contain every value whole, and no lengths of values.
+/// The first bytes of a segment in format 1, whose frames contain every value in full and no value lengths.
 pub const MAGIC_1: [u8; 8] = *b"CWFLGHT\x01";
 
-/// The size of the length and the checksum at the beginning of a frame.
+/// The size of a frame's length and checksum.
 pub(crate) const FRAME_HEAD_BYTES: usize = 8;
 
 /// The maximum size of a payload in bytes, before and after compression. An input contains at most one message, or one
 /// page of records.
 pub const PAYLOAD_BYTES_MAX: usize = 512 << 20;
 
-/// The size of the number at the beginning of a payload, which is the length before compression.
+/// The size of a payload's prefix, which holds its uncompressed length.
 const PLAIN_LENGTH_BYTES: usize = 4;
 
-/// After a frame that compression has hardly made smaller, this many frames are not compressed.
+/// The number of large frames that skip compression after one that compressed poorly.
 const UNCOMPRESSED_FRAMES: u8 = 15;
-/// Smaller frames are always compressed. That costs little, and says little about the frames that follow.
+/// Smaller frames are always compressed: that is cheap, and their ratio says little about later frames.
 const LARGE_FRAME_BYTES: usize = 16 << 10;
 
 pub fn frame(plain: &[u8]) -> Vec<u8> {
     FrameEncoder::default().frame(plain).to_vec()
 }
 
-/// Reuses one buffer, and spends little time on values that cannot be compressed, such as images.
+/// A frame encoder that reuses one buffer and wastes little time on incompressible values, such as images.
 #[derive(Debug, Default)]
 pub(crate) struct FrameEncoder {
     buffer: Vec<u8>,
-    /// The number of large frames that are still to be written without compression.
+    /// The number of upcoming large frames that skip compression.
     uncompressed: u8,
 }
 
@@ -67,10 +66,9 @@ impl FrameEncoder {
     }
 }
 
-/// Writes `plain`, which must have at least 15 bytes, as an LZ4 block without matches. It returns the size of the
-/// block.
+/// Writes `plain`, which must be at least 15 bytes long, as an LZ4 block without matches. Returns the size of the block.
 fn write_literals(plain: &[u8], block: &mut [u8]) -> usize {
-    // The length is the sum of 15 in the token and of the next bytes, up to the first one below 255.
+    // LZ4 encodes the length as 15 in the token plus the following bytes, up to and including the first one below 255.
     let full = (plain.len() - 15) / 255;
     let rest = (plain.len() - 15) % 255;
     block[0] = 15 << 4;
@@ -80,19 +78,18 @@ fn write_literals(plain: &[u8], block: &mut [u8]) -> usize {
     2 + full + plain.len()
 }
 
-/// Includes the length, so that a damaged length is detected too.
+/// Computes a checksum that also covers the length, so that a damaged length is detected.
 fn checksum(len: [u8; 4], payload: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&len), payload)
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FrameOutcome {
-    /// A valid frame: its content, and the number of bytes that it takes.
+    /// A valid frame: its content and its encoded size.
     Frame(Bytes, usize),
-    /// The checksum is wrong, or the payload cannot be decompressed. According to its length, the frame takes this many
-    /// bytes.
+    /// A frame with a wrong checksum or a payload that does not decompress. Holds its size according to its length field.
     Damaged(usize),
-    /// The frame ends after the last byte. Either it was not written completely, or its length is damaged.
+    /// A frame that extends past the end of the input: it was only partly written, or its length is damaged.
     Torn,
     End,
 }
@@ -127,7 +124,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns the size of `plain` as a frame, after checking that the frame can be read.
+    /// Returns the size of `plain` as a frame, after checking that the frame decodes.
     fn frame_bytes(encoder: &mut FrameEncoder, plain: &[u8]) -> usize {
         let frame = encoder.frame(plain);
         assert_eq!(next(frame), FrameOutcome::Frame(Bytes::copy_from_slice(plain), frame.len()));
@@ -138,7 +135,7 @@ mod tests {
     fn compression_pauses_after_a_frame_that_it_cannot_make_smaller() {
         let random: Vec<u8> =
             (0..LARGE_FRAME_BYTES as u64).map(|n| xxh3_64_with_seed(&[], n) as u8).collect();
-        // The lengths cover each remainder in the encoding of an LZ4 length.
+        // Covers every remainder in LZ4's length encoding.
         for length in LARGE_FRAME_BYTES..=LARGE_FRAME_BYTES + 255 {
             let mut encoder = FrameEncoder::default();
             let zeros = vec![0; length];

@@ -1,4 +1,4 @@
-//! Reads a segment, even if parts of it are damaged.
+//! A segment reader that tolerates damage.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
@@ -16,24 +16,23 @@ use crate::repeated_values::ReadValues;
 pub enum SegmentError {
     #[error("{}: cannot be read: {error}", path.display())]
     Io { path: PathBuf, error: io::Error },
-    /// The file is not a segment, or has another version of the format.
+    /// The file is not a segment, or has an unsupported format version.
     #[error("{}: no flight recording of format 1 to {}", path.display(), MAGIC[7])]
     Magic { path: PathBuf },
     /// The first frame is torn or damaged, so the node and the boot are unknown.
-    #[error("{}: its head is torn or damaged", path.display())]
+    #[error("{}: its header is torn or damaged", path.display())]
     Head { path: PathBuf },
     /// The first frame is valid, but this release cannot decode it.
-    #[error("{}: its head cannot be read: {error}", path.display())]
+    #[error("{}: its header cannot be read: {error}", path.display())]
     Decode { path: PathBuf, error: DecodeError },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Item {
     Input(u64, Box<RecordedInput>),
-    /// A description of a damaged frame, in one line. The later frames can still be read.
+    /// A one-line description of a damaged frame. Later frames are still readable.
     Damage(String),
-    /// A description of lost bytes at the end of the segment, in one line. The cause is a torn frame, as after a `kill
-    /// -9`, or a damaged length.
+    /// A one-line description of unreadable bytes at the end of the segment, caused by a torn frame (as after a `kill -9`) or a damaged length.
     Torn(String),
 }
 
@@ -42,11 +41,11 @@ pub struct Segment {
     pub head: Head,
     path: PathBuf,
     bytes: Bytes,
-    at: usize,
-    /// The large values up to `at`. `None`: the segment has format 1.
+    offset: usize,
+    /// The large values read so far, or `None` for a segment in format 1.
     values: Option<ReadValues>,
     amendments: AmendmentReader,
-    /// The remaining inputs of the last frame.
+    /// The inputs of the last frame that have not been returned yet.
     remaining: VecDeque<(u64, RecordedInput)>,
 }
 
@@ -57,10 +56,10 @@ impl Segment {
     }
 
     pub fn of(path: &Path, bytes: Bytes) -> Result<Self, SegmentError> {
-        let (head, at) = head(path, &bytes)?;
+        let (head, offset) = head(path, &bytes)?;
         let values = (!bytes.starts_with(&MAGIC_1)).then(ReadValues::default);
         let amendments = AmendmentReader::default();
-        Ok(Self { head, path: path.to_owned(), bytes, at, values, amendments, remaining: VecDeque::new() })
+        Ok(Self { head, path: path.to_owned(), bytes, offset, values, amendments, remaining: VecDeque::new() })
     }
 }
 
@@ -71,22 +70,22 @@ impl Iterator for Segment {
         if let Some((index, input)) = self.remaining.pop_front() {
             return Some(Item::Input(index, Box::new(input)));
         }
-        let left = self.bytes.len() - self.at;
+        let left = self.bytes.len() - self.offset;
         let path = self.path.display();
-        match format::next(&self.bytes[self.at..]) {
+        match format::next(&self.bytes[self.offset..]) {
             FrameOutcome::End => None,
             FrameOutcome::Torn => {
-                self.at = self.bytes.len();
+                self.offset = self.bytes.len();
                 Some(Item::Torn(format!("{path}: its last {left} bytes cannot be read")))
             }
             FrameOutcome::Damaged(bytes) => {
-                let damage = format!("{path}: {bytes} bytes from byte {} on are damaged", self.at);
-                self.at += bytes;
+                let damage = format!("{path}: {bytes} bytes at offset {} are damaged", self.offset);
+                self.offset += bytes;
                 Some(Item::Damage(damage))
             }
             FrameOutcome::Frame(plain, bytes) => {
-                let begins = self.at;
-                self.at += bytes;
+                let start = self.offset;
+                self.offset += bytes;
                 let plain = match &mut self.values {
                     Some(values) => values.restore(plain),
                     None => Ok(plain),
@@ -97,7 +96,7 @@ impl Iterator for Segment {
                         self.next()
                     }
                     Err(error) => {
-                        Some(Item::Damage(format!("{path}: {bytes} bytes from byte {begins} on: {error}")))
+                        Some(Item::Damage(format!("{path}: {bytes} bytes at offset {start}: {error}")))
                     }
                 }
             }
@@ -105,7 +104,7 @@ impl Iterator for Segment {
     }
 }
 
-/// This also returns the position after the head.
+/// Parses the segment header, and returns it with the offset of the next frame.
 fn head(path: &Path, bytes: &[u8]) -> Result<(Head, usize), SegmentError> {
     let path = || path.to_owned();
     let frames = [MAGIC, MAGIC_2, MAGIC_1].iter().find_map(|magic| bytes.strip_prefix(magic));

@@ -1,4 +1,4 @@
-//! Implements the part of the recorder in the node. It collects the inputs, and never waits for the disk.
+//! The node's side of the recorder, which collects inputs and never waits for the disk.
 
 use std::io;
 use std::path::Path;
@@ -19,43 +19,41 @@ use crate::redact::redact_input;
 use crate::writer::{Writer, segment_bytes};
 
 const BATCHES_MAX: usize = 4_096;
-/// The maximum size of the inputs that wait for the disk, in bytes.
+/// The maximum size of the inputs queued for writing, in bytes.
 const QUEUE_BYTES_MAX: u64 = 64 << 20;
-/// The recorder hands a batch to its thread when the batch has this many bytes, or this many without its large values.
+/// A batch is flushed when it reaches this size, or `COPIED_BYTES_MAX` excluding its large values.
 pub(crate) const BATCH_BYTES: usize = 1 << 20;
 const COPIED_BYTES_MAX: usize = 128 << 10;
-/// The recorder hands a batch to its thread when the first input is this old.
+/// A batch is flushed when its first input is this old.
 const BATCH_SPAN: Duration = Duration::from_millis(20);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// The maximum size of all segments in the directory, in bytes.
     pub bytes_max: u64,
-    /// The number of bytes that must stay free on the disk. With less free space, the recorder deletes the oldest
-    /// segments, and then stops. With 0, it does not check the free space.
+    /// The number of bytes to keep free on the disk. Below that, the recorder deletes its oldest segments, and stops if that is not enough. 0 disables the check.
     pub free_min: u64,
 }
 
-/// The node and the recorder's thread share these numbers. Counting begins at the start of the recorder.
+/// Statistics shared between the node and the writer thread. The counters start with the recorder.
 #[derive(Debug, Default)]
 pub struct Gauges {
     pub recorded: AtomicU64,
-    /// The number of inputs that were dropped, because the disk was too slow or failed.
+    /// The number of inputs dropped because the disk was too slow or failed.
     pub dropped: AtomicU64,
     /// The size of all segments in the directory, in bytes.
     pub bytes: AtomicU64,
     pub failed: OnceLock<String>,
-    /// The size of the inputs that wait for the disk, in bytes.
+    /// The size of the inputs queued for writing, in bytes.
     pub(crate) queued: AtomicU64,
-    /// The number of bytes that must stay free on the disk. It begins with [`Limits::free_min`].
+    /// The number of bytes to keep free on the disk. Initially [`Limits::free_min`].
     pub(crate) free_min: AtomicU64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecordOutcome {
     Yes,
-    /// This many inputs were dropped, because too many are waiting for the disk. The later inputs of this boot cannot
-    /// be executed again.
+    /// This many inputs were dropped because the write queue is full. Later inputs of this boot cannot be replayed.
     Dropped(u64),
     /// The disk has failed, and the recorder has stopped.
     Failed,
@@ -68,18 +66,17 @@ pub struct Recorder {
     digest: OutputDigest,
     batch: Entries,
     amendments: AmendmentWriter,
-    /// The size of the batches so far that need the bases of the present amendments.
+    /// The total size of the batches that depend on the current delta bases.
     dependent_bytes: u64,
     limits: Limits,
-    /// The queue to the recorder's thread. It is `None` while the recorder is being dropped.
+    /// The queue to the writer thread. `None` only while the recorder is being dropped.
     queue: Option<SyncSender<Entries>>,
     writer: Option<JoinHandle<()>>,
     gauges: Arc<Gauges>,
 }
 
 impl Recorder {
-    /// Starts a recording in `dir`, which is created if it is missing, and starts the thread that writes it. `outputs`
-    /// are the first outputs of the core, and the time at which it wants to be called next.
+    /// Starts a recording in `dir`, creating the directory if needed, and spawns the writer thread. `outputs` holds the core's first outputs and its next timeout.
     pub fn begin(
         dir: &Path,
         limits: Limits,
@@ -107,8 +104,7 @@ impl Recorder {
         })
     }
 
-    /// Records an `input` that the node is about to handle. If a peer sent it, `bytes` are its message, so that the
-    /// recorder need not encode it again.
+    /// Records an `input` that the node is about to handle. For a peer message, pass its encoding in `bytes` to save encoding it again.
     pub fn record_input(&mut self, now: Now, input: &Input, bytes: Option<&Bytes>) {
         match self.values {
             Values::Whole => self.add(now, input, bytes),
@@ -118,24 +114,24 @@ impl Recorder {
 
     fn add(&mut self, now: Now, input: &Input, bytes: Option<&Bytes>) {
         match self.amendments.encode_input(input) {
-            Some(amendment) => self.batch.add_amendment(now, &amendment),
+            Some(amendment) => self.batch.add_delta(now, &amendment),
             None => self.batch.add(now, input, bytes),
         }
     }
 
-    /// `outputs` followed the last input. `next` is the time at which the node wants to be called next.
+    /// Records the digest of the last input's `outputs` and of the node's `next` timeout.
     pub fn record_outputs(&mut self, outputs: &[Output], next: Option<Instant>) {
         self.batch.add_digest(self.digest.of(outputs, next, self.values));
     }
 
-    /// Returns the time at which the current batch must be flushed. `None`: the batch is empty.
+    /// Returns when the current batch must be flushed, or `None` if it is empty.
     pub fn due(&self) -> Option<Instant> {
         let began = self.batch.began()?.monotonic;
         let is_full = self.batch.bytes() >= BATCH_BYTES || self.batch.copied_bytes() >= COPIED_BYTES_MAX;
         Some(if is_full { began } else { began + BATCH_SPAN })
     }
 
-    /// Hands the current batch to the thread. It never waits.
+    /// Hands the current batch to the writer thread without blocking.
     pub fn flush(&mut self) -> RecordOutcome {
         if self.batch.began().is_none() {
             return RecordOutcome::Yes;
@@ -145,7 +141,7 @@ impl Recorder {
         let count = batch.count;
         let bytes = batch.bytes() as u64;
         self.dependent_bytes += if batch.needs_bases { bytes } else { 0 };
-        // The bases must then be written again, so a small segment grows until that is worth it.
+        // Forgotten bases must be written again, so a small segment may grow until that cost is amortized.
         let bytes_max = (2 * self.amendments.bases_bytes()).min(self.limits.bytes_max / 4);
         if self.dependent_bytes >= bytes_max.max(segment_bytes(self.limits) / 2) {
             self.forget_bases();
@@ -167,7 +163,7 @@ impl Recorder {
         }
     }
 
-    /// Lets the writer begin a segment with the next batch.
+    /// Forgets the delta bases, so that the writer can start a new segment with the next batch.
     fn forget_bases(&mut self) {
         self.amendments = AmendmentWriter::default();
         self.dependent_bytes = 0;
@@ -183,7 +179,7 @@ impl Recorder {
     }
 }
 
-/// Writes everything that was recorded, even after a panic of the node. Its last input then has no digest.
+/// Writes out everything recorded, even if the node panicked. The last input then has no digest.
 impl Drop for Recorder {
     fn drop(&mut self) {
         _ = self.flush();

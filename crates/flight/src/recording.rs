@@ -1,4 +1,4 @@
-//! Finds recordings: the boots of one or several nodes, each with its segments.
+//! Discovery of recordings: the boots of one or more nodes, each with its segments.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,16 +10,15 @@ use crate::entry::{BootStart, Origin};
 use crate::read::read_head;
 use crate::ring::{number_of, segments};
 
-/// The maximum depth of the search in subdirectories. It is enough for a cluster of nodes, each with a data directory
-/// that contains a recording.
+/// The maximum search depth. Enough for a cluster directory with a data directory per node, each with a recording.
 const DEPTH_MAX: usize = 4;
 
 #[derive(Clone, Debug)]
 pub struct BootRecording {
     pub origin: Origin,
-    /// `None`: the start has been deleted, and the boot cannot be executed again.
+    /// The start of the boot, or `None` if it was deleted, in which case the boot cannot be replayed.
     pub birth: Option<BootStart>,
-    /// The time at which the remaining recording begins.
+    /// The time at which the remaining recording starts.
     pub since: Now,
     /// The number of the first remaining input.
     pub first: u64,
@@ -34,10 +33,9 @@ impl BootRecording {
 
 #[derive(Debug, Default)]
 pub struct RecordingSet {
-    /// The boots, sorted by node. Those in one directory have the order in which they were recorded. The clock can have
-    /// been set back in between.
+    /// The boots, sorted by node. Within a directory they are in recording order, even if the clock was set back between them.
     pub boots: Vec<BootRecording>,
-    /// A description of each segment and subdirectory that cannot be read, in one line.
+    /// A one-line description of each unreadable segment or subdirectory.
     pub unreadable: Vec<String>,
 }
 
@@ -49,8 +47,7 @@ pub enum FindError {
     Nothing { path: PathBuf },
 }
 
-/// Finds all recordings in these directories and their subdirectories. It skips subdirectories that cannot be read,
-/// such as `lost+found`, unless there is no recording elsewhere.
+/// Finds all recordings in `dirs` and their subdirectories. An unreadable subdirectory, such as `lost+found`, is an error only if its directory in `dirs` has no recording.
 pub fn find(dirs: &[PathBuf]) -> Result<RecordingSet, FindError> {
     let mut files = Vec::new();
     let mut found = RecordingSet::default();
@@ -76,7 +73,7 @@ pub fn find(dirs: &[PathBuf]) -> Result<RecordingSet, FindError> {
                 continue;
             }
         };
-        // If a node was started with an old copy of its disk, several boots in a row can have the same number.
+        // Consecutive boots can have the same number if the node was started from a stale copy of its disk.
         let is_same_boot = |boot: &BootRecording| {
             let is_here = boot.segments.last().and_then(|before| before.parent()) == path.parent();
             boot.origin == head.origin && head.place > last_place && is_here
@@ -91,7 +88,7 @@ pub fn find(dirs: &[PathBuf]) -> Result<RecordingSet, FindError> {
         }
         last_place = head.place;
     }
-    // Directories have the order of their first boots.
+    // Order the directories by their first boots.
     let mut first_times: BTreeMap<PathBuf, WallTime> = BTreeMap::new();
     for boot in &found.boots {
         let directory = boot.directory().map(Path::to_owned).unwrap_or_default();

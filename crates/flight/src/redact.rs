@@ -1,9 +1,6 @@
-//! Replaces each value with bytes of the same length that are made of its hash.
+//! Redaction, which replaces each value with bytes of the same length derived from its hash.
 //!
-//! The core never reads the content of a value. It only counts the bytes, and distinguishes versions by their dots. So
-//! a node with redacted inputs returns exactly the same outputs as one with the original inputs, except that the values
-//! in them are redacted (`tests/flight/laws.rs`). Equal values become equal bytes everywhere, so that the recordings of
-//! several nodes fit together. This is a hash, and no encryption: anyone who guesses a value can check the guess.
+//! The core never reads the content of a value: it only counts the bytes, and tells versions apart by their dots. A node with redacted inputs therefore produces the same outputs as with the original inputs, except that their values are redacted (`tests/flight/laws.rs`). Equal values redact to equal bytes everywhere, so the recordings of different nodes are consistent. This is hashing, not encryption: anyone who guesses a value can verify the guess.
 
 use std::sync::Arc;
 
@@ -38,7 +35,7 @@ pub(crate) fn redact_input(input: &Input) -> Input {
         },
         Input::Peer { message, .. } => redact_message(message),
         Input::Storage(completion) => redact_completion(completion),
-        // Keys are not secret here, and index terms are needed to merge listings. So both stay as they are.
+        // Keys are not treated as secret, and merging listings needs the index terms, so neither is redacted.
         Input::Timeout | Input::Admin(_) | Input::Coverage(_) | Input::GetForWrite(_) | Input::Clock(_) => {}
     }
     input
@@ -129,8 +126,7 @@ fn redact_value(value: &Value) -> Value {
     }
 }
 
-/// Different elements of a data type must stay different, because a set would otherwise count fewer bytes.
-/// So elements that are so short that their hash would hide nothing stay as they are.
+/// Redacts an element of a data type. Distinct elements must stay distinct, or a set would count fewer bytes, so very short elements, which a hash would not hide anyway, are left unchanged.
 fn redact_element(element: &Bytes) -> Bytes {
     const HIDES_NOTHING_BYTES: usize = 4;
     if element.len() <= HIDES_NOTHING_BYTES { element.clone() } else { redact(element) }

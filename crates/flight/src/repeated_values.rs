@@ -1,8 +1,6 @@
-//! Handles values that occur several times in a segment. A node sees most values more than once: when a client writes
-//! them, when its store has merged them, and at each get. A segment contains each large value once; later it contains
-//! only the hash.
+//! Deduplication of values within a segment. A node handles most values more than once: when a client writes them, after its store has merged them, and on each get. A segment stores each large value once, and only its hash after that.
 //!
-//! If the part with the value is damaged, later occurrences are read as [redacted](crate::redact) values.
+//! If the frame with the value is damaged, later occurrences are read as [redacted](crate::redact) values.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasherDefault, Hash, Hasher};
@@ -21,7 +19,7 @@ const VALUES_BYTES_MAX: usize = 64 << 20;
 /// The maximum number of stored values whose hashes the writer remembers.
 const STORED_VALUES_MAX: usize = 100_000;
 
-/// The keys are hashes already, so their first bytes suffice.
+/// A hasher for keys that are already hashes, so that their first bytes suffice.
 #[derive(Clone, Copy, Debug, Default)]
 struct PrefixHasher(u64);
 
@@ -39,16 +37,15 @@ impl Hasher for PrefixHasher {
 pub struct WrittenValues {
     hashes: HashSet<u128, BuildHasherDefault<PrefixHasher>>,
     bytes: usize,
-    /// The hashes of those values that were read from the store, by their [identity](Self::identity). With them, the
-    /// writer need not read a value again for each get.
+    /// The hashes of values read from the store, by [identity](Self::identity). Saves hashing a value again on each get.
     stored: HashMap<u64, u128, BuildHasherDefault<PrefixHasher>>,
     scratch: CanonicalBytes,
 }
 
 impl WrittenValues {
-    /// Appends `message` to `content`, with hashes instead of those values that the segment already contains. For each
-    /// value it writes the length of the bytes before it, these bytes, twice the length of the value (plus 1 for a
-    /// hash), and the value or its hash. The rest has no length.
+    /// Appends `message` to `content`, replacing values that the segment already contains with their hashes.
+    ///
+    /// After the number of values, it writes for each: the length of the preceding bytes, those bytes, twice the length of the value (plus 1 for a hash), and the value or its hash. The trailing bytes have no length prefix.
     pub fn replace(&mut self, message: &SplitMessage, content: &mut Vec<u8>) {
         let mut from = 0;
         encode_varint(message.values().len() as u64, content);
@@ -87,8 +84,7 @@ impl WrittenValues {
         Some(hash)
     }
 
-    /// Identifies a stored value by its dot and its place in memory. The dot would suffice, because a version never
-    /// changes. But a recording should also show a bug that gives two values the same dot.
+    /// Identifies a stored value by its dot and its memory address. The dot alone would suffice, because versions are immutable, but a recording should also expose a bug that gives two values the same dot.
     fn identity(&mut self, LargeValue { data, stored_as, .. }: &LargeValue) -> Option<u64> {
         self.scratch.clear();
         (stored_as.as_ref()?, data.as_ptr().addr(), data.len()).hash(&mut self.scratch);
@@ -103,7 +99,7 @@ pub(crate) struct ReadValues {
 }
 
 impl ReadValues {
-    /// Does the opposite of [`WrittenValues::replace`].
+    /// The inverse of [`WrittenValues::replace`].
     pub fn restore(&mut self, mut content: Bytes) -> Result<Bytes, DecodeError> {
         let mut plain = Vec::with_capacity(content.len());
         for _ in 0..decode_varint(&mut content)? {

@@ -1,4 +1,4 @@
-//! Executes a recorded boot again: the core gets the recorded inputs, and must return the same outputs.
+//! Replay of a recorded boot: the core receives the recorded inputs and must produce the same outputs.
 
 use std::cell::Cell;
 use std::ops::ControlFlow;
@@ -17,71 +17,64 @@ use crate::recording::BootRecording;
 #[derive(Clone, Copy, Debug)]
 pub struct ReplayStep<'a> {
     pub now: Now,
-    /// `None`: the boot has just started.
+    /// The input, or `None` for the start of the boot.
     pub input: Option<&'a Input>,
-    /// The list is empty if the input is only read, and not executed.
+    /// The outputs. Empty if the input was read but not executed.
     pub outputs: &'a [Output],
-    /// The node after the input. `None`: the input is only read, and not executed.
+    /// The node after the input, or `None` if the input was read but not executed.
     pub node: Option<&'a Node>,
 }
 
-/// The first input with other outputs than in the recording.
+/// The first input whose outputs differ from the recording.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
-    /// The number of the input. `None`: the outputs differ at the start of the boot.
+    /// The number of the input, or `None` if the outputs differ at the start of the boot.
     pub index: Option<u64>,
     pub now: Now,
-    /// The input, in the debug format of the core.
+    /// The input, in `Debug` format.
     pub input: String,
-    /// The new outputs, in the debug format of the core.
+    /// The new outputs, in `Debug` format.
     pub outputs: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
     pub read: u64,
-    /// The number of inputs that were executed. Up to `difference`, all of them had the same outputs as in the
-    /// recording.
+    /// The number of inputs executed. Up to `difference`, their outputs matched the recording.
     pub executed: u64,
     pub last: Option<Now>,
-    /// The first difference. The later inputs were executed too, but their outputs were not compared, because these inputs
-    /// answer the outputs of the recorded release.
+    /// The first difference. Later inputs are still executed, but their outputs are not compared, because those inputs are responses to the recorded release's outputs.
     pub difference: Option<Difference>,
-    /// The number of the input at which the core panicked, although there was no difference before. The later inputs
-    /// were read, but not executed.
+    /// The number of the input on which the core panicked without an earlier difference. Later inputs were read but not executed.
     pub panicked: Option<u64>,
-    /// This is true if the recording ends with the input at which the core panicked: the recorded node has panicked
-    /// there too.
+    /// Whether the recording ends with the input on which the core panicked, which means that the recorded node panicked there too.
     pub is_cut_short: bool,
-    /// A description of each problem in one line, for example a part that is missing or cannot be read. The inputs
-    /// after a missing part were read, but not executed.
+    /// A one-line description of each problem, such as a missing or unreadable part. Inputs after a gap were read but not executed.
     pub notes: Vec<String>,
 }
 
 impl Outcome {
-    /// Returns true if all inputs that were read were also executed, with the same outputs as in the recording.
+    /// Returns `true` if every input that was read was also executed and produced the recorded outputs.
     pub fn is_equal(&self) -> bool {
         self.difference.is_none() && self.panicked.is_none() && self.executed == self.read
     }
 }
 
-/// The node that executes the inputs, until some are missing.
+/// The state of a replay. It has a node until it reaches a gap in the inputs or the core panics.
 struct Replay<'a> {
     node: Option<Node>,
     out: Outbox,
     digest: OutputDigest,
     until: Option<Instant>,
     watch: &'a mut dyn FnMut(ReplayStep<'_>) -> ControlFlow<()>,
-    /// The number that the next input has, unless some are missing.
+    /// The expected number of the next input.
     expected: u64,
     outcome: Outcome,
 }
 
-/// Executes one boot again, up to the last input at or before `until`. It calls `watch` for each input; `watch` can
-/// stop the execution.
+/// Replays one boot up to the last input at or before `until`, and calls `watch` for each input. `watch` can stop the replay.
 ///
-/// If inputs are missing or the core panics, the later ones are only read, and `watch` gets them without a node.
-/// The function returns the result, and the node in its last state if it has executed all inputs.
+/// After a gap in the inputs or a panic in the core, the remaining inputs are only read, and `watch` receives them without a node. Returns the outcome, and the node in its final state if it executed all inputs.
 pub fn re_execute(
     boot: &BootRecording,
     until: Option<Instant>,
@@ -110,7 +103,7 @@ impl Replay<'_> {
         self.node = catch_unwind(AssertUnwindSafe(new)).ok();
         if self.node.is_none() {
             self.out.drain().for_each(drop);
-            return self.note("the core panics at the birth".into());
+            return self.note("the core panics at startup".into());
         }
         self.compare(None, birth.now, None, Some(birth.digest));
         self.show(birth.now, None)
@@ -159,7 +152,7 @@ impl Replay<'_> {
         self.node = None;
         self.out.drain().for_each(drop);
         if has_differed {
-            // For example, the recorded store completes a request that this release has not made.
+            // For example, the recorded store completes a request that this release never made.
             let note =
                 format!("input {index} does not fit the new outputs; from there on, inputs are only read");
             self.outcome.notes.push(note);
@@ -169,15 +162,14 @@ impl Replay<'_> {
         }
     }
 
-    /// Compares the outputs of the node with the recorded digest, until there is a difference.
+    /// Compares the node's outputs with the recorded digest, unless a difference was already found.
     fn compare(&mut self, index: Option<u64>, now: Now, input: Option<&Input>, digest: Option<u32>) {
         let (Some(node), Some(digest), None) = (&self.node, digest, &self.outcome.difference) else { return };
         let outputs = self.out.outputs();
-        // If the recording contains only hashes of values, the node got these hashes as its values. Its outputs therefore
-        // are redacted already.
+        // If the recording has only hashes of values, the node received those as its values, so its outputs are already redacted.
         if digest != self.digest.of(outputs, node.next_timeout(), Values::Whole) {
             let outputs = outputs.iter().map(|output| format!("{output:?}")).collect();
-            let input = input.map_or_else(|| "its birth".to_owned(), |input| format!("{input:?}"));
+            let input = input.map_or_else(|| "startup".to_owned(), |input| format!("{input:?}"));
             self.outcome.difference = Some(Difference { index, now, input, outputs });
         }
     }
@@ -199,7 +191,7 @@ thread_local! {
     static IS_PANIC_EXPECTED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Runs `execute`. If it panics, the function prints nothing and returns `None`.
+/// Runs `execute`. If it panics, suppresses the panic message and returns `None`.
 fn catch_expected_panic(execute: impl FnOnce() + panic::UnwindSafe) -> Option<()> {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {

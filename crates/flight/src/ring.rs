@@ -1,4 +1,4 @@
-//! Manages the segments in a directory. Only the newest ones are kept, in a limited space.
+//! The segments in a directory, of which only the newest are kept to stay within a size limit.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -10,11 +10,11 @@ use std::time::Instant;
 
 use crate::recorder::Limits;
 
-/// This limit applies however small the segments are. A node that starts again and again leaves a segment each time.
+/// Applies regardless of size, because a node in a restart loop leaves a small segment each time.
 const SEGMENTS_MAX: usize = 10_000;
 const FREE_STEP_BYTES: u64 = 4 << 20;
 
-/// Returns the default limit for the size of the recordings in `dir`: one GiB, or a sixteenth of a smaller disk.
+/// Returns the default size limit for the recordings in `dir`: 1 GiB or a sixteenth of the disk, whichever is smaller.
 pub fn default_bytes_max(dir: &Path) -> u64 {
     // The recorder may not have created the directory yet.
     let disk = dir.ancestors().find_map(|dir| rustix::fs::statvfs(dir).ok());
@@ -26,7 +26,7 @@ pub(crate) fn file_name(number: u64) -> String {
     format!("{number:06}.rec")
 }
 
-/// `None`: the file name is not that of a segment.
+/// Returns the segment number in `path`, or `None` if it is not the name of a segment.
 pub(crate) fn number_of(path: &Path) -> Option<u64> {
     path.file_name()?.to_str()?.strip_suffix(".rec")?.parse().ok()
 }
@@ -41,7 +41,7 @@ pub(crate) fn segments(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
     Ok(found)
 }
 
-/// The segments that this node has written, in all its boots.
+/// The segments that this node has written, across all its boots.
 #[derive(Debug)]
 pub(crate) struct Ring {
     dir: PathBuf,
@@ -52,10 +52,9 @@ pub(crate) struct Ring {
 }
 
 impl Ring {
-    /// Finds the segments in `dir`, which is created if it is missing.
+    /// Finds the segments in `dir`, creating the directory if needed.
     pub fn open(dir: &Path, limits: Limits) -> io::Result<Self> {
-        // Only the owner may access the directory, because recordings contain the clients' values and hashes of
-        // passwords.
+        // Owner-only access, because recordings contain client values and password hashes.
         fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
         let found = segments(dir)?;
         let next = found.last().map_or(0, |(number, _)| number + 1);
@@ -64,8 +63,7 @@ impl Ring {
         Ok(Self { dir: dir.to_owned(), limits, segments, next })
     }
 
-    /// Creates a new segment for at most `bytes`. The function deletes the oldest segments until there is enough space
-    /// for it.
+    /// Creates a segment, first deleting the oldest ones until there is room for `bytes`.
     pub fn begin(&mut self, bytes: u64) -> io::Result<fs::File> {
         self.free_space()?;
         while self.bytes() + bytes > self.limits.bytes_max || self.segments.len() >= SEGMENTS_MAX {
@@ -79,8 +77,7 @@ impl Ring {
         Ok(file)
     }
 
-    /// Records that the last segment has `bytes` now. A large input can make it larger than planned. Then the oldest
-    /// segments are deleted.
+    /// Records the current size of the last segment. If a large input made it bigger than planned, deletes the oldest segments.
     pub fn set_last_size(&mut self, bytes: u64) -> io::Result<()> {
         if let Some((_, size)) = self.segments.back_mut() {
             *size = bytes;
@@ -96,14 +93,13 @@ impl Ring {
         self.limits.free_min = bytes;
     }
 
-    /// Deletes the oldest segments while the disk has too little free space, because the store needs it more. It
-    /// returns an error if this is not enough.
+    /// Deletes the oldest segments while the disk is low on space, which the store needs more. Returns an error if that is not enough.
     pub fn free_space(&mut self) -> io::Result<()> {
         while self.lacks_space() {
             match self.segments.pop_front() {
                 Some((oldest, _)) if !self.segments.is_empty() => self.delete(oldest)?,
                 last => {
-                    // The current segment keeps its space.
+                    // Never delete the current segment.
                     self.segments.extend(last);
                     let min = self.limits.free_min;
                     return Err(io::Error::other(format!("less than {min} bytes are left on the disk")));
@@ -113,8 +109,7 @@ impl Ring {
         Ok(())
     }
 
-    /// Returns true if the disk has too little free space, and false if the operating system does not report it. In
-    /// that case, a write to a full disk fails.
+    /// Returns `true` if the disk is low on space. Returns `false` if the free space is unknown, in which case a full disk shows up as a write error.
     fn lacks_space(&self) -> bool {
         let free_min = self.limits.free_min;
         let free = || {
@@ -131,7 +126,7 @@ impl Ring {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             removed => removed?,
         }
-        // After an error, the rest of the space is freed at once, when the file is closed.
+        // On error, closing the file frees the remaining space in one step.
         drop(file.and_then(|file| shrink_if_deleted(&file)));
         Ok(())
     }
@@ -141,8 +136,7 @@ impl Ring {
     }
 }
 
-/// Frees the space of a file in small steps, because the store's syncs wait while the disk discards blocks. A file that
-/// has another name stays whole.
+/// Frees a deleted file's space in small steps, because the store's syncs stall while the disk discards blocks. A file that still has a hard link is left intact.
 fn shrink_if_deleted(file: &fs::File) -> io::Result<()> {
     let metadata = file.metadata()?;
     if metadata.nlink() > 0 {
@@ -161,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_deleted_segment_is_shrunk_unless_it_has_another_name() {
+    fn a_deleted_segment_is_shrunk_unless_it_is_hard_linked() {
         let dir = tempfile::tempdir().expect("a directory");
         let bytes = 3 * FREE_STEP_BYTES;
         let mut ring = Ring::open(dir.path(), Limits { bytes_max: bytes, free_min: 0 }).expect("opened");

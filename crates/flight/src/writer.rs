@@ -1,4 +1,4 @@
-//! Implements the part of the recorder on its own thread. It writes frames to segments.
+//! The recorder's writer thread, which appends frames to segments.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -13,13 +13,13 @@ use crate::recorder::{BATCH_BYTES, Gauges, Limits};
 use crate::repeated_values::WrittenValues;
 use crate::ring::Ring;
 
-/// The approximate number of segments in a directory. The oldest one is deleted for a new one.
+/// The approximate number of segments in a directory. Each new one replaces the oldest.
 const SEGMENTS: u64 = 16;
-/// A segment is read in one piece.
+/// Bounded because a reader loads a whole segment into memory.
 const SEGMENT_BYTES_MAX: u64 = 64 << 20;
-/// Without syncs, the operating system would write hundreds of megabytes at once, and the store's syncs would wait for them.
+/// Without regular syncs, the operating system would flush hundreds of megabytes in one burst and stall the store's syncs.
 const SYNC_STEP_BYTES: u64 = 512 << 10;
-/// The writer omits its syncs while more bytes than this wait for it, so that they do not make the recorder drop inputs.
+/// The writer skips syncs while more than this is queued, so that they do not cause dropped inputs.
 const QUEUED_BYTES_MAX: u64 = 8 << 20;
 
 pub(crate) fn segment_bytes(limits: Limits) -> u64 {
@@ -91,12 +91,12 @@ impl Writer {
         Ok(())
     }
 
-    /// If inputs before the batch were dropped, a new segment begins. Its head has the number of its first input.
+    /// Writes `batch`. Starts a new segment if the current one is full, or if the inputs before the batch were dropped.
     fn write_frame(&mut self, mut batch: Entries) -> io::Result<()> {
         self.gauges.queued.fetch_sub(batch.bytes() as u64, Ordering::Relaxed);
         self.ring.keep_free(self.gauges.free_min.load(Ordering::Relaxed));
         let Some(began) = batch.began() else { return Ok(()) };
-        // The batches that need the bases of this one can fill half a segment.
+        // Batches that depend on this one's bases can fill half a segment.
         let reserved = if batch.leaves_bases { self.segment_bytes / 2 } else { 0 };
         if batch.first != self.next || (!batch.needs_bases && self.written + reserved >= self.segment_bytes) {
             self.next = batch.first;
@@ -110,7 +110,7 @@ impl Writer {
         let mut encoder = std::mem::take(&mut self.encoder);
         batch.write(self.head.since, &mut self.values, &mut content);
         self.write(encoder.frame(&content))?;
-        // A single large input may have made the buffers large. Then the writer frees them.
+        // Reuse the buffers, unless a large input has inflated them.
         if content.len() <= 2 * BATCH_BYTES {
             content.clear();
             self.content = content;
@@ -121,7 +121,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes batches until the recorder is dropped. After an error, it stops the recorder, and stores the reason.
+    /// Writes batches until the recorder is dropped. On error, records the reason and stops the recorder.
     pub fn run(mut self, batches: &Receiver<Entries>) {
         if let Err(error) = batches.iter().try_for_each(|batch| self.write_frame(batch)) {
             _ = self.gauges.failed.set(error.to_string());
@@ -129,8 +129,7 @@ impl Writer {
     }
 }
 
-/// The node never reads its recordings, so their pages would only push the store's tables out of the page cache. This is
-/// advice to the operating system, and nothing depends on its success.
+/// Advises the operating system to evict the file's first `bytes` from the page cache. The node never reads its recordings, so they would only displace the store's tables. Failure is harmless.
 #[cfg(target_os = "linux")]
 fn drop_from_page_cache(file: &File, bytes: u64) {
     let _result = rustix::fs::fadvise(file, 0, std::num::NonZero::new(bytes), rustix::fs::Advice::DontNeed);

@@ -1,4 +1,4 @@
-//! The frames on connections between nodes. A frame consists of these fields, all big-endian:
+//! Framing for connections between nodes. A frame consists of these fields, all big-endian:
 //!
 //! 1. The length of the rest of the frame, as a `u32`.
 //! 2. The [kind](Kind), as a `u8`.
@@ -15,12 +15,12 @@ const HEADER_BYTES: usize = 5;
 /// The bytes that a frame adds to its payload.
 pub const OVERHEAD_BYTES: usize = LENGTH_BYTES + HEADER_BYTES;
 
-/// The meaning of a payload. Any two kinds differ in two bits or more, because the checksum does not cover them.
+/// The type of a payload. Any two kinds differ in at least two bits, because the checksum does not cover the kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// A message, or a step of a handshake or an inquiry. Versions 1 and 2 have no other kind.
+    /// A complete message, or a step of a handshake or an inquiry. The only kind in versions 1 and 2.
     Whole = 1,
-    /// A part of a message: its lane as a `u8`, the number of bytes that later chunks add as a `u32`, and the bytes of this one.
+    /// Part of a message: its lane as a `u8`, the number of bytes remaining after this chunk as a `u32`, and the chunk's data.
     Chunk = 2,
     /// An empty frame that asks for an acknowledgement.
     Probe = 4,
@@ -28,16 +28,16 @@ pub enum Kind {
     Ack = 8,
 }
 
-/// Bytes that are no valid frame.
+/// An invalid frame.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum FrameError {
     /// The length is outside the limits.
-    #[error("frame of {size} bytes; at most {max} are allowed")]
+    #[error("frame of {size} bytes; the limit is {max}")]
     Size {
-        /// The length that the frame states.
+        /// The length in the frame's header.
         size: usize,
-        /// The highest allowed length.
+        /// The maximum length.
         max: usize,
     },
     /// The kind is unknown, or not allowed here.
@@ -53,7 +53,7 @@ pub enum FrameError {
     },
 }
 
-/// Appends a frame whose payload `write` appends, and returns the size of that payload.
+/// Appends a frame whose payload is produced by `write`. Returns the size of the payload.
 pub fn put(out: &mut BytesMut, kind: Kind, write: impl FnOnce(&mut BytesMut)) -> usize {
     let start = out.len();
     out.put_bytes(0, OVERHEAD_BYTES);
@@ -69,7 +69,7 @@ pub fn put(out: &mut BytesMut, kind: Kind, write: impl FnOnce(&mut BytesMut)) ->
 ///
 /// # Errors
 ///
-/// The bytes are no frame, or its payload would exceed `payload_max`.
+/// Fails if the frame is invalid, or if its payload would exceed `payload_max`.
 pub fn take(buffer: &mut BytesMut, payload_max: usize) -> Result<Option<(Kind, Bytes)>, FrameError> {
     let Some(length) = buffer.first_chunk::<LENGTH_BYTES>() else { return Ok(None) };
     let size = u32::from_be_bytes(*length) as usize;

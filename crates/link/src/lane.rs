@@ -1,4 +1,4 @@
-//! Sorts messages into lanes. The messages of one lane keep their order, and different lanes take turns.
+//! Lanes: the queues that share a link. Messages within a lane stay in order, and the lanes take turns.
 
 use cartwheel_core::Purpose;
 use cartwheel_core::id::OpId;
@@ -7,7 +7,7 @@ use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::message::{AntiEntropyMessage, ForwardMessage, ReplicaMessage};
 use cartwheel_wire::AmendmentWriter;
 
-/// Says whether a client may wait for a message.
+/// Whether a client may be waiting for a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Priority {
     /// Client requests, replies, failure detection and gossip.
@@ -33,7 +33,7 @@ impl Priority {
     }
 }
 
-/// Returns the name under which a node counts `message` if it is dropped.
+/// Returns the metric label under which `message` is counted if it is dropped.
 pub fn kind_of(message: &Message) -> &'static str {
     match message {
         Message::Replica(ReplicaMessage::Confirm { .. }) => "handoff",
@@ -61,13 +61,13 @@ pub(crate) fn value_bytes(message: &Message) -> u64 {
     }
 }
 
-/// A request whose time runs while a message is on its way.
+/// A request whose timeout keeps running while a message is in flight.
 pub(crate) enum Waiter {
     Sender(OpId),
     Receiver(OpId),
 }
 
-/// Returns the request that waits for `message`, if that is of a kind that can be large.
+/// Returns the request that is waiting for `message`, if this kind of message can be large.
 pub(crate) fn waiter_of(message: &Message) -> Option<Waiter> {
     match message {
         Message::Replica(ReplicaMessage::Write { op, .. })
@@ -81,20 +81,20 @@ pub(crate) fn waiter_of(message: &Message) -> Option<Waiter> {
     }
 }
 
-/// The number of a lane. Its bits are the priority, whether the messages have large sets or maps, and two for the class of their size.
+/// A lane number. It has one bit for the priority, one for whether the messages have large sets or maps, and two for the size class.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Lane(u8);
 
 impl Lane {
     pub const COUNT: usize = 16;
-    /// The only lane whose messages are neither cut into chunks nor held back.
+    /// The only lane whose messages bypass chunking and the window.
     pub const SMALL: Self = Self(0);
     const BACKGROUND: u8 = 8;
-    /// The differences of a set wait for its whole value, so they must not wait for plain values as well.
+    /// Deltas of a set have to wait for its full value, so they get separate lanes and do not wait for plain values as well.
     const AMENDMENTS: u8 = 4;
     const CLASS: u8 = 3;
 
-    /// Returns the lane for a message of `bytes`. Each class holds messages up to 16 times as large as the one before.
+    /// Returns the lane for a message of size `bytes`. Each class's size limit is 16 times that of the previous class.
     pub fn new(priority: Priority, is_amendment: bool, bytes: u64, small_bytes_max: u64) -> Self {
         let class =
             (0..Self::CLASS).find(|class| bytes <= small_bytes_max << (4 * class)).unwrap_or(Self::CLASS);

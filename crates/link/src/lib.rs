@@ -1,15 +1,12 @@
-//! The link from one node to another, as a state machine without I/O. The production node and the simulator both run it.
+//! The link from one node to another, as a sans-IO state machine. Both the production node and the simulator use it.
 //!
-//! A [`Sender`] queues messages, decides when to connect, and turns the messages into the bytes of an ordered stream. A [`Receiver`]
-//! turns the bytes of one connection back into messages. The driver moves the bytes, and passes the time with each call.
+//! A [`Sender`] queues messages, decides when to connect, and encodes the messages into an ordered byte stream. A [`Receiver`] decodes the bytes of one connection back into messages. The driver moves the bytes and supplies the current time.
 //!
-//! - **Small messages go first.** Large ones and those of background work are cut into chunks, and share the rest of the link.
-//! - **Chunks wait here, not in the network.** The receiver acknowledges them, and the sender keeps only so many in flight that the
-//!   round trip stays short.
-//! - **Slow is not dead.** A connection is given up only if nothing is acknowledged for a time that grows with the observed round trips.
-//!   While large messages move, the link tells the cores of both nodes which requests wait for them.
+//! - **Small messages go first.** Large and background messages are split into chunks and share the remaining bandwidth.
+//! - **Chunks queue here, not in the network.** The receiver acknowledges them, and the sender limits the number in flight to keep the round-trip time short.
+//! - **Slow is not dead.** A connection is closed only if nothing is acknowledged within a timeout that grows with the observed round-trip time. While large messages are in transit, the link tells both nodes' cores which requests are waiting for them.
 //!
-//! Messages can get lost or overtake each other, which the core expects. `docs/design/connections.md` has the reasons.
+//! Messages can be lost or reordered, which the core tolerates. See `docs/design/connections.md` for the rationale.
 
 pub mod frame;
 mod lane;
@@ -28,29 +25,29 @@ pub use self::sender::{
     BACKOFF_MAX, BACKOFF_MIN, CONNECT_TIMEOUT, DropCause, Event, HANDSHAKE_TIMEOUT, MessageId, Sender,
 };
 
-/// The versions of the protocol that this release speaks. The handshake chooses one for each connection.
+/// The protocol versions that this release supports. The handshake negotiates one per connection.
 pub const VERSIONS: RangeInclusive<u32> = 1..=CHUNKS_VERSION;
-/// From this version on, a message with large sets or maps can be an [amendment](cartwheel_wire::AmendmentWriter).
+/// The first version in which a message with large sets or maps can be sent as a [delta](cartwheel_wire::AmendmentWriter).
 pub const AMENDMENTS_VERSION: u32 = 2;
-/// From this version on, there are chunks, acknowledgements and reports.
+/// The first version with chunks, acknowledgements and reports.
 pub const CHUNKS_VERSION: u32 = 3;
 
-/// The time between two reports that large messages are moving. It must be well below the core's `replica_timeout`.
+/// The interval between reports that large messages are in transit. Must be well below the core's `replica_timeout`.
 const REPORT_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The limits of a link. The default is that of a real node.
+/// The limits of a link. Real nodes use the defaults.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Limits {
-    /// The number of messages in the queue.
+    /// The maximum number of queued messages.
     pub messages_max: usize,
-    /// The size of the values in the queue, beside the largest message.
+    /// The maximum total size of the queued values, excluding the largest message.
     pub bytes_max: u64,
-    /// A larger message is cut into chunks. This is also the least that may be in flight.
+    /// The size above which a message is split into chunks. Also the minimum size of the window.
     pub small_bytes_max: u64,
-    /// The memory for the bases of differences. It must not exceed the default.
+    /// The memory limit for delta bases. Must not exceed the default.
     pub bases_bytes_max: u64,
-    /// A planted bug: the versions of a large set or map count as if they shared no memory.
+    /// A planted bug: counts the versions of a large set or map as if they shared no memory.
     #[doc(hidden)]
     pub charges_whole_values: bool,
 }
@@ -67,17 +64,17 @@ impl Default for Limits {
     }
 }
 
-/// A reason to give a connection up. No later byte of it can be trusted.
+/// An error that requires closing the connection, because the rest of its stream cannot be trusted.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum LinkError {
-    /// The bytes are no valid frame.
+    /// An invalid frame.
     #[error(transparent)]
     Frame(#[from] FrameError),
-    /// A valid frame has the wrong content or place.
-    #[error("the peer has broken the protocol: {0}")]
+    /// A valid frame with invalid content, or out of sequence.
+    #[error("the peer violated the protocol: {0}")]
     Protocol(&'static str),
-    /// The two ends disagree about the bases of differences. On a new connection, the sender sends each value whole first.
+    /// The two ends disagree about the delta bases. Reconnecting fixes that, because the sender then starts with full values.
     #[error(transparent)]
     NoBase(DecodeError),
 }

@@ -1,4 +1,4 @@
-//! Turns the bytes of one connection into messages.
+//! Decoding of a connection's bytes into messages.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use cartwheel_core::internal::{LinkMessage, Message};
@@ -10,10 +10,10 @@ use crate::frame::{self, FrameError, Kind};
 use crate::lane::{Lane, Priority};
 use crate::{LinkError, REPORT_INTERVAL};
 
-/// The buffer gets room for `READ_BYTES` more when it has room for fewer than `READ_BYTES_MIN`.
+/// When the buffer has less spare capacity than this, it reserves `READ_BYTES` more.
 const READ_BYTES_MIN: usize = 4 << 10;
 const READ_BYTES: usize = 64 << 10;
-/// The limit on the total size of the messages that have begun and are not complete.
+/// The limit on the total size of partly received messages.
 const UNFINISHED_BYTES_MAX: usize = 2 * MESSAGE_BYTES_MAX;
 
 /// The receiving end of one connection.
@@ -22,10 +22,10 @@ pub struct Receiver {
     buffer: BytesMut,
     unfinished: [Option<Unfinished>; Lane::COUNT],
     amendments: AmendmentReader,
-    /// The number of chunks and probes so far.
+    /// The number of chunks and probes received.
     received: u64,
     acknowledged: u64,
-    /// The time since which the same frame has been arriving, or at which that was last reported.
+    /// When the current incomplete frame started arriving, or when it was last reported.
     waiting_since: Option<Instant>,
 }
 
@@ -35,13 +35,13 @@ struct Unfinished {
     total: usize,
 }
 
-/// A message that has arrived.
+/// A received message.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Received {
-    /// The message, or the reason why this release cannot decode it. A later release may have more kinds.
+    /// The message, or the reason why this release cannot decode it. A later release may add message types.
     pub message: Result<Message, DecodeError>,
-    /// The ordinary encoding of the message, unless it has come as an amendment.
+    /// The regular encoding of the message, or `None` if it arrived as a delta.
     pub encoding: Option<Bytes>,
     /// The priority at the sender, for [`Sender::on_background_request`](crate::Sender::on_background_request).
     pub priority: Priority,
@@ -53,7 +53,7 @@ impl Receiver {
         Self { buffer, ..Self::default() }
     }
 
-    /// Returns the buffer to which the driver appends the bytes that arrive. It has room for some.
+    /// Returns the buffer to which the driver appends incoming bytes. It always has spare capacity.
     pub fn buffer(&mut self) -> &mut BytesMut {
         if self.buffer.capacity() - self.buffer.len() < READ_BYTES_MIN {
             self.buffer.reserve(READ_BYTES);
@@ -65,7 +65,7 @@ impl Receiver {
     ///
     /// # Errors
     ///
-    /// The driver must close the connection.
+    /// On error, the driver must close the connection.
     pub fn next_message(&mut self) -> Result<Option<Received>, LinkError> {
         while let Some((kind, payload)) = frame::take(&mut self.buffer, MESSAGE_BYTES_MAX)? {
             self.waiting_since = None;
@@ -84,7 +84,7 @@ impl Receiver {
         Ok(None)
     }
 
-    /// Appends the acknowledgement that is due, if any. The driver sends it back on the same connection.
+    /// Appends an acknowledgement if one is due. The driver sends it back on the same connection.
     pub fn acknowledge(&mut self, out: &mut BytesMut) {
         if self.acknowledged < self.received {
             self.acknowledged = self.received;
@@ -92,9 +92,9 @@ impl Receiver {
         }
     }
 
-    /// Returns a message for the core if a frame is taking long. Call this after each read, when no message is left.
+    /// Returns a report for the core if a frame is slow to arrive. Call this after each read, once all messages have been taken.
     ///
-    /// A sender of an earlier version cannot interrupt a large frame to say that it lives.
+    /// A sender on an older protocol version cannot interrupt a large frame to signal that it is alive.
     pub fn report(&mut self, now: Instant) -> Option<Message> {
         if self.buffer.is_empty() {
             return None;

@@ -1,4 +1,4 @@
-//! Decides what is sent to one peer, and when to connect.
+//! The sending end of a link, which decides what to send and when to connect.
 
 mod queue;
 mod stream;
@@ -19,43 +19,43 @@ use crate::frame::{self, FrameError, Kind};
 use crate::lane::Priority;
 use crate::{Limits, LinkError};
 
-/// The first pause between two attempts to connect. It doubles with each failure.
+/// The initial backoff between connection attempts. It doubles with each failure.
 pub const BACKOFF_MIN: Duration = Duration::from_millis(50);
-/// The longest pause between two attempts to connect.
+/// The maximum backoff between connection attempts.
 pub const BACKOFF_MAX: Duration = Duration::from_secs(2);
-/// The time that the peer's machine has to accept a connection.
+/// The timeout for establishing a connection.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// The time that both sides have for the handshake. With TLS, it takes three round trips.
+/// The handshake timeout, on both sides. With TLS, a handshake takes three round trips.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// A peer may be silent for four times the longest recent round trip, within these limits.
 const SILENCE_MIN: Duration = Duration::from_secs(2);
 const SILENCE_MAX: Duration = Duration::from_secs(8);
-/// A timer that is this late shows that this node has stood still.
-const STANDSTILL: Duration = Duration::from_millis(100);
-/// The longest round trip counts half after this time.
+/// A timer that fires this late indicates that this node was paused.
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+/// The half-life with which the peak round-trip time decays.
 const HALF_LIFE: Duration = Duration::from_secs(15);
-/// The core does not need to know of shorter round trips.
+/// Shorter round-trip times are not reported to the core.
 const NOTABLE_ROUND_TRIP: Duration = Duration::from_millis(100);
-/// The number of background reads that are remembered until their replies.
+/// The maximum number of background reads that are tracked until their replies.
 const BACKGROUND_READS_MAX: usize = 256;
 
-/// Identifies a message among those of one [`Sender`].
+/// The ID of a message, unique within one [`Sender`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MessageId(u64);
 
-/// Something that the driver must learn.
+/// An event for the driver to handle.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Event {
     /// A message will not be sent.
     Dropped {
-        /// The result of [`Sender::push`].
+        /// The ID returned by [`Sender::push`].
         id: MessageId,
         /// The result of [`kind_of`](crate::kind_of).
         kind: &'static str,
-        /// The reason.
+        /// Why the message was dropped.
         cause: DropCause,
     },
-    /// The driver must pass this to its own core, as a message from the peer.
+    /// A report that the driver must pass to the local core as a message from the peer.
     Report(LinkMessage),
 }
 
@@ -68,19 +68,19 @@ pub enum DropCause {
     TooManyBytes,
     /// The peer could not be reached, or has left the cluster.
     NoConnection,
-    /// The peer would close the connection.
+    /// The message exceeds the size limit, so the peer would close the connection.
     TooLarge {
         /// The size of the encoded message.
         bytes: usize,
     },
-    /// An equal message is still in the queue.
+    /// An identical message is already queued.
     Repetition,
-    /// The message is a report, and the peer's version has none.
+    /// The message is a report, which the peer's protocol version does not support.
     Needless,
 }
 
 impl DropCause {
-    /// Returns whether the peer misses something.
+    /// Returns `true` if the peer misses information because of the drop.
     pub fn is_loss(self) -> bool {
         !matches!(self, Self::Repetition | Self::Needless)
     }
@@ -88,18 +88,17 @@ impl DropCause {
 
 /// The sending end of the link to one peer. It outlives its connections.
 ///
-/// After each call, the driver takes the [events](Self::poll_event), and looks at [`connect_at`](Self::connect_at),
-/// [`can_transmit`](Self::can_transmit) and [`stalls_at`](Self::stalls_at).
+/// After each call, the driver drains the [events](Self::poll_event), and checks [`connect_at`](Self::connect_at), [`can_transmit`](Self::can_transmit) and [`stalls_at`](Self::stalls_at).
 #[derive(Debug)]
 pub struct Sender {
     queue: Queue,
     connection: Connection,
     backoff: Duration,
-    /// Whether the peer has shown that it lives, so that the next failure needs no pause.
+    /// Whether the peer has shown signs of life, so that the next failure skips the backoff.
     has_returned: bool,
-    /// Whether the last attempt to connect has failed.
+    /// Whether the last connection attempt failed.
     has_failed: bool,
-    /// The longest recent round trip, and the time of its measurement.
+    /// The longest recent round-trip time, and when it was measured.
     peak: (Duration, Instant),
     reported_round_trip: Duration,
     background_reads: VecDeque<OpId>,
@@ -127,18 +126,18 @@ impl Sender {
         }
     }
 
-    /// Queues a message. If that exceeds a limit, a message is dropped, which can be this one.
+    /// Queues a message. If that exceeds a limit, drops a message, possibly this one.
     pub fn push(&mut self, message: Message, mut priority: Priority) -> MessageId {
         if let Message::Replica(ReplicaMessage::ReadReply { op, .. }) = &message
-            && let Some(at) = self.background_reads.iter().position(|read| read == op)
+            && let Some(index) = self.background_reads.iter().position(|read| read == op)
         {
-            self.background_reads.remove(at);
+            self.background_reads.remove(index);
             priority = Priority::Background;
         }
         self.queue.push(message, priority)
     }
 
-    /// Records a message that the peer has sent with a low priority, because a reply has the priority of its request.
+    /// Records a background request from the peer, so that the reply gets the same priority.
     pub fn on_background_request(&mut self, message: &Message) {
         if let Message::Replica(ReplicaMessage::Read { op, .. }) = message {
             if self.background_reads.len() == BACKGROUND_READS_MAX {
@@ -148,12 +147,12 @@ impl Sender {
         }
     }
 
-    /// Returns the number of messages that are not completely sent.
+    /// Returns the number of messages that have not been fully sent.
     pub fn queued(&self) -> usize {
         self.queue.len()
     }
 
-    /// Drops all queued messages. The driver must close the connection, because it may be in the middle of one.
+    /// Drops all queued messages. The driver must close the connection, because a message may be partly sent.
     pub fn clear(&mut self) {
         self.queue.clear();
         if let Connection::Open { .. } = self.connection {
@@ -166,7 +165,7 @@ impl Sender {
         self.queue.events.pop_front()
     }
 
-    /// Returns the time at which the driver must connect, or `None` if there is a connection, an attempt, or nothing to send.
+    /// Returns when the driver must connect, or `None` if it is connected, is connecting, or has nothing to send.
     pub fn connect_at(&self) -> Option<Instant> {
         match self.connection {
             Connection::Closed { retry_at } if self.queued() > 0 => Some(retry_at),
@@ -174,8 +173,7 @@ impl Sender {
         }
     }
 
-    /// Records that the driver begins to connect. The attempt ends with [`on_connected`](Self::on_connected) or
-    /// [`on_failed`](Self::on_failed).
+    /// Records the start of a connection attempt, which ends with [`on_connected`](Self::on_connected) or [`on_failed`](Self::on_failed).
     pub fn on_connecting(&mut self) {
         self.connection = Connection::Opening;
     }
@@ -199,13 +197,12 @@ impl Sender {
         }
     }
 
-    /// Records that an attempt has failed, or that the connection has ended. `random` is any random number, so that nodes do not retry in
-    /// step.
+    /// Records that an attempt failed or that the connection closed. `random` provides jitter, so that nodes do not retry in lockstep.
     pub fn on_failed(&mut self, now: Instant, random: u64) {
         if let Connection::Open { .. } = self.connection {
             self.queue.interrupt_transfers();
         } else {
-            // When the peer can be reached again, no request will wait for these messages any more.
+            // By the time the peer is reachable again, no request will be waiting for these messages.
             self.queue.clear();
             self.set_failed(true);
         }
@@ -218,8 +215,7 @@ impl Sender {
         }
     }
 
-    /// Ends the pause before the next attempt. Call this when the peer has connected to this node or has answered again, or fallbacks
-    /// would replace it for the rest of the pause.
+    /// Cancels the backoff. Call this when the peer connects to this node or responds again. Otherwise fallbacks would stand in for it until the backoff expires.
     pub fn on_peer_returned(&mut self) {
         match &mut self.connection {
             Connection::Closed { retry_at } => {
@@ -235,19 +231,18 @@ impl Sender {
         matches!(&self.connection, Connection::Open { stream, .. } if stream.can_transmit(&self.queue))
     }
 
-    /// Appends the next bytes of the connection to `out`, and passes each message that ends in them to `on_sent`. The driver must write
-    /// all of them before it calls this again.
+    /// Appends the next bytes to send to `out`, and calls `on_sent` for each message that they complete. The driver must write all of them before calling this again.
     pub fn transmit(&mut self, now: Instant, out: &mut BytesMut, mut on_sent: impl FnMut(MessageId)) {
         if let Connection::Open { stream, .. } = &mut self.connection {
             stream.transmit(now, &mut self.queue, out, &mut on_sent);
         }
     }
 
-    /// Removes the complete frames from `bytes`, which the peer has sent back on the connection.
+    /// Consumes the complete frames in `bytes`, which the peer sent back on the connection.
     ///
     /// # Errors
     ///
-    /// The driver must close the connection.
+    /// On error, the driver must close the connection.
     pub fn on_bytes(&mut self, now: Instant, bytes: &mut BytesMut) -> Result<(), LinkError> {
         let mut count = None;
         while let Some((kind, mut payload)) = frame::take(bytes, size_of::<u64>())? {
@@ -268,39 +263,37 @@ impl Sender {
         Ok(())
     }
 
-    /// Returns the time at which the driver must call [`is_stalled`](Self::is_stalled), whatever happens until then.
+    /// Returns when the driver must next call [`is_stalled`](Self::is_stalled), regardless of what happens in the meantime.
     pub fn next_stall_check(&self, now: Instant) -> Instant {
         let soonest_of_a_new_frame = now + SILENCE_MIN;
-        self.stalls_at().map_or(soonest_of_a_new_frame, |at| at.min(soonest_of_a_new_frame))
+        self.stalls_at().map_or(soonest_of_a_new_frame, |stalls_at| stalls_at.min(soonest_of_a_new_frame))
     }
 
-    /// Returns the time at which the connection is stalled unless an acknowledgement arrives, or `None` if none is missing.
+    /// Returns when the connection will count as stalled unless an acknowledgement arrives, or `None` if none is outstanding.
     pub fn stalls_at(&self) -> Option<Instant> {
         let Connection::Open { stream, heard_at } = &self.connection else { return None };
         let since = stream.window.as_ref()?.oldest_unacknowledged()?.max(*heard_at);
         Some(since + self.silence_max(since))
     }
 
-    /// Returns whether the driver must close the connection, because nothing is acknowledged. After a partition, TCP can take minutes
-    /// to send again.
+    /// Returns whether the driver must close the connection because acknowledgements have stopped. After a partition, TCP can take minutes to retransmit.
     pub fn is_stalled(&mut self, now: Instant) -> bool {
         let Some(due_at) = self.stalls_at().filter(|due_at| *due_at <= now) else { return false };
-        if now.since(due_at) >= STANDSTILL
+        if now.since(due_at) >= PAUSE_MIN
             && let Connection::Open { heard_at, .. } = &mut self.connection
         {
             *heard_at = now;
             return false;
         }
-        // The peer may only be slow, so the next connection has twice the time.
+        // The peer may just be slow, so double the timeout for the next connection.
         self.note_round_trip(now, self.silence_max(now) / 2);
         true
     }
 
-    /// Returns whether the driver must close the connection now that the core suspects the peer. Without acknowledgements, that is the
-    /// only sign of a stall, unless a large message is moving.
+    /// Returns whether the driver must close the connection when the core suspects the peer. On a version without acknowledgements, suspicion is the only sign of a stall, unless a large message is in transit.
     pub fn is_stalled_if_suspected(&self, now: Instant) -> bool {
         let Connection::Open { stream, .. } = &self.connection else { return false };
-        stream.window.is_none() && stream.unreported_since.is_none_or(|at| now.since(at) >= SILENCE_MIN)
+        stream.window.is_none() && stream.unreported_since.is_none_or(|start| now.since(start) >= SILENCE_MIN)
     }
 
     fn recent_round_trip(&self, now: Instant) -> Duration {
@@ -315,10 +308,10 @@ impl Sender {
         }
     }
 
-    /// Tells the core of each change by a factor of about two.
+    /// Reports the round-trip time to the core whenever it changes by a factor of about two.
     fn report_round_trip(&mut self, now: Instant) {
         let recent =
-            Some(self.recent_round_trip(now)).filter(|it| *it >= NOTABLE_ROUND_TRIP).unwrap_or_default();
+            Some(self.recent_round_trip(now)).filter(|time| *time >= NOTABLE_ROUND_TRIP).unwrap_or_default();
         let reported = self.reported_round_trip;
         if recent != reported && (2 * recent <= reported || 2 * recent >= 3 * reported) {
             self.reported_round_trip = recent;

@@ -1,4 +1,4 @@
-//! Loads scenarios from files, and finds the built-in scenarios, which `build.rs` takes from `sim-scenarios`.
+//! Scenario loading, from files or from the built-in scenarios that `build.rs` embeds from `sim-scenarios`.
 
 use std::borrow::Cow;
 use std::io::ErrorKind;
@@ -7,7 +7,7 @@ use std::path::Path;
 use cartwheel_sim::internal::Scenario;
 
 struct BuiltInScenario {
-    /// The name of the folder that contains the file. It is empty for files directly in `sim-scenarios`.
+    /// The name of the file's folder. Empty for files directly in `sim-scenarios`.
     folder: &'static str,
     name: &'static str,
     text: &'static str,
@@ -15,10 +15,10 @@ struct BuiltInScenario {
 
 static BUILT_IN: &[BuiltInScenario] = include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));
 
-/// A built-in name must be at least this similar to a mistyped one to be suggested.
+/// The minimum similarity for suggesting a built-in name in place of a mistyped one.
 const SIMILARITY_MIN: f64 = 0.8;
 
-/// Refuses a file with the visits of an application.
+/// Loads a scenario. Rejects one that contains an application's visits.
 pub fn load(path: &Path) -> Result<Scenario, String> {
     parse(path, &read(path)?)
 }
@@ -28,7 +28,7 @@ pub fn load_for_application(path: &Path) -> Result<Scenario, String> {
         .map_err(|error| error.to_string())
 }
 
-/// Reads the scenario file at `path`. If there is no such file, `path` can be the name of a built-in scenario.
+/// Reads the scenario file at `path`, falling back to the built-in scenario of that name.
 pub fn read(path: &Path) -> Result<Cow<'static, str>, String> {
     match std::fs::read_to_string(path) {
         Ok(text) => Ok(text.into()),
@@ -40,7 +40,7 @@ pub fn read(path: &Path) -> Result<Cow<'static, str>, String> {
     }
 }
 
-/// Reads and checks all scenario files in `directory`. If there is no such directory, `directory` can be the name of a built-in folder.
+/// Loads and validates all scenario files in `directory`, falling back to the built-in folder of that name.
 pub fn load_all(directory: &Path) -> Result<Vec<Scenario>, String> {
     let error_message = |error| format!("{}: cannot list it: {error}", directory.display());
     let entries = match std::fs::read_dir(directory) {
@@ -62,7 +62,7 @@ pub fn load_folder(name: &Path) -> Result<Vec<Scenario>, String> {
     scenarios.map(|scenario| parse(Path::new(scenario.name), scenario.text)).collect()
 }
 
-/// Returns the name, the folder and the first sentence of each built-in scenario.
+/// Returns the name, the folder and the first sentence of `about` for each built-in scenario.
 pub fn list() -> Result<Vec<[String; 3]>, String> {
     let row = |BuiltInScenario { folder, name, text }: &BuiltInScenario| {
         let about = parse(Path::new(name), text)?.about.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -80,7 +80,7 @@ pub fn text(name: &str) -> Result<&'static str, String> {
     })
 }
 
-/// Refuses a text with the visits of an application.
+/// Parses a scenario. Rejects one that contains an application's visits.
 pub fn parse(path: &Path, text: &str) -> Result<Scenario, String> {
     let file = path.display().to_string();
     let scenario = Scenario::parse(&file, text).map_err(|error| error.to_string())?;
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_built_in_scenario_has_a_name_of_its_own_and_is_valid() {
+    fn each_built_in_scenario_has_a_unique_name_and_is_valid() {
         let names: BTreeSet<&str> = BUILT_IN.iter().map(|scenario| scenario.name).collect();
         assert_eq!(names.len(), BUILT_IN.len());
         assert!(names.contains("shopping-cart"));

@@ -1,6 +1,6 @@
-//! The items that only Cartwheel's other crates need. They can change in any release.
+//! Items for Cartwheel's other crates only. They can change in any release.
 //!
-//! Most are types that must be able to grow, and the functions that take them. The public item of the same name is in `compat`.
+//! Most are types that must stay extensible, and the functions that take them. Their public counterparts are in `compat`.
 
 pub use crate::explanation::cause;
 pub use crate::explanation::report::states::{ReachedStates, Situation, State};
@@ -16,7 +16,7 @@ pub use crate::search::{corpus, fuzz, shrink, swarm, triage};
 pub use crate::simulator::workload::transcript::Transcript;
 pub use crate::simulator::{NodeStep, Observers, StepCause, application, nemesis};
 
-/// The parts of a report's text, for the commands that arrange them around their own rows.
+/// The sections of a text report, for commands that combine them with their own rows.
 pub mod text {
     pub use crate::explanation::report::text::checks::{broken, example, exemptions, judges};
     pub use crate::explanation::report::text::faults::{injected, injected_briefly, missed_fault};
@@ -25,5 +25,5 @@ pub mod text {
     pub use crate::explanation::words::{and, milliseconds, plural};
 }
 
-/// Whether the compiler has optimized the simulator.
+/// Whether the simulator was compiled with optimizations.
 pub const IS_OPTIMIZED: bool = option_env!("CARTWHEEL_BUILD_IS_OPTIMIZED").is_some();

@@ -1,10 +1,10 @@
-//! Converts between the three ways to name a node: its index from 0, its number from 1, and its id.
+//! Conversions between the three ways to identify a node: its zero-based index, its one-based number, and its ID.
 
 use std::fmt;
 
 use cartwheel_core::id::NodeId;
 
-/// The place of a node among those of a run. Scenarios and judges use its number, and the core uses its id.
+/// The index of a node in a run. Scenarios and checkers use its number, and the core uses its ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct NodeIndex(u32);
 
@@ -31,12 +31,12 @@ impl NodeIndex {
         (0..count).map(Self::from_position)
     }
 
-    /// Digests, seeds and recordings contain this value, which counts from 0.
+    /// Returns the zero-based index, as used in digests, seeds and recordings.
     pub const fn index(self) -> u32 {
         self.0
     }
 
-    /// Returns the place of the node in a list with one entry for each node.
+    /// Returns the index into a list with one entry per node.
     pub const fn position(self) -> usize {
         self.0 as usize
     }

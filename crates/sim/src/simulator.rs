@@ -1,10 +1,8 @@
-//! Runs the simulation: takes events from one queue, and executes them.
+//! The simulator's event loop.
 //!
-//! Every run has two phases. In the first phase, clients send requests and faults are injected, while oracles check
-//! what the nodes promise at all times. Then all faults end, and the cluster must converge within a time limit.
+//! Every run has two phases. In the fault phase, clients send requests and faults are injected, while oracles check the nodes' invariants. Then all faults end, and the cluster must converge within a time limit.
 //!
-//! [`Simulator`] consists of parts that have one job each. Its own methods are the steps that involve many
-//! parts: they pass an input to a node, carry a request, inject a fault, or end the run.
+//! [`Simulator`] is made of single-purpose components. Its own methods are the steps that span several of them: passing an input to a node, delivering a request, injecting a fault, or ending the run.
 
 pub(crate) mod agenda;
 pub(crate) mod clients;
@@ -51,17 +49,16 @@ use crate::node_index::NodeIndex;
 use crate::scenario::{DiskSpeeds, PlantedBug};
 
 impl Scenario {
-    /// Simulates the whole run. The same scenario and seed give the same report on every machine with the same build.
+    /// Runs the simulation. The same scenario and seed produce the same report on every machine with the same build.
     pub fn run(&self, seed: u64) -> Report {
         self.run_observed(seed, Observers::default())
     }
 
-    /// Runs the scenario like [`Self::run`], and calls the observers. A run [with a leader](Self::has_leader) makes no recording, and has
-    /// no steps of nodes.
+    /// Like [`Self::run`], but also calls the observers. A run [with a leader](Self::has_leader) produces no recording and no node steps.
     ///
     /// # Panics
     ///
-    /// If a program has given a scenario with a leader something that [`Self::parse`] refuses, or a planted bug.
+    /// Panics if a scenario with a leader was modified to contain a planted bug, or anything that [`Self::parse`] rejects.
     pub fn run_observed<'a>(&'a self, seed: u64, observers: Observers<'a>) -> Report {
         if self.has_leader() {
             return leader::simulate(self, seed, observers);
@@ -71,7 +68,7 @@ impl Scenario {
         simulator.finish(seed)
     }
 
-    /// Calls [`Self::run_observed`], and returns the whole recording with the report.
+    /// Like [`Self::run`], but also returns the full recording.
     pub fn run_recorded(&self, seed: u64) -> (Report, Recording) {
         let mut recording = Recording::default();
         let mut keep = |whole| recording = whole;
@@ -80,14 +77,14 @@ impl Scenario {
         (self.run_observed(seed, observers), recording)
     }
 
-    /// Calls [`Self::run_observed`], and also returns an explicit scenario, which lists every visit and fault with its
-    /// time. When that runs, only the network, the disks and the nodes still use random numbers. The puts that load the keys of a
-    /// YCSB workload are ordinary visits there, so they count in the figures of the clients.
+    /// Like [`Self::run`], but also returns an explicit scenario, which lists every visit and fault with its time.
+    ///
+    /// When the explicit scenario runs, only the network, the disks and the nodes still use random numbers. The puts that preload the keys of a YCSB workload become ordinary visits, so they count in the client metrics.
     pub fn run_and_spell_out(&self, seed: u64) -> (Report, Self) {
         let mut explicit = None;
         let mut keep = |scenario: Self| explicit = Some(scenario.into_variant());
         let observers = Observers { on_explicit_scenario: Some(&mut keep), ..Observers::default() };
-        (self.run_observed(seed, observers), explicit.expect("every run passes its explicit scenario on"))
+        (self.run_observed(seed, observers), explicit.expect("every run emits its explicit scenario"))
     }
 }
 
@@ -102,7 +99,7 @@ pub(crate) struct Simulator<'a> {
     clients: Clients,
     ledger: Ledger,
     calls: Calls,
-    /// Only the run of an application has one.
+    /// Set only when simulating an application.
     host: Option<Box<Host<'a>>>,
     operator: Operator,
     faults: Faults,
@@ -151,7 +148,7 @@ impl<'a> Simulator<'a> {
         }
         self.request_bucket_ttls();
         if self.host.is_some() {
-            self.tell_application(0, AppInput::Start);
+            self.notify_application(0, AppInput::Start);
         } else {
             for client in 0..self.clients.clients() {
                 let next = self.clients.think(client, 0);
@@ -190,11 +187,11 @@ impl<'a> Simulator<'a> {
                 self.meter.features.end_moment(at, &self.nodes);
                 let (checkpoints, mut evidence) = self.evidence();
                 checkpoints.forget_old_writes(&mut evidence);
-                self.audience.pass_recording_on(at);
+                self.audience.emit_recording(at);
             }
             let event = self.agenda.pop().expect("an event is due");
             if let Event::AllFaultsEnd = event {
-                // A fault that delays messages is over only when they have arrived.
+                // A fault that delays messages is not over until they have arrived.
                 let late = self.agenda.iter().filter(|(_, event)| matches!(event, Event::Deliver { .. }));
                 end += late.map(|(due_ns, _)| due_ns.saturating_sub(at)).max().unwrap_or(0);
             }
@@ -202,7 +199,7 @@ impl<'a> Simulator<'a> {
         }
     }
 
-    // The function is inlined, because a call would copy the event once more.
+    // Inlined to avoid another copy of the event.
     #[inline(always)]
     fn execute(&mut self, event: Event) {
         if let Some(until) = self.nodes.paused_until(self.agenda.now(), &event) {

@@ -1,4 +1,4 @@
-//! Tests damaged files. Everything that can be read must be what was written, and every loss must be reported.
+//! Damaged files: whatever is read must be what was written, and every loss must be reported.
 
 use std::path::Path;
 
@@ -36,7 +36,7 @@ fn since() -> Now {
     Now { monotonic: Instant(1_000), wall: WallTime(1_700_000_000_000_000) }
 }
 
-/// Each frame has two inputs.
+/// Encodes a segment with two inputs per frame.
 fn segment(inputs: &[AnyRecordedInput]) -> Vec<u8> {
     let origin = origin(0, StoreId(3), 9, Values::Whole);
     let head = Head { origin, place: 0, first: FIRST, since: since(), birth: None };
@@ -55,7 +55,7 @@ fn segment(inputs: &[AnyRecordedInput]) -> Vec<u8> {
     file
 }
 
-/// The inputs with their numbers, and a description of each damage.
+/// The numbered inputs, and a description of each damaged part.
 type ReadResult = (Vec<(u64, RecordedInput)>, Vec<String>);
 
 fn read(file: &[u8]) -> Result<ReadResult, String> {
@@ -114,8 +114,7 @@ fn a_changed_byte_is_detected_and_damages_only_its_frame() {
         let at = at % file.len();
         file[at] ^= by.max(1);
         match read(&file) {
-            // Every input that can be read was written. The damage affects one frame with two inputs, unless the
-            // changed byte is in the length of the frame.
+            // Every input that is read was written. Only one frame (two inputs) is lost, unless the changed byte is in a frame's length.
             Ok((some, lost)) => !lost.is_empty() && some.iter().all(|one| all.contains(one)),
             Err(error) => error.lines().count() == 1,
         }
@@ -136,12 +135,12 @@ fn a_damaged_frame_is_reported_in_one_line_and_the_others_are_read() {
     assert_eq!(some, [&all[..4], &all[6..]].concat());
     let [line] = &lost[..] else { panic!("{lost:?}") };
     assert!(
-        line.contains("000000.rec") && line.contains(&format!("from byte {before} on are damaged")),
+        line.contains("000000.rec") && line.contains(&format!("at offset {before} are damaged")),
         "{line}"
     );
 }
 
-/// Returns an input in which the store has read a key with this value.
+/// Returns the completion of a storage read that found `value`.
 fn read_input(value: &Bytes) -> AnyRecordedInput {
     let version = Version {
         dot: Dot { actor: Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 0 }, counter: 1 },
@@ -185,8 +184,8 @@ fn other_files_are_reported_as_no_recording() {
     for (file, expected) in [
         (&b"not a recording"[..], "no flight recording of format 1"),
         (b"CWFLGHT\x04 of the future", "no flight recording of format 1"),
-        (b"CWFL", "its head is torn or damaged"),
-        (b"", "its head is torn or damaged"),
+        (b"CWFL", "its header is torn or damaged"),
+        (b"", "its header is torn or damaged"),
     ] {
         let why = read(file).expect_err("no recording");
         assert!(why.contains(expected), "{why}");

@@ -1,4 +1,4 @@
-//! A recorded boot must have the same outputs when it is executed again.
+//! Replaying a recorded boot must produce the same outputs.
 
 use std::ops::ControlFlow;
 
@@ -11,7 +11,7 @@ use cartwheel_sim::internal::swarm;
 
 use crate::simulated::{RecordedRun, UNLIMITED, record_simulation};
 
-/// In the last of these, values expire, so the nodes get readings of clocks.
+/// With the last seed, values expire, so the nodes also receive clock readings.
 const SEEDS: [u64; 5] = [1, 2, 3, 4, 7];
 
 fn execute_again(boot: &BootRecording) -> Outcome {
@@ -59,13 +59,13 @@ fn boots_with_large_data_types_re_execute() {
         let run =
             record_simulation(&swarm::large_data_types(seed), seed, values, UNLIMITED, &mut |_, _| None);
         let outcomes: Vec<Outcome> = boots(&run).iter().map(execute_again).collect();
-        assert!(outcomes.iter().all(|it| it.is_equal() && it.notes.is_empty()), "seed {seed}: {outcomes:?}");
+        assert!(outcomes.iter().all(|outcome| outcome.is_equal() && outcome.notes.is_empty()), "seed {seed}: {outcomes:?}");
         assert_eq!(outcomes.iter().map(|outcome| outcome.executed).sum::<u64>(), run.inputs);
     }
 }
 
 #[test]
-fn each_segment_has_the_bases_of_its_differences() {
+fn each_segment_has_the_bases_of_its_deltas() {
     let limits = Limits { bytes_max: 256 << 10, free_min: 0 };
     let run = record_simulation(&swarm::large_data_types(0), 0, Values::Whole, limits, &mut |_, _| None);
     let mut large_values = 0;
@@ -174,7 +174,7 @@ fn a_changed_input_is_found_and_named() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn other_settings_cause_a_difference() {
+fn changed_settings_cause_a_difference() {
     let run = record_simulation(&swarm::scenario(4), 4, Values::Whole, UNLIMITED, &mut |_, _| None);
     let mut boot = boots(&run).swap_remove(0);
     let equal = execute_again(&boot);
@@ -203,7 +203,7 @@ fn the_inputs_after_a_difference_are_executed() {
     assert!(node.is_some() && !outcome.is_equal());
 }
 
-/// The core panics at a storage completion that it has not asked for.
+/// The core panics on a storage completion that it did not request.
 #[test]
 #[ignore = "second tier: slow"]
 fn the_inputs_after_a_panic_are_read() {

@@ -1,4 +1,4 @@
-//! Tests the limits for the disk space, and recordings with deleted segments.
+//! Disk space limits, and recordings with deleted segments.
 
 use std::fs;
 use std::ops::ControlFlow;
@@ -27,7 +27,7 @@ fn outcomes(dir: &Path) -> Vec<(u64, Outcome)> {
 #[test]
 fn the_oldest_segments_are_deleted_and_the_others_can_still_be_read() {
     const ROOM: u64 = 16 << 10;
-    // Only a node that starts shortly before the end of a run has a boot that fits.
+    // Only a boot that starts shortly before the end of the run fits within the limit.
     let text = "
         name = ''
         about = ''
@@ -64,7 +64,7 @@ fn the_oldest_segments_are_deleted_and_the_others_can_still_be_read() {
         }
     }
     assert!(read > 100 && read < run.inputs, "{read} of {}", run.inputs);
-    assert!(cut > 0 && whole > 0, "{cut} boots are cut, and {whole} are whole");
+    assert!(cut > 0 && whole > 0, "{cut} boots are truncated, and {whole} are complete");
 }
 
 #[test]
@@ -101,7 +101,7 @@ fn inputs_after_a_missing_segment_are_read_but_not_executed() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn segments_are_numbered_through_all_starts() {
+fn segments_are_numbered_across_restarts() {
     let run = record_simulation(&swarm::scenario(1), 1, Values::Whole, UNLIMITED, &mut |_, _| None);
     for node in files(run.dir.path()) {
         let names: Vec<String> = files(&node.join("flight"))

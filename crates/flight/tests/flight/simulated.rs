@@ -1,5 +1,4 @@
-//! Tests recordings of simulated nodes. In these simulations, disks fail, networks lose messages, and the members of
-//! clusters change.
+//! Recordings of simulated nodes, with disk failures, message loss and membership changes.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -25,14 +24,14 @@ pub fn origin(node: u32, store: StoreId, boot: u64, values: Values) -> Origin {
     }
 }
 
-/// Each node has a directory of its own.
+/// The recordings of a simulation, in one subdirectory per node.
 pub struct RecordedRun {
     pub dir: TempDir,
-    /// The number of inputs of all nodes.
+    /// The total number of inputs across all nodes.
     pub inputs: u64,
 }
 
-/// If `replace` returns an input, the recorder gets that one instead of the real one.
+/// Runs and records a simulation. If `replace` returns an input, it is recorded instead of the real one.
 pub fn record_simulation(
     scenario: &Scenario,
     seed: u64,
@@ -73,7 +72,7 @@ pub fn record_simulation(
     };
     let mut observers = Observers::default();
     observers.on_node_step = Some(&mut record);
-    // Real nodes cannot have other limits, so a recording has no place for them.
+    // These limits are not configurable on real nodes, so the recording format has no fields for them.
     let mut scenario = scenario.clone();
     scenario.further.cluster.reap_batch_max = None;
     scenario.further.cluster.reap_candidates_max = None;
@@ -83,7 +82,7 @@ pub fn record_simulation(
     RecordedRun { dir, inputs }
 }
 
-/// Writes the inputs to the disk, and waits for that. So frames and segments are the same in every run.
+/// Flushes and waits for the writer, so that frame and segment boundaries are the same in every run.
 fn write_out(recorder: &mut Recorder, input_count: u64) {
     assert_eq!(recorder.flush(), RecordOutcome::Yes);
     while recorder.gauges().recorded.load(Ordering::Relaxed) < input_count {

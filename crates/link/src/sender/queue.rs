@@ -1,4 +1,4 @@
-//! Holds the messages that wait for one peer, within limits.
+//! The bounded queue of messages for one peer.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -28,17 +28,17 @@ pub(super) struct Entry {
     pub message: Message,
     pub priority: Priority,
     charge: Charge,
-    /// Only the first entry of a lane can have begun.
+    /// Set once sending has started. Only the first entry of a lane can have one.
     pub transfer: Option<Transfer>,
-    /// Whether a connection has ended in the middle of this message.
+    /// Whether a connection closed in the middle of this message.
     was_interrupted: bool,
 }
 
-/// A message of which only a part was sent.
+/// A partly sent message.
 #[derive(Debug)]
 pub(super) struct Transfer {
     pub rest: Chain<Bytes, Bytes>,
-    /// The slots for bases that the message fills at the receiver.
+    /// The receiver's slots for delta bases that this message fills.
     pub slots: Vec<u64>,
 }
 
@@ -89,28 +89,28 @@ impl Queue {
             Some(state) if is_amendment && !self.limits.charges_whole_values => self.values.add_state(state),
             _ => self.values.add_bytes(bytes),
         };
-        // The size of an amendment depends on the bases that the receiver has when its turn comes.
+        // The size of a delta is not known yet: it depends on which bases the receiver has when it is sent.
         let expected_bytes = if is_amendment { 0 } else { bytes };
         let lane = Lane::new(priority, is_amendment, expected_bytes, self.limits.small_bytes_max);
         self.len += 1;
         self.append(lane, Entry { id, message, priority, charge, transfer: None, was_interrupted: false });
         while let Some((lane, cause)) = self.next_victim() {
             let entries = &mut self.lanes[lane.index()];
-            let at = usize::from(entries[0].transfer.is_some());
-            let entry = entries.remove(at).expect("the lane has a message that has not begun");
+            let index = usize::from(entries[0].transfer.is_some());
+            let entry = entries.remove(index).expect("the lane has an unsent message");
             self.discard(&entry, cause);
         }
         id
     }
 
-    /// Moves the first message of `from`, which has not begun, to the end of `to`.
+    /// Moves the first message of `from`, which must be unsent, to the end of `to`.
     pub fn move_first(&mut self, from: Lane, to: Lane) {
         if let Some(entry) = self.lanes[from.index()].pop_front() {
             self.append(to, entry);
         }
     }
 
-    /// Removes the first message of `lane`, which was sent.
+    /// Removes the first message of `lane` after it was sent.
     pub fn finish_first(&mut self, lane: Lane) -> MessageId {
         let entry = self.lanes[lane.index()].pop_front().expect("the lane has a message");
         self.release(&entry);
@@ -123,7 +123,7 @@ impl Queue {
         }
     }
 
-    /// Lets the unfinished messages begin again. Each gets only one more chance, or it could block its lane for ever.
+    /// Restarts the partly sent messages. Each is retried only once, or it could block its lane forever.
     pub fn interrupt_transfers(&mut self) {
         for lane in Lane::all() {
             if let Some(entry) = self.first_mut(lane)
@@ -141,7 +141,7 @@ impl Queue {
         }
     }
 
-    /// The core repeats a request that takes long. A second copy of a large message would only delay the next one.
+    /// Appends `entry`, unless it duplicates a large message in the lane. The core retries slow requests, and a second copy would only delay the next message.
     fn append(&mut self, lane: Lane, entry: Entry) {
         if lane.class() > 0 && self.lane(lane).iter().any(|other| other.message == entry.message) {
             self.discard(&entry, DropCause::Repetition);
@@ -150,7 +150,7 @@ impl Queue {
         }
     }
 
-    /// Returns the lane whose oldest waiting message must go. That request has waited longest, and gives up first.
+    /// If a limit is exceeded, returns the lane whose oldest unsent message must be dropped. That message's request has waited longest, and will time out first.
     fn next_victim(&self) -> Option<(Lane, DropCause)> {
         let has_too_many_bytes = self.has_too_many_bytes();
         if !has_too_many_bytes && self.len <= self.limits.messages_max {
@@ -160,18 +160,18 @@ impl Queue {
         let (lane, _) = Lane::all()
             .filter_map(|lane| Some((lane, self.lane(lane).iter().find(|entry| entry.transfer.is_none())?)))
             .max_by_key(|(lane, entry)| {
-                // Without this, a few large values would cost many small requests their messages.
+                // Otherwise, a few large values would evict the messages of many small requests.
                 let size = has_too_many_bytes.then(|| (lane.class(), has_values(entry)));
                 (size, entry.priority == Priority::Background, Reverse(entry.id))
             })?;
         Some((lane, if has_too_many_bytes { DropCause::TooManyBytes } else { DropCause::TooManyMessages }))
     }
 
-    /// The largest message does not count, so that a state of any size gets through.
+    /// Returns whether the byte limit is exceeded. The largest message does not count, so that a state of any size gets through.
     fn has_too_many_bytes(&self) -> bool {
         let Some(excess) = self.values.bytes().checked_sub(self.limits.bytes_max) else { return false };
         let waiting = self.lanes.iter().flatten().filter(|entry| entry.transfer.is_none());
-        // A message that has begun cannot be dropped, so the others must not suffer for it either.
+        // A partly sent message cannot be dropped, so it must not cause others to be dropped either.
         let begun = self.lanes.iter().filter_map(VecDeque::front).filter(|entry| entry.transfer.is_some());
         let size = |entry: &Entry| entry.charge.bytes_alone();
         excess > waiting.map(size).max().unwrap_or(0) + begun.map(size).sum::<u64>()

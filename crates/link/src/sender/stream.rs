@@ -1,4 +1,4 @@
-//! Writes the messages of the queue to one connection.
+//! Encoding of the queued messages onto one connection.
 
 use std::time::Duration;
 
@@ -15,33 +15,33 @@ use crate::frame::{self, Kind};
 use crate::lane::{Lane, Priority, Waiter, waiter_of};
 use crate::{AMENDMENTS_VERSION, CHUNKS_VERSION, Limits, REPORT_INTERVAL};
 
-/// One write gets no further small message beyond this size, and no further chunk beyond twice this size.
+/// Each write stops adding small messages, and then chunks, once they have reached this size.
 const BATCH_BYTES: usize = 128 << 10;
-/// While messages are sent, the receiver is asked for an acknowledgement at least this often.
+/// While sending, an acknowledgement is requested at least this often.
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
-/// Background work gets one of this many turns, however much foreground work waits.
+/// Background traffic gets one in this many turns, however much foreground traffic is waiting.
 const TURNS: u64 = 8;
 
 #[derive(Debug)]
 pub(super) struct Stream {
     amendments: Option<AmendmentWriter>,
-    /// `None`: the version has neither chunks nor acknowledgements.
+    /// `None` if the protocol version has neither chunks nor acknowledgements.
     pub window: Option<Window>,
-    /// In such a version, this lane is in the middle of a frame.
+    /// Without chunks, the lane whose frame is partly written.
     open_frame: Option<Lane>,
     turn: u64,
-    /// The last lane of the foreground, and of the background, that had its turn.
+    /// The foreground lane and the background lane that were served last.
     last_lanes: [Lane; 2],
     probe_at: Instant,
-    /// The time since which large messages have been moving without a report.
+    /// Since when large messages have been in transit without a report.
     pub unreported_since: Option<Instant>,
 }
 
 #[derive(Default)]
 struct Encoded {
-    /// The last bytes of the message, which were not appended. Only a message in chunks has any.
+    /// The tail of the message, which was not appended. Empty unless the message is chunked.
     end: Bytes,
-    /// The slots for bases that the message fills at the receiver.
+    /// The receiver's slots for delta bases that this message fills.
     slots: Vec<u64>,
 }
 
@@ -88,7 +88,7 @@ impl Stream {
             let lane = self.open_frame.unwrap_or_else(|| self.next_lane(queue));
             if self.put_chunk(now, queue, lane, out) {
                 on_sent(queue.finish_first(lane));
-                // Without chunks, the end of a frame is the only chance of the small messages.
+                // Without chunks, small messages can only be sent between frames.
                 if self.window.is_none() {
                     break;
                 }
@@ -109,12 +109,12 @@ impl Stream {
         }
     }
 
-    /// Returns the lane whose turn it is. Some lane beside the small one must have a message.
+    /// Returns the lane to serve next. Some lane other than the small one must have a message.
     fn next_lane(&mut self, queue: &Queue) -> Lane {
         self.turn += 1;
         let mut order = [Priority::Foreground, Priority::Background];
         order.rotate_left(usize::from(self.turn.is_multiple_of(TURNS)));
-        // A background message has the priority of those that wait for the base in it.
+        // A background message inherits the priority of messages that wait for a base in it.
         let has = |lane: Lane, priority| queue.lane(lane).iter().any(|entry| entry.priority == priority);
         let next_of = |priority: Priority| {
             let last = self.last_lanes[priority as usize];
@@ -137,7 +137,7 @@ impl Stream {
             entry.transfer = Some(Transfer { rest: bytes.freeze().chain(end), slots });
         }
         let transfer = queue.first_mut(lane).and_then(|entry| entry.transfer.as_mut());
-        let rest = &mut transfer.expect("the message has begun").rest;
+        let rest = &mut transfer.expect("the transfer has started").rest;
         if let Some(window) = &mut self.window {
             let chunk_bytes = window.chunk_bytes(now).min(rest.remaining());
             let bytes = frame::put(out, Kind::Chunk, |out| {
@@ -153,8 +153,7 @@ impl Stream {
         !rest.has_remaining()
     }
 
-    /// Appends the first message of `lane`, in a frame unless it is to be cut into chunks. The result is `None` if
-    /// the message has left the lane instead, because only its encoding tells its size for certain.
+    /// Appends the first message of `lane`, framed unless it will be chunked. Returns `None` if the message was moved to another lane or dropped instead, which can happen because its exact size is known only after encoding.
     fn encode_first(&mut self, queue: &mut Queue, lane: Lane, out: &mut BytesMut) -> Option<Encoded> {
         let entry = &queue.lane(lane)[0];
         let mut amendments = self.amendments.as_mut().filter(|_| AmendmentWriter::amends(&entry.message));
@@ -207,7 +206,7 @@ impl Stream {
         None
     }
 
-    /// Tells both cores which of their requests wait. Call this when bytes of a large message have left, and more remain.
+    /// Tells both cores which of their requests are waiting. Call this after sending part of a large message, if more remains.
     fn report(&mut self, now: Instant, queue: &mut Queue, out: &mut BytesMut) {
         let is_first = self.unreported_since.is_none();
         let since = self.unreported_since.get_or_insert(now);

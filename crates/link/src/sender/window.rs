@@ -1,7 +1,6 @@
-//! Limits the chunks in flight, so that no long queue forms in the sockets or in the network. A small message would have to wait
-//! behind that queue, whatever its priority.
+//! The congestion window. It limits the chunks in flight so that no long queue builds up in the sockets or the network, where small messages would have to wait behind it regardless of priority.
 //!
-//! The rule is that of FAST TCP: once in each round trip, the window is scaled by the ratio of the wanted round trip to the measured one.
+//! As in FAST TCP, the window is scaled once per round trip by the ratio of the target round-trip time to the measured one.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -10,12 +9,12 @@ use cartwheel_core::time::Instant;
 
 use crate::LinkError;
 
-/// The wanted queueing delay is a quarter of the shortest round trip, within these limits.
+/// The target queueing delay is a quarter of the shortest round-trip time, within these limits.
 const DELAY_MIN: Duration = Duration::from_millis(10);
 const DELAY_MAX: Duration = Duration::from_millis(50);
 const WINDOW_BYTES_MAX: u64 = 64 << 20;
 const CHUNK_BYTES_MAX: u64 = 256 << 10;
-/// After this time without chunks in flight, the window starts small again, as that of TCP does.
+/// After this long without chunks in flight, the window is reset, as in TCP.
 const IDLE_TIME: Duration = Duration::from_millis(250);
 
 #[derive(Debug)]
@@ -25,12 +24,12 @@ pub(super) struct Window {
     in_flight: u64,
     /// The last time at which a chunk was in flight.
     busy_at: Instant,
-    /// The time and the size of each chunk and probe that is not acknowledged.
+    /// The send time and size of each unacknowledged chunk or probe.
     unacknowledged: VecDeque<(Instant, u64)>,
     acknowledged: u64,
-    /// The round trip without a queue of this link's making.
+    /// The round-trip time without any queueing caused by this link.
     base: Duration,
-    /// The number of the chunk that has filled the window. Only its round trip shows the queue that the whole window causes.
+    /// The number of the chunk that filled the window. Only its round trip reflects the queueing caused by a full window.
     measured_frame: Option<u64>,
 }
 
@@ -91,7 +90,7 @@ impl Window {
         self.acknowledged = count;
         self.base = self.base.min(shortest);
         if self.measured_frame.take_if(|frame| *frame <= count).is_some() {
-            // A queue would let the chunks through one by one. If they all arrive together, a process has stood still.
+            // A queue would release the chunks one by one. If they all arrive together, a process was paused.
             let is_burst = was_full && self.in_flight == 0 && new > 1;
             self.adjust(if is_burst { self.base } else { shortest });
         }
@@ -100,7 +99,7 @@ impl Window {
 
     fn adjust(&mut self, round_trip: Duration) {
         if self.bytes == self.bytes_min && round_trip > self.base + 2 * DELAY_MAX {
-            // No link of a node wants such a delay, so other traffic or a longer route causes it. Yielding would starve this link.
+            // No link targets a delay this long, so it comes from other traffic or a longer route. Backing off would starve this link.
             self.base = round_trip;
         }
         let delay = (self.base / 4).clamp(DELAY_MIN, DELAY_MAX);

@@ -14,7 +14,7 @@ fn path() -> Path {
     Path::new(Limits::default(), CHUNKS_VERSION)
 }
 
-/// Sends a ping that never arrives, and returns the time until the sender gives the connection up.
+/// Sends a ping that never arrives, and returns how long the sender takes to declare the connection stalled.
 fn time_until_stalled(path: &mut Path) -> Duration {
     let began = path.now;
     path.bytes_per_ms = 0;
@@ -74,7 +74,7 @@ fn the_window_grows_although_a_round_trip_is_longer_than_an_idle_time() {
 }
 
 #[test]
-fn a_sender_that_has_stood_still_first_reads_its_acknowledgements() {
+fn a_resumed_sender_first_reads_its_acknowledgements() {
     let mut path = path();
     path.sender.push(PING, Foreground);
     path.run(ms(1));

@@ -7,7 +7,7 @@ use cartwheel_core::time::Instant;
 use cartwheel_link::{DropCause, Event, Limits, Receiver, Sender};
 
 const STEP: Duration = Duration::from_millis(1);
-/// The socket takes no further write while this many bytes wait.
+/// The socket blocks writes while this many bytes are buffered.
 const SOCKET_BYTES: usize = 4 << 20;
 
 pub fn ms(count: u64) -> Duration {
@@ -69,7 +69,7 @@ impl Path {
         (0..time.as_millis()).for_each(|_| self.step());
     }
 
-    /// Returns the time until `message` has arrived.
+    /// Runs until `message` arrives, and returns how long that took.
     pub fn wait_for(&mut self, message: &Message) -> Duration {
         let began = self.now;
         self.arrived.retain(|other| other != message);

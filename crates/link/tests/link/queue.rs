@@ -28,7 +28,7 @@ fn a_full_queue_drops_the_oldest_background_message_or_else_the_oldest_one() {
 }
 
 #[test]
-fn too_many_bytes_cost_large_messages_and_one_of_any_size_gets_through() {
+fn the_byte_limit_drops_large_messages_but_one_of_any_size_gets_through() {
     let mut path = path(|limits| limits.bytes_max = 100_000);
     for message in [write(1, 100), write(2, 300_000), PING, write(3, 300_000), write(4, 100)] {
         path.sender.push(message, Foreground);
@@ -50,7 +50,7 @@ fn the_versions_of_a_set_count_once_and_travel_once() {
 }
 
 #[test]
-fn copies_of_a_set_that_share_no_memory_count_whole() {
+fn copies_of_a_set_that_share_no_memory_count_in_full() {
     let mut path = path(|limits| limits.bytes_max = 200_000);
     let mut set = Set::new(1);
     set.add(0..150);

@@ -1,4 +1,4 @@
-//! Keeps the true time of a run, its future events, and the seeds of their random numbers.
+//! The true time of a run, its scheduled events, and their random seeds.
 
 pub(super) mod event_seeds;
 pub(super) mod queue;
@@ -19,21 +19,21 @@ use crate::explanation::report::Traffic;
 use crate::internal::{Fault, Scenario};
 use crate::node_index::NodeIndex;
 
-/// Events with a `start` are void after the node's next start.
+/// A scheduled event. One with a `start` field is ignored if the node has restarted since.
 ///
-/// - `Deliver` loses the message if its receiver is down.
-/// - `Synced` makes the updates durable that were applied before the sync began, unless the sync fails.
-/// - `Timer` and `Link` mean only that something may be due.
+/// - `Deliver` drops the message if its receiver is down.
+/// - `Synced` makes durable the updates applied before the sync started, unless the sync fails.
+/// - `Timer` and `Link` only mean that something may be due.
 /// - A `Response` without a result means that the connection broke.
-/// - `Visit` begins nothing after the first phase. `BeginListing` recurs until then, each time on the next node.
-/// - `ClientCrash` has no effect after the response. On `ClientRestart`, the client repeats its request.
-/// - `Fault` has an index into the scenario's list. `NemesisFault` draws a fault, and the time of the next one.
-/// - `CoincidingFault` draws a fault of a node on which a rare state has just begun, or of its peer.
-/// - `PartOfFault` is a repetition, or a fault that has waited for an event. `CheckHealing` looks for one such event.
-/// - No fault begins after `AllFaultsEnd`.
-/// - `CopyDisks` serves the faults that restore an old copy later.
-/// - On `StartOver`, a node that has found its disk to be an old copy starts again on an empty disk.
-/// - `Copy` belongs to a second process, which runs on a copy of the disk of the node `of`.
+/// - `Visit` starts nothing after the fault phase. `BeginListing` recurs until then, rotating through the nodes.
+/// - `ClientCrash` has no effect once the response has arrived. On `ClientRestart`, the client retries its request.
+/// - `Fault` holds an index into the scenario's list. `NemesisFault` generates a fault and schedules the next one.
+/// - `CoincidingFault` generates a fault for a node that has just entered a rare state, or for its peer.
+/// - `PartOfFault` is a recurrence of a fault, or a fault whose trigger has fired. `CheckHealing` polls for one such trigger.
+/// - No fault starts after `AllFaultsEnd`.
+/// - `CopyDisks` takes snapshots for faults that later restore a stale disk.
+/// - `StartOver` restarts a node on an empty disk after it has detected that its disk is stale.
+/// - `Copy` belongs to a second process, which runs on a copy of the disk of node `of`.
 /// - `MembershipTask`, `SettingTask` and `PlanTask` are an operator's next attempt to change members, properties or N.
 #[derive(Debug)]
 pub(crate) enum Event {
@@ -76,7 +76,7 @@ pub(crate) struct Agenda {
     seeds: EventSeeds,
     events: u64,
     faults_end_ns: u64,
-    /// The run stops at this time. Later events remain in the queue.
+    /// The time at which the run stops. Later events remain in the queue.
     pub stop_at_ns: u64,
 }
 
@@ -97,12 +97,12 @@ impl Agenda {
         self.now_ns
     }
 
-    /// Returns how many events have been due so far.
+    /// Returns the number of events that have come due so far.
     pub fn events(&self) -> u64 {
         self.events
     }
 
-    /// In the first phase of a run, clients send requests and faults are injected.
+    /// Returns whether the run is in its first phase, in which clients send requests and faults are injected.
     pub fn is_fault_phase(&self) -> bool {
         self.now_ns < self.faults_end_ns
     }
@@ -121,7 +121,7 @@ impl Agenda {
         self.queue.next_time()
     }
 
-    /// The event of that time stays in the queue, so that a checkpoint still sees it.
+    /// Advances the clock. The event due at `at_ns` stays in the queue, so that a checkpoint still sees it.
     pub fn advance_to(&mut self, at_ns: u64) {
         self.now_ns = at_ns;
         self.events += 1;
@@ -132,7 +132,7 @@ impl Agenda {
         self.queue.pop()
     }
 
-    /// The events come with their times, in no particular order.
+    /// Returns the scheduled events with their times, in no particular order.
     pub fn iter(&self) -> impl Iterator<Item = (u64, &Event)> {
         self.queue.iter()
     }

@@ -1,4 +1,4 @@
-//! Carries the requests and listings of clients to the nodes, and their responses back.
+//! Delivery of client requests and listings to the nodes, and of their responses to the clients.
 
 pub mod application;
 pub(super) mod calls;
@@ -34,7 +34,7 @@ impl Simulator<'_> {
             }
             (false, Some(_)) => {}
             (false, None) => {
-                self.clients.end_visits(client, now_ns, &mut |row| self.audience.pass_operation_on(|| row));
+                self.clients.end_visits(client, now_ns, &mut |row| self.audience.emit_operation(|| row));
             }
         }
     }
@@ -46,7 +46,7 @@ impl Simulator<'_> {
         let [distance, _] = self.network.sites.round_trip(client, ask.node);
         let arrives_ns = self.agenda.now()
             + self.scenario.network.client_latency().sample_with(distance, &mut seed.draws());
-        // The client of an application has its own timeouts.
+        // An application's client has its own timeouts.
         let from_ns =
             if self.host.is_some() { arrives_ns.max(self.scenario.duration.ns()) } else { arrives_ns };
         let expires_ns = call_expires_ns(self.scenario, from_ns, ask.timeout);
@@ -87,7 +87,7 @@ impl Simulator<'_> {
         if self.nodes[node].node.is_none() {
             return self.break_connection(request.call);
         }
-        // After a pause, a real node looks whether the client of a write has hung up.
+        // After a pause, a real node checks whether the client of a write has disconnected.
         let is_abandoned = self.nodes[node].downtime.paused_until_ns == self.agenda.now()
             && self.calls.get(request.call).is_none()
             && !self.ledger.awaits(request.call);
@@ -111,7 +111,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// `None`: the connection breaks, which also takes a while to notice.
+    /// Sends the response to `call`. `None` breaks the connection instead, which also takes time to reach the client.
     pub fn respond(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {
         self.meter.features.on_response(call, matches!(result, Some(Ok(_))));
         if self.ledger.awaits(call) {
@@ -166,14 +166,13 @@ impl Simulator<'_> {
         }
     }
 
-    /// Call this if the node of `call` is down.
+    /// Breaks the connection of `call`, whose node is down.
     pub fn break_connection(&mut self, call: CallId) {
         self.record(|recorder, snapshot| recorder.record_broken_connection(snapshot, call));
         self.respond(call, None);
     }
 
-    /// The client notices nothing, and waits until its attempt expires. If its timeout is long, it gives up a usual timeout after
-    /// all faults have ended, as a connection does that has lost its packets.
+    /// Drops a message between a client and a node. The client does not notice, and waits for its attempt to time out. If that timeout is long, it fails one default timeout after all faults have ended, like a connection whose packets were lost.
     fn lose_client_message(&mut self, call: CallId, expires_ns: u64) {
         self.record(|recorder, _| recorder.record_lost_client_message(call));
         self.meter.count(Counter::ClientMessagesLost);
@@ -182,7 +181,7 @@ impl Simulator<'_> {
             .schedule_at(expires_ns.min(latest_ns).max(self.agenda.now()), Event::ClientTimeout { call });
     }
 
-    /// After its restart, the client repeats the request.
+    /// Crashes the client of `call`, which retries the request after it restarts.
     pub fn crash_client(&mut self, call: CallId) {
         let Some(client) = self.abandon_call(call) else { return };
         self.record(|recorder, snapshot| recorder.record_client_crash(snapshot, call));
@@ -190,7 +189,7 @@ impl Simulator<'_> {
         self.agenda.schedule(downtime, Event::ClientRestart { client });
     }
 
-    /// Removes a call whose client does not wait for the response. Its node may still work on it.
+    /// Removes a call whose client has stopped waiting. Its node may still be working on it.
     fn abandon_call(&mut self, call: CallId) -> Option<usize> {
         let Call { client, .. } = self.calls.remove(call)?;
         self.note_abandoned_attempt(client);
@@ -202,8 +201,7 @@ impl Simulator<'_> {
         self.checkpoints.note_abandoned_attempt(timeout_ns);
     }
 
-    /// Ends an attempt, unless the client has received the response. The node may carry out the request later, but the
-    /// client ignores the response.
+    /// Times out an attempt, unless the client has received the response. The node may still execute the request, but the client ignores the response.
     pub fn expire_call(&mut self, call: CallId) {
         if self.host.is_some() {
             let Some(running) = self.calls.remove(call) else { return };
@@ -227,10 +225,10 @@ impl Simulator<'_> {
             (self.agenda.now(), &request),
             missed,
         );
-        self.audience.pass_operation_on(|| self.clients.row(self.agenda.now(), &request, staleness));
+        self.audience.emit_operation(|| self.clients.row(self.agenda.now(), &request, staleness));
     }
 
-    /// Starts the next listing of the first phase, and schedules the one after it.
+    /// Starts the next listing of the fault phase, and schedules the one after it.
     pub fn begin_regular_listing(&mut self) {
         let Some(spec) = self.scenario.listing else { return };
         if !self.agenda.is_fault_phase() {
@@ -243,14 +241,14 @@ impl Simulator<'_> {
         self.begin_listing(call, NodeIndex::new((number % nodes) as u32), number / nodes);
     }
 
-    /// Does nothing if the node has restarted.
+    /// Requests the next part of a listing, unless the node has restarted.
     pub fn continue_listing(&mut self, node: NodeIndex, start: u32, call: CallId) {
         if self.nodes[node].starts == start {
             self.handle(node, Input::Coverage(ListingRequest { call, op: ListingOp::Next }));
         }
     }
 
-    /// Starts the next listing of the final round, if none is running. It returns whether the final round is complete.
+    /// Starts the next listing of the final round, if none is running. Returns whether the final round is complete.
     pub fn finish_listings(&mut self) -> bool {
         if self.scenario.listing.is_none() {
             return true;
@@ -260,7 +258,7 @@ impl Simulator<'_> {
         };
         let nodes = self.nodes.serving();
         if let Some(node) = nodes.get(number as usize % nodes.len().max(1)) {
-            // The node may reply at once, so the call must be known before.
+            // The node may reply immediately, so register the call first.
             let call = self.calls.next_id();
             self.calls.listings.set_final_call(call);
             self.begin_listing(call, *node, number);

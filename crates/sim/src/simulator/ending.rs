@@ -1,8 +1,6 @@
-//! Ends a run. Without faults, the cluster must converge until no work is pending and replicas agree. In the phase of
-//! rest that follows, its nodes must find nothing to repair.
+//! The end of a run. Once the faults have ended, the cluster must converge: no work is pending, and the replicas agree. In the rest phase that follows, the nodes must find nothing to repair.
 //!
-//! The phase of rest begins with the final reads. Then the simulator reads keys, without any client. In scenarios without
-//! anti-entropy, it also does so before the cluster has converged, because only read repair can make the homes agree.
+//! The rest phase starts with the final reads. After those, the simulator keeps reading keys itself, without a client. In scenarios without anti-entropy it also does so before convergence, because only read repair can make the homes agree.
 
 pub(crate) mod final_reads;
 mod pace;
@@ -28,20 +26,18 @@ use crate::node_index::NodeIndex;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Nodes read their disks at fixed intervals, for example to find old tombstones. If a check meets nothing but such reads, the
-/// next one comes later by this time. Otherwise, all checks could meet them.
+/// The extra delay after a check that finds only storage requests pending. Nodes scan their disks at fixed intervals, for example for old tombstones, and every check could otherwise coincide with a scan.
 const CHECK_SHIFT: Duration = Duration::from_micros(1_700);
 
-/// In scenarios where only read repair can make the homes converge, the simulator tries to read all keys within this many checks.
+/// The number of checks over which the simulator tries to read all keys, when only read repair can make the homes converge.
 const CHECKS_PER_PASS: u64 = 10;
 
-/// The maximum time, besides the phase of rest, in which nodes may still find something to do after converging and
-/// after the last final read.
+/// How long nodes may keep finding work after convergence and the last final read, not counting the rest period itself.
 const ACTIVITY_NS_MAX: u64 = 60_000_000_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct RestPhase {
-    /// The time at which the cluster had converged.
+    /// When the cluster converged.
     began_ns: Option<u64>,
     has_drained: bool,
     is_over: bool,
@@ -59,14 +55,14 @@ impl RestPhase {
         self.began_ns.is_some()
     }
 
-    /// Clients have stopped once the simulator reads keys, so all later gets are its own.
+    /// Returns whether the simulator has started reading keys. Clients have stopped by then, so all later gets are its own.
     pub fn has_read_keys(&self) -> bool {
         self.reads > 0
     }
 }
 
 impl Simulator<'_> {
-    /// Checks whether the cluster has converged, and does the next step towards the end of the run.
+    /// Checks for convergence, and takes the next step towards ending the run.
     pub fn check_convergence(&mut self) {
         let cluster = &self.scenario.cluster;
         let needs_reads = cluster.read_repair && !cluster.anti_entropy;
@@ -87,7 +83,7 @@ impl Simulator<'_> {
             && self.agenda.now() + self.scenario.settle.ns() / 2 > self.time_limit_ns()
             && !self.homes_agree()
         {
-            // Homes that differ keep their reapers busy for ever.
+            // Homes that disagree would keep their reapers busy forever.
             self.read_keys(CHECKS_PER_PASS);
         } else if self.pending_work().all(|work| work.ends_with(STORAGE_REQUESTS)) {
             interval += CHECK_SHIFT;
@@ -107,21 +103,21 @@ impl Simulator<'_> {
         self.clients.keys().iter().chain(ledger).all(|key| self.nodes.homes_agree_on(&ring, key))
     }
 
-    /// Describes everything that must end before the cluster can have converged, in a few words each.
+    /// Returns a short description of each piece of work that must finish before the cluster can converge.
     fn pending_work(&self) -> impl Iterator<Item = String> {
         let users = [
             (
-                "clients wait",
+                "clients are waiting",
                 self.clients.is_quiet() && self.ledger.is_quiet() && !self.is_application_busy(),
             ),
-            ("operators wait", self.operator.is_idle()),
+            ("operators are waiting", self.operator.is_idle()),
         ];
         let waiting = users.into_iter().filter(|(_, is_idle)| !is_idle).map(|(what, _)| what.to_owned());
         let is_awaited = |work: &String| self.host.is_none() || !work.ends_with(EXPIRING);
         waiting.chain(work_in_cluster(self.scenario, &self.agenda, &self.nodes).filter(is_awaited))
     }
 
-    /// Tells the oracles that no work is pending, when this is so for the first time.
+    /// Notifies the oracles the first time that no work is pending.
     fn report_drained(&mut self) {
         if !std::mem::replace(&mut self.rest.has_drained, true) {
             let ring = self.nodes.latest_ring();
@@ -129,17 +125,17 @@ impl Simulator<'_> {
         }
     }
 
-    /// Call this when all homes agree.
+    /// Starts the rest phase. All homes must agree.
     fn begin_rest(&mut self) {
         self.rest.began_ns = Some(self.agenda.now());
         self.oracle.rest.on_converged(self.agenda.now());
         self.continue_rest();
     }
 
-    /// Reads some keys. It ends the run after the final reads and enough rest, or after the maximum time.
+    /// Reads some keys, and ends the run once the final reads are done and the cluster has been idle long enough, or at the time limit.
     fn continue_rest(&mut self) {
         let rest_ns = if self.scenario.cluster.converges() { self.scenario.rest.ns() } else { 0 };
-        // The run must not end while members pass on a new state of the cluster.
+        // The run must not end while members are still gossiping a new cluster state.
         let mut may_end = self.continue_final_reads() && (rest_ns > 0 || self.nodes.cluster_states_agree());
         let since_ns = self.rest.began_ns.unwrap_or(0).max(self.rest.final_reads.last_ns);
         let is_overdue = self.agenda.now() > since_ns + rest_ns + ACTIVITY_NS_MAX;
@@ -163,13 +159,12 @@ impl Simulator<'_> {
         }
     }
 
-    /// Reads the share of the keys that falls on one of `checks`. Each key is always read through the same node, as by a client that
-    /// knows only one node.
+    /// Reads `1 / checks` of the keys. Each key is always read through the same node, like a client that knows only one node.
     fn read_keys(&mut self, checks: u64) {
         let allowance = self.rest.pace.allowance(self.agenda.now(), &self.scenario.cluster);
         let count = (self.clients.keys().len() as u64).div_ceil(checks).min(allowance as u64);
         let nodes = self.nodes.serving();
-        // Only a get that needs all homes is sure to ask them, and to repair them.
+        // Only a get that requires all homes is certain to query and repair them.
         let repairs_all = self.scenario.read_policy() == ReadPolicy::AllAtOnce
             && self.scenario.further.cluster.read_repair_chance.is_none();
         let r = if repairs_all { Quorum::Default } else { Quorum::All };
@@ -184,19 +179,19 @@ impl Simulator<'_> {
     fn read_key(&mut self, call: CallId, node: NodeIndex, key: usize, options: ReadOptions) {
         self.rest.reads += 1;
         self.rest.pace.begin(call);
-        // Request ids of clients never get this high.
+        // Client request IDs never get this high.
         let request = RequestId(u128::MAX - u128::from(self.rest.reads));
         let key = self.clients.keys()[key].clone();
         let op = ClientOp::Get(options);
         self.handle(node, Input::Client(ClientRequest { call, request, key, op, timeout: None }));
     }
 
-    /// Starts further reads, and returns whether all keys have been read.
+    /// Starts more final reads, and returns whether all keys have been read.
     fn continue_final_reads(&mut self) -> bool {
         let allowance = self.rest.pace.allowance(self.agenda.now(), &self.scenario.cluster);
         let keys = self.rest.final_reads.next_keys(&self.clients, allowance);
         let nodes = if keys.is_empty() { Vec::new() } else { self.nodes.serving() };
-        // If nothing makes the homes agree, only all of them together have the state of a key.
+        // If no mechanism makes the homes converge, the state of a key is only known by reading all of them.
         let r = if self.scenario.cluster.converges() { Quorum::Default } else { Quorum::All };
         for key in keys {
             let call = self.calls.next_id();
@@ -208,14 +203,14 @@ impl Simulator<'_> {
         self.rest.final_reads.are_complete()
     }
 
-    /// A run is over when the cluster has converged or the time limit of the scenario is reached.
+    /// Returns whether the cluster has converged, or the scenario's time limit is reached.
     pub fn is_over(&self) -> bool {
-        // The phase of rest has its own end, which can be after the time limit.
+        // The rest phase has its own deadline, which can be after the time limit.
         let is_time_up = self.agenda.stop_at_ns >= self.time_limit_ns() && !self.rest.has_begun();
         self.rest.is_over || is_time_up || self.agenda.is_empty()
     }
 
-    /// A run that is not over ends where it was stopped.
+    /// Returns the end time of the run, or the time at which it was stopped if it is not over.
     pub fn end_ns(&self) -> u64 {
         if self.rest.is_over {
             self.agenda.now()
@@ -230,10 +225,10 @@ impl Simulator<'_> {
         self.scenario.duration.ns() + self.scenario.settle.ns()
     }
 
-    /// Gives the observers what they still wait for, and judges the run.
+    /// Sends the observers their remaining output, and checks the run.
     pub fn finish(mut self, seed: u64) -> Report {
-        self.audience.pass_last_part_on(&self.agenda, self.end_ns());
-        self.audience.pass_results_on(self.scenario, seed, &self.clients, &self.faults);
+        self.audience.emit_last_part(&self.agenda, self.end_ns());
+        self.audience.emit_results(self.scenario, seed, &self.clients, &self.faults);
         let (gets, puts) = self.clients.requests();
         let (checkpoints, mut evidence) = self.evidence();
         let verdict = evidence.check_disks(checkpoints);
@@ -256,7 +251,7 @@ impl Simulator<'_> {
             judgement,
             build: crate::BUILD.into(),
             missed_faults: self.faults.log.missed_faults(),
-            oracles: Promise::ALL.iter().map(|it| (it.to_string(), findings.ruling(*it))).collect(),
+            oracles: Promise::ALL.iter().map(|promise| (promise.to_string(), findings.ruling(*promise))).collect(),
             scenario: self.scenario.name.clone(),
             seed,
             flaw: self.bug.map(|bug| bug.to_string()),

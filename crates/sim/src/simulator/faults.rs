@@ -1,4 +1,4 @@
-//! Keeps the faults of a run: those that have struck, those that last, and those that wait for an event.
+//! The faults of a run: those already injected, those still active, and those waiting for a trigger.
 
 pub(super) mod copy_processes;
 mod disks;
@@ -36,30 +36,30 @@ pub(crate) enum FaultEnd {
     DiskFull { node: NodeIndex },
 }
 
-/// An operator has put old copies back on all nodes. That undoes the writes between the two times.
+/// An operator's restore of stale copies on all nodes, which undoes the writes between the two times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Rollback {
-    /// The time at which the oldest of the copies was made.
+    /// When the oldest of the copies was made.
     copied_ns: u64,
     at_ns: u64,
 }
 
-/// What the nemesis knows of the cluster.
+/// The nemesis's view of the cluster.
 pub(crate) struct Census {
-    /// The numbers of the nodes that run steadily.
+    /// The numbers of the nodes that are running steadily.
     up: Vec<u32>,
-    /// The number of nodes that count as down for the budget.
+    /// The number of nodes that count as down against the budget.
     down: usize,
 }
 
 pub(crate) struct Faults {
     nemesis: Option<Nemesis>,
-    /// The nemesis has injected these.
+    /// The faults that the nemesis has injected.
     drawn: Vec<Fault>,
     aimed: Vec<AimedFault>,
     healing: Healing,
     rollbacks: Vec<Rollback>,
-    /// The current or last rolling restart ends at this time.
+    /// The end time of the current or last rolling restart.
     rolling_restart_until_ns: u64,
     pub log: FaultLog,
     pub copy_processes: CopyProcesses,
@@ -93,7 +93,7 @@ impl Faults {
         }
     }
 
-    /// Returns the listed and the drawn faults, in the order of their times.
+    /// Returns the listed and the generated faults, sorted by time.
     pub fn spelled_out(&self, scenario: &Scenario) -> Vec<Fault> {
         let mut faults = [&scenario.fault[..], &self.drawn].concat();
         faults.sort_by_key(Fault::at);
@@ -112,9 +112,9 @@ impl Faults {
             .map(Nemesis::pause)
     }
 
-    /// Asks the nemesis for a fault, and returns it after the pause until the next turn.
+    /// Asks the nemesis for a fault. Returns the delay until its next turn, and the fault.
     pub fn draw(&mut self, now_ns: u64, census: &Census) -> (u64, Option<(Origin, Fault)>) {
-        let nemesis = self.nemesis.as_mut().expect("only a scenario with a nemesis draws faults");
+        let nemesis = self.nemesis.as_mut().expect("only a scenario with a nemesis generates faults");
         let (kind, fault) = nemesis.draw(&census.up, census.down);
         let pause_ns = nemesis.pause();
         let origin = self.log.drawn(kind);
@@ -123,7 +123,7 @@ impl Faults {
         (pause_ns, fault.map(|fault| (origin, fault)))
     }
 
-    /// Lets the nemesis decide whether a fault coincides with a state that has begun on `node`.
+    /// Lets the nemesis decide whether to inject a fault that coincides with a state that `node` has just entered.
     pub fn on_beginning(
         &mut self,
         agenda: &mut Agenda,
@@ -153,7 +153,7 @@ impl Faults {
         Some((self.log.drawn(kind), fault))
     }
 
-    /// `existing` has each node that exists, and whether it runs steadily.
+    /// Takes a census. `existing` yields each existing node, and whether it is running steadily.
     pub fn census(&self, now_ns: u64, existing: impl Iterator<Item = (NodeIndex, bool)>) -> Census {
         // A rolling restart can stop another node at any time, so it counts as one more node that is down.
         let mut census = Census { up: Vec::new(), down: usize::from(self.rolling_restart_until_ns > now_ns) };

@@ -1,10 +1,8 @@
-//! Simulates a store with a leader for each set of homes, as a baseline for Cartwheel's own design.
+//! A simulated leader-based store, as a baseline for Cartwheel's leaderless design.
 //!
-//! The homes of a key form a group, which agrees on a log with Multi-Paxos (`omnipaxos`). A client sends its request to any node, as in
-//! the other design. That node is its router: it forwards the request to the leader, which answers when a majority has synced the entry.
+//! The homes of a key form a group, which replicates a log with Multi-Paxos (`omnipaxos`). As in the leaderless design, a client can send its request to any node. That node acts as its router: it forwards the request to the leader, which responds once a majority has synced the entry.
 //!
-//! The oracles of Cartwheel's core assume dots and hints, so this design has a loop of its own. It shares the clients, the network, the
-//! faults and the check of linearizability with the other one, so that a seed gives both the same visits and faults.
+//! The oracles for Cartwheel's core assume dots and hints, so this design has a separate event loop. It shares the clients, the network, the faults and the linearizability check, so that a seed produces the same visits and faults in both designs.
 
 mod clients;
 mod faults;
@@ -55,7 +53,7 @@ pub(super) fn simulate<'a>(scenario: &'a Scenario, seed: u64, observers: Observe
     run.finish(seed)
 }
 
-/// A `Node` event is void after the node's next start. A `Response` or a `ClientCrash` is void after the end of its call.
+/// A scheduled event. `Node` is ignored if the node has restarted since, and `Response` and `ClientCrash` if their call has ended.
 #[derive(Debug)]
 enum Event {
     Node { node: NodeIndex, start: u32, input: NodeInput },
@@ -144,7 +142,7 @@ impl<'a> Run<'a> {
     }
 
     fn begin(&mut self) {
-        self.found_groups();
+        self.bootstrap_groups();
         for client in 0..self.clients.clients() {
             let next = self.clients.think(client, 0);
             self.continue_client(client, next);
@@ -158,8 +156,8 @@ impl<'a> Run<'a> {
         {
             self.now_ns = at_ns;
             self.meter.events += 1;
-            self.observers.now_ns.inspect(|it| it.store(at_ns, Ordering::Relaxed));
-            if self.observers.is_stopped.is_some_and(|it| it.load(Ordering::Relaxed)) {
+            self.observers.now_ns.inspect(|clock| clock.store(at_ns, Ordering::Relaxed));
+            if self.observers.is_stopped.is_some_and(|flag| flag.load(Ordering::Relaxed)) {
                 return;
             }
             match self.queue.pop().expect("an event is due") {
@@ -185,7 +183,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// When the clients have stopped, each leader appends a last entry. A replica that has applied it has all earlier ones.
+    /// Once the clients have stopped, each leader appends a final entry. A replica that has applied it has all earlier ones.
     fn check_convergence(&mut self) {
         self.schedule(CHECK_INTERVAL_NS, Event::CheckConvergence);
         if !self.clients.is_quiet() {
@@ -202,11 +200,11 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Returns the groups in which some replica has not applied the last entry.
+    /// Returns the groups in which some replica has not applied the final entry.
     fn open_groups(&self) -> impl Iterator<Item = usize> {
         (0..self.groups.len()).filter(|group| {
             let replica = |home: &NodeIndex| self.nodes[home.position()].replicas.get(group);
-            !self.groups[*group].homes.iter().all(|home| replica(home).is_some_and(|it| it.store.is_sealed))
+            !self.groups[*group].homes.iter().all(|home| replica(home).is_some_and(|replica| replica.store.is_sealed))
         })
     }
 

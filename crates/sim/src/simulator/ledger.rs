@@ -1,8 +1,6 @@
-//! Simulates the *ledger*: a few keys beside the workload that get every kind of request, on every kind of value. Their owners write
-//! numbered entries, delete them, export them and import them again. Some exports come from another cluster.
+//! The *ledger*: a few keys outside the workload that receive every kind of request, on every kind of value. Their owners write numbered entries, delete them, export them and import them again. Some exports come from another cluster.
 //!
-//! An import brings old dots back, which the ground truth of the workload cannot express. So each key has one owner, who does one
-//! task at a time, and `oracle/ledger.rs` judges the entries alone.
+//! An import brings back old dots, which the workload's ground truth cannot express. Each key therefore has a single owner that runs one task at a time, and `oracle/ledger.rs` checks only the entries.
 
 pub(crate) mod entries;
 
@@ -27,16 +25,16 @@ use crate::node_index::NodeIndex;
 use crate::scenario::Span;
 
 const POLL_NS: u64 = 10_000_000;
-/// An owner who wants to import just after a reaping waits no longer than this.
+/// The maximum wait of an owner that wants to import right after a reap.
 const REAPING_WAIT_NS: u64 = 3_000_000_000;
-/// The clients of the workload have lower numbers.
+/// The number of the first owner. The workload's clients have lower numbers.
 const FIRST_CLIENT: u32 = 1 << 30;
 
 #[derive(Debug)]
 pub(crate) struct Ledger {
     owners: Vec<Owner>,
     every_ns: u64,
-    /// The owners delete their keys if this listing names them, as `cartwheel bucket delete` does.
+    /// The current listing. Owners delete their keys if it returns them, as `cartwheel bucket delete` does.
     listing: Option<CallId>,
 }
 
@@ -47,11 +45,11 @@ struct Owner {
     stream: Stream,
     entries: u8,
     export: Option<Siblings>,
-    /// The export comes from another cluster, and has not been sent to a node yet.
+    /// Whether the export comes from another cluster and has not been sent to a node yet.
     is_export_new: bool,
     is_listed: bool,
     step: Step,
-    /// The last request, with its node and the number of that node's start.
+    /// The last request, with its node and that node's start count.
     sent: Option<(ClientRequest, NodeIndex, u32)>,
     response: Option<Result<Answer, AttemptFailure>>,
 }
@@ -60,7 +58,7 @@ struct Owner {
 enum Step {
     Idle,
     Reading(Task),
-    /// A request does not show all its features, so these bits name the others.
+    /// A write in flight. `features` has a bit for each feature that cannot be inferred from the request.
     Writing {
         features: u64,
     },
@@ -132,7 +130,7 @@ impl Owner {
 }
 
 impl Simulator<'_> {
-    /// Lets an owner look for its response, and take the next step.
+    /// Checks for an owner's response, and takes its next step.
     pub fn on_ledger_timer(&mut self, index: usize) {
         let owner = &mut self.ledger.owners[index];
         let is_broken = |(_, node, start): &(ClientRequest, NodeIndex, u32)| {
@@ -264,7 +262,7 @@ impl Simulator<'_> {
                     read.context(),
                     WriteOptions { ttl: Some(ttl), ..options },
                 );
-                // All owners use this name for their entry with this number.
+                // All owners use the same request ID for their entry with this number.
                 let name = number
                     .is_multiple_of(2)
                     .then_some(RequestId(u128::from(FIRST_CLIENT) << 65 | u128::from(number)));
@@ -301,7 +299,7 @@ impl Simulator<'_> {
         );
     }
 
-    /// An owner repeats a write once under its name if it has failed, and sometimes as if the response were lost.
+    /// Handles the result of a write. It is retried once with the same request ID if it failed, and sometimes also on success, as if the response had been lost.
     fn end_ledger_write(
         &mut self,
         index: usize,

@@ -1,8 +1,8 @@
-//! Provides a hash map that hides its iteration order, so that it cannot influence a run. Oracles only need look-ups.
+//! A hash map that hides its iteration order, so that the order cannot influence a run. Oracles only need lookups.
 //!
-//! The hash function has no random key, so the map also takes the same time in every run.
+//! The hasher is not randomly seeded, so performance is also the same in every run.
 
-#[expect(clippy::disallowed_types, reason = "its order stays in here")]
+#[expect(clippy::disallowed_types, reason = "its iteration order is not exposed")]
 type Map<K, V> = std::collections::HashMap<K, V, rustc_hash::FxBuildHasher>;
 
 #[derive(Clone, Debug)]
@@ -43,13 +43,12 @@ impl<K: std::hash::Hash + Eq, V> Lookup<K, V> {
         self.0.clear();
     }
 
-    /// Removes the entries for which `keep` returns false. Their order is arbitrary, so `keep` must depend only on its
-    /// arguments.
+    /// Removes the entries for which `keep` returns `false`. The order is arbitrary, so `keep` must depend only on its arguments.
     pub fn retain(&mut self, keep: impl FnMut(&K, &mut V) -> bool) {
         self.0.retain(keep);
     }
 
-    /// Changes every value. They come in no particular order, so `change` must depend on nothing but its value.
+    /// Updates every value. The order is arbitrary, so `change` must depend only on its argument.
     pub fn change_each(&mut self, change: impl FnMut(&mut V)) {
         self.0.values_mut().for_each(change);
     }

@@ -1,4 +1,4 @@
-//! Chooses random faults that the cluster must survive.
+//! The nemesis, which generates random faults that the cluster must survive.
 
 mod aimed;
 mod budget;
@@ -15,7 +15,7 @@ use crate::internal::{DiskDamage, Fault, FaultKind, NemesisSpec, Scenario, Stall
 use crate::scenario::{ClusterSpec, Span};
 use crate::simulator::streams::{Component, Stream, Streams};
 
-/// The fault that was drawn, or the reason why there is none.
+/// A generated fault, or the reason why there is none.
 type Draw = Result<Fault, &'static str>;
 
 const DAMAGES: [DiskDamage; 10] = [
@@ -33,15 +33,15 @@ const DAMAGES: [DiskDamage; 10] = [
 
 const NO_SPARE: &str = "no spare node was left";
 const TOO_FEW_MEMBERS: &str = "fewer than N members would have remained";
-const NO_LINK: &str = "the drawn nodes had no link between them";
+const NO_LINK: &str = "the chosen nodes had no link between them";
 
-/// Draws random faults within a [`Budget`]. The caller has to inject them.
+/// A generator of random faults within a [`Budget`]. The caller injects them.
 #[derive(Debug)]
 pub struct Nemesis {
     spec: NemesisSpec,
     stream: Stream,
     nodes: u32,
-    /// The spare nodes that are not used yet.
+    /// The unused spare nodes.
     spares: RangeInclusive<u32>,
     /// The number of members after all requested membership changes.
     members: u32,
@@ -51,13 +51,13 @@ pub struct Nemesis {
     keys: u32,
     budget: Budget,
     next_fault: Option<(FaultKind, Fault)>,
-    /// The node for which the last `copy_stopped` was drawn.
+    /// The node of the last generated `copy_stopped`.
     copied_node: Option<u32>,
     follow_up: Option<FollowUp>,
 }
 
 impl Nemesis {
-    /// `keys` is the number of keys in the workload.
+    /// Creates a nemesis for a workload with `keys` keys.
     pub fn new(spec: NemesisSpec, cluster: &ClusterSpec, keys: u32, streams: Streams) -> Self {
         let stream = streams.stream(Component::Nemesis);
         Self {
@@ -76,7 +76,7 @@ impl Nemesis {
         }
     }
 
-    /// Adapts the limits to `scenario`: its buckets can have fewer homes than N, and its listed faults use up a part of the budget.
+    /// Adapts the limits to `scenario`, whose buckets can have fewer than N replicas, and whose listed faults use up part of the budget.
     #[must_use]
     pub fn against(mut self, scenario: &Scenario) -> Self {
         self.budget = Budget::left_by(scenario);
@@ -84,7 +84,7 @@ impl Nemesis {
         self
     }
 
-    /// Draws the time until the next fault, in nanoseconds.
+    /// Samples the time until the next fault, in nanoseconds.
     pub fn pause(&mut self) -> u64 {
         if self.next_fault.is_some() {
             return self.stream.below(20_000_000);
@@ -92,13 +92,14 @@ impl Nemesis {
         self.follow_up_pause().unwrap_or_else(|| exponential(&mut self.stream, self.spec.every))
     }
 
-    /// Draws the next fault, which begins now. It returns `None` if the budget does not allow the drawn fault. `up`
-    /// lists the running nodes, counted from 1. `down` is the number of other nodes, which are down but will run again.
+    /// Generates a fault that starts now, or returns `None` if the budget does not allow it.
+    ///
+    /// `up` lists the running nodes, numbered from 1. `down` is the number of nodes that are down but will come back.
     pub fn strike(&mut self, up: &[u32], down: usize) -> Option<Fault> {
         self.draw(up, down).1.ok()
     }
 
-    /// Draws like [`Self::strike`], and also returns the kind, and why no fault of this kind can strike.
+    /// Like [`Self::strike`], but also returns the kind, and the reason if no such fault can be injected.
     pub(super) fn draw(&mut self, up: &[u32], down: usize) -> (FaultKind, Draw) {
         if let Some((kind, fault)) = self.next_fault.take() {
             return (kind, Ok(fault));
@@ -126,7 +127,7 @@ impl Nemesis {
             return self.draw_aimed(node, down);
         }
         let fault = self.draw_settings(kind, lasts, node)?;
-        // The cluster cannot heal from a lying disk or a second process while they last.
+        // The cluster cannot heal while a disk is lying or a second process is running.
         let can_wait =
             self.spec.losses_after_healing && !matches!(kind, FaultKind::LyingSync | FaultKind::CopyBeside);
         match self.budget.admit(&fault, down) {
@@ -242,7 +243,7 @@ impl Nemesis {
                 let by = self.draw_ms(50, 5_000);
                 Fault::LateLink { at, lasts, from, to, percent, by }
             }
-            _ => unreachable!("{kind:?} is no fault of links"),
+            _ => unreachable!("{kind:?} is not a link fault"),
         })
     }
 
@@ -262,7 +263,7 @@ impl Nemesis {
         self.stream.below(u64::from(self.keys)) as u32
     }
 
-    /// Returns a change of properties at `node`. Often another operator makes one elsewhere at almost the same time.
+    /// Returns a property change at `node`. It is often paired with an almost simultaneous one at another node.
     fn props(&mut self, node: u32) -> Fault {
         let node_confirms = Some(self.stream.between(0, u64::from(self.node_confirms_max)) as u8);
         let at = Span::default();
@@ -273,21 +274,21 @@ impl Nemesis {
         Fault::SetBucketProps { at, node, bucket, n_val, node_confirms, allow_mult, last_write_wins }
     }
 
-    /// The node counts as a member from now on.
+    /// Takes a spare node, which counts as a member from then on.
     fn take_spare(&mut self) -> Option<u32> {
         let spare = self.spares.next()?;
         self.members += 1;
         Some(spare)
     }
 
-    /// At least N members must remain. If the result is true, one member less is counted.
+    /// Returns whether a member may leave without the cluster dropping below N. If so, counts it as gone.
     fn may_leave(&mut self) -> bool {
         let may = self.members > self.members_min;
         self.members -= u32::from(may);
         may
     }
 
-    /// Replaces `node` by a spare node, or removes it if there is none. Either can lose the data of `node`.
+    /// Replaces `node` with a spare, or removes it if there is none. Either can lose the data on `node`.
     fn replacement(&mut self, at: Span, node: u32) -> Draw {
         if !self.budget.may_lose_data(node) {
             return Err(NO_LOSS_LEFT);
@@ -304,22 +305,22 @@ impl Nemesis {
     fn draw_kind(&mut self) -> FaultKind {
         let weights = self.spec.weights();
         let drawn = self.stream.weighted(weights.iter().map(|(.., weight)| u64::from(*weight)));
-        drawn.map_or(FaultKind::Crash, |at| weights[at].0)
+        drawn.map_or(FaultKind::Crash, |index| weights[index].0)
     }
 
-    /// Returns `None` if one side of the partition would be empty.
+    /// Picks one side of a partition. Returns `None` if either side would be empty.
     fn draw_side(&mut self) -> Option<Vec<u32>> {
         let side: Vec<u32> = (1..=self.nodes).filter(|_| self.stream.below(2) == 1).collect();
         (!side.is_empty() && side.len() < self.nodes as usize).then_some(side)
     }
 
-    /// Returns `None` if the drawn node is `node` itself.
+    /// Picks a random node. Returns `None` if it is `node` itself.
     fn draw_peer(&mut self, node: u32) -> Option<u32> {
         let other = self.stream.between(1, u64::from(self.nodes)) as u32;
         (other != node).then_some(other)
     }
 
-    /// Each pair is included with a probability of one third.
+    /// Picks pairs of nodes, each with probability 1/3.
     fn draw_pairs(&mut self) -> Option<Vec<[u32; 2]>> {
         let nodes = self.nodes;
         let all = (1..=nodes).flat_map(|one| (one + 1..=nodes).map(move |other| [one, other]));

@@ -1,4 +1,4 @@
-//! Simulates the network: directed links between nodes, with latency, loss, duplication, reordering and faults.
+//! The simulated network: directed links between nodes, with latency, loss, duplication, reordering and faults.
 
 mod link_faults;
 pub(crate) mod message_role;
@@ -23,8 +23,7 @@ use crate::scenario::{Latency, NetworkSpec, Probability, Sites};
 use crate::simulator::agenda::event_seeds::{EventPlace, EventSeed, EventSeeds, Subject};
 use crate::simulator::streams::Streams;
 
-/// All links between nodes. Messages on the same link can overtake each other, because each has its own latency, unless the
-/// scenario sets `network.ordered`.
+/// All links between nodes. Each message has its own latency, so a link can reorder messages unless the scenario sets `network.ordered`.
 #[derive(Debug)]
 pub struct Network {
     spec: NetworkSpec,
@@ -34,25 +33,25 @@ pub struct Network {
     event_seeds: EventSeeds,
     pending_requests: PendingRequests<EventSeed>,
     nodes: usize,
-    /// For each link, the time at which it has transmitted all messages that were sent on it.
+    /// For each link, when it will have transmitted all messages sent so far.
     free_at_ns: Vec<u64>,
-    /// For each link, the time at which its latest message arrives. This is empty unless links keep the order of messages.
+    /// For each link, when its last message arrives. Empty unless links preserve order.
     last_arrival_ns: Vec<u64>,
     faults: BTreeMap<(NodeIndex, NodeIndex), Vec<LinkFault>>,
-    /// The last time at which a fault of the link began or ended.
+    /// When a fault on each link last started or ended.
     changed_ns: BTreeMap<(NodeIndex, NodeIndex), u64>,
-    /// The last time at which a cut of the link ended.
+    /// When a cut of each link last ended.
     reconnected_ns: BTreeMap<(NodeIndex, NodeIndex), u64>,
     /// The links whose connections have not recovered from a fault yet.
     disrupted: BTreeSet<(NodeIndex, NodeIndex)>,
-    /// A late segment holds up all later ones of its link, even after its fault has ended.
+    /// Until when each link is blocked by a late segment, which delays all later ones even after its fault has ended.
     delayed_until_ns: BTreeMap<(NodeIndex, NodeIndex), u64>,
     /// The probability that a write breaks its connection.
     reset: Probability,
-    /// Random loss, duplication, reordering and queueing have ended for good.
+    /// Whether random loss, duplication, reordering and queueing have ended permanently.
     is_healed: bool,
     pub outages: LinkOutages,
-    /// Lost messages count too.
+    /// The number of messages sent, including lost ones.
     pub sent: u64,
     pub lost: u64,
     pub duplicated: u64,
@@ -61,17 +60,17 @@ pub struct Network {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LinkFault {
-    /// The opposite direction is a separate link, and is not affected.
+    /// Drops all messages. The opposite direction is a separate link, and is not affected.
     Cut,
-    /// Only replies to reads and writes are affected.
+    /// Drops only replies to reads and writes.
     AcksDropped,
-    /// The latency of all messages is multiplied by this factor.
+    /// Multiplies the latency of all messages by this factor.
     Slow(u32),
-    /// A share of the messages is delayed, by `by_ns` nanoseconds on average.
+    /// Delays a percentage of the messages, by `by_ns` nanoseconds on average.
     Late { percent: u32, by_ns: u64 },
 }
 
-/// The first four have the latencies of [`NetworkSpec::wars`], in that order.
+/// A leg of a request. The first four have the latencies of [`NetworkSpec::wars`], in that order.
 #[derive(Clone, Copy, Debug)]
 pub enum Leg {
     Write,
@@ -84,7 +83,7 @@ pub enum Leg {
 struct Envelope {
     seed: EventSeed,
     leg: Leg,
-    /// The judges need to know what has happened to such a message.
+    /// Whether the message is part of a request, in which case the checkers need to know its fate.
     is_of_request: bool,
 }
 
@@ -120,7 +119,7 @@ impl Network {
     pub fn of(scenario: &Scenario, nodes: usize, streams: Streams) -> Self {
         let keys = &scenario.further.network;
         let mut network = Self::new(scenario.network.clone(), scenario.sites(), nodes, streams);
-        // A request must bear messages that are late by a twentieth of its time.
+        // A request must tolerate messages that are late by a twentieth of its timeout.
         network.outages.late_ns = scenario.cluster.request_timeout.ns() / 20;
         network.reset = keys.reset.unwrap_or_default();
         if keys.ordered == Some(true) {
@@ -129,7 +128,7 @@ impl Network {
         network
     }
 
-    /// Returns the delay of each copy that arrives, in nanoseconds. A lost message has no copies.
+    /// Sends a message, and returns the delay of each copy that arrives, in nanoseconds. A lost message has no copies.
     pub fn send(&mut self, now_ns: u64, (from, to): (NodeIndex, NodeIndex), message: &Message) -> Delays {
         let seed = self.seed(now_ns, (from, to), message);
         let is_of_request = matches!(message, Message::Replica(_) | Message::Forward(_));
@@ -138,7 +137,7 @@ impl Network {
         })
     }
 
-    /// Works like [`Self::send`] for a message that is not the core's. Its kind and its subject determine its random numbers.
+    /// Like [`Self::send`], for a message that does not belong to the core. Its kind and subject determine its random numbers.
     pub fn send_sized(
         &mut self,
         now_ns: u64,
@@ -162,7 +161,7 @@ impl Network {
         bytes: impl FnOnce() -> u64,
     ) -> Delays {
         self.sent += 1;
-        // The same numbers are drawn with and without faults, so that they depend on the message alone.
+        // Sample the same numbers with and without faults, so that they depend only on the message.
         let mut draws = seed.draws();
         let latency = self.wars.get(leg as usize).unwrap_or(&self.spec.latency);
         let distance = self.sites.between_nodes(from.position(), to.position());
@@ -208,7 +207,7 @@ impl Network {
         [Some(first), is_doubled.then_some(second)].into_iter().flatten()
     }
 
-    /// Returns the delay of a question for the time, or of its answer. `None`: the link is cut.
+    /// Returns the delay of a clock query or its reply, or `None` if the link is cut.
     pub fn inquiry_delay(&mut self, now_ns: u64, (from, to): (NodeIndex, NodeIndex)) -> Option<u64> {
         let faults = self.faults.get(&(from, to)).map_or(&[][..], Vec::as_slice);
         let place = EventPlace::Link { from, to, kind: u8::MAX };
@@ -220,7 +219,7 @@ impl Network {
         (!faults.contains(&LinkFault::Cut)).then(|| latency.saturating_mul(slowness).saturating_add(late_by))
     }
 
-    /// Returns whether a request of `client` to `node` is lost now, and whether a response is.
+    /// Returns whether a request from `client` to `node` would be lost now, and whether a response would be.
     pub fn cuts_off(&self, client: usize, node: NodeIndex) -> [bool; 2] {
         let Some(neighbour) = self.sites.neighbour(client).map(NodeIndex::from_position) else {
             return [false; 2];
@@ -229,8 +228,7 @@ impl Network {
             .map(|link| self.faults.get(&link).is_some_and(|faults| faults.contains(&LinkFault::Cut)))
     }
 
-    /// Queues a message on a link with limited bandwidth. The function returns the time until it is transmitted, in
-    /// nanoseconds.
+    /// Queues a message on a link with limited bandwidth. Returns the time until it is transmitted, in nanoseconds.
     fn transmit(&mut self, now_ns: u64, (from, to): (NodeIndex, NodeIndex), bytes: u64) -> u64 {
         let free_at_ns = &mut self.free_at_ns[from.position() * self.nodes + to.position()];
         let transmission_ns = bytes.saturating_mul(1_000_000_000) / (self.spec.bandwidth_kib * 1_024);
@@ -238,7 +236,7 @@ impl Network {
         *free_at_ns - now_ns
     }
 
-    /// The seed of a reply is derived from that of its request.
+    /// Returns the seed of a message. A reply's seed is derived from that of its request.
     fn seed(&mut self, now_ns: u64, (from, to): (NodeIndex, NodeIndex), message: &Message) -> EventSeed {
         let (kind, role) = message_role::classify(message);
         let (request, subject) = match role {
@@ -263,11 +261,11 @@ impl Network {
         self.changed_ns.insert((from, to), now_ns);
     }
 
-    /// If the link has several equal faults, only one is removed.
+    /// Removes one instance of `fault` from the link.
     pub fn remove_fault(&mut self, now_ns: u64, from: NodeIndex, to: NodeIndex, fault: LinkFault) {
         let Some(faults) = self.faults.get_mut(&(from, to)) else { return };
-        if let Some(at) = faults.iter().position(|other| *other == fault) {
-            faults.remove(at);
+        if let Some(index) = faults.iter().position(|other| *other == fault) {
+            faults.remove(index);
             self.outages.end(now_ns, (from, to), fault);
             if fault == LinkFault::Cut {
                 self.reconnected_ns.insert((from, to), now_ns);
@@ -289,7 +287,7 @@ impl Network {
         }
         self.outages.end_all(now_ns);
         self.is_healed = true;
-        // A message that a fault has delayed must not hold up those that come after all faults.
+        // A message delayed by a fault must not block those sent after all faults have ended.
         self.last_arrival_ns.fill(0);
     }
 
@@ -330,8 +328,7 @@ impl LinkFault {
         if let Self::Slow(factor) = self { u64::from(factor) } else { 1 }
     }
 
-    /// Returns the delay that this fault adds to a message, in nanoseconds. The random number `draw` of the message,
-    /// from 0 to 1, decides both whether it is delayed and how long. The delays are exponentially distributed.
+    /// Returns the exponentially distributed delay that this fault adds to a message, in nanoseconds. The message's random number `draw`, between 0 and 1, decides both whether it is delayed and by how much.
     fn lateness(self, draw: f64) -> u64 {
         let Self::Late { percent, by_ns } = self else { return 0 };
         let share = f64::from(percent) / 100.0;

@@ -1,4 +1,4 @@
-//! Holds the processes of all nodes, and answers questions about them as a cluster.
+//! The processes of all nodes, and queries about the cluster as a whole.
 
 pub(crate) mod clock;
 pub(crate) mod clock_readings;
@@ -36,12 +36,12 @@ pub(crate) struct Nodes {
     processes: Vec<Process>,
     pub rings: Rings,
     pub names: Names,
-    /// `None`: each message travels by itself.
+    /// The links between nodes, or `None` if each message is delivered independently.
     pub links: Option<Links>,
     streams: Streams,
-    /// All nodes share it, so that an input allocates nothing.
+    /// Shared by all nodes, so that handling an input does not allocate.
     outbox: Outbox,
-    /// An application can give a bucket fewer than N homes, and only anti-entropy would bring its keys to the others.
+    /// Whether only a bucket's `n_val` homes are expected to agree. An application can give a bucket fewer than N homes, and only anti-entropy would copy its keys to the others.
     pub repairs_only_n_val: bool,
 }
 
@@ -62,7 +62,7 @@ impl Nodes {
         }
     }
 
-    /// Spare and dead nodes count too.
+    /// Returns the number of nodes, including spare and dead ones.
     pub fn count(&self) -> usize {
         self.processes.len()
     }
@@ -106,7 +106,7 @@ impl Nodes {
         }
     }
 
-    /// A copy process must not draw the same numbers as any node.
+    /// Returns the seed of a copy process, which must differ from that of any node.
     pub fn boot_seed_of_copy(&self, at_ns: u64, of: NodeIndex) -> [u8; 32] {
         self.streams.seed(Component::Boot { node: u32::MAX - of.index(), at_ns })
     }
@@ -115,7 +115,7 @@ impl Nodes {
         self.indexes().filter(|node| self[*node].exists).collect()
     }
 
-    /// An empty list means all nodes.
+    /// Returns the existing nodes among `numbers`, or all of them if it is empty.
     pub fn existing_among(&self, numbers: &[u32]) -> Vec<NodeIndex> {
         let mut existing = self.existing();
         existing.retain(|node| numbers.is_empty() || numbers.contains(&node.number()));
@@ -135,7 +135,7 @@ impl Nodes {
         rings.max_by_key(|ring| ring.version()).unwrap_or(&self[NodeIndex::FIRST].config.ring).clone()
     }
 
-    /// Remembers the ring that `node` uses now. Messages that are based on an earlier one can still be under way.
+    /// Records the ring that `node` currently uses. Messages based on an earlier ring can still be in flight.
     pub fn update_ring(&mut self, now_ns: u64, node: NodeIndex) {
         if let Some(core) = &self.processes[node.position()].node {
             self.rings.met(now_ns, &core.status().cluster().ring);
@@ -143,7 +143,7 @@ impl Nodes {
     }
 
     pub fn cluster_states_agree(&self) -> bool {
-        // Nodes that have left the cluster get no updates of its state any more.
+        // Nodes that have left the cluster do not receive updates of its state.
         let members = self.iter().filter_map(Process::status).filter(|status| {
             let own = status.cluster().status(status.node());
             own.is_some_and(|own| !own.is_gone())
@@ -154,7 +154,7 @@ impl Nodes {
 
     pub fn homes_agree_on(&self, ring: &Ring, key: &Key) -> bool {
         let status =
-            self.repairs_only_n_val.then(|| self.iter().filter(|it| !it.is_gone()).find_map(Process::status));
+            self.repairs_only_n_val.then(|| self.iter().filter(|process| !process.is_gone()).find_map(Process::status));
         let homes = status.flatten().map_or(u8::MAX, |status| status.effective_props_of_key(key).n);
         let mut states = self.home_states(ring, key).take(homes.into()).map(|(_, state)| state);
         states.next().is_none_or(|first| states.all(|state| first.is_same_set(state)))
@@ -170,7 +170,7 @@ impl Nodes {
         existing.map(|process| process.disk.hints() as u64).sum()
     }
 
-    /// If `event` is for a node that is paused now, or for a disk that stalls, the function returns the end of the wait.
+    /// Returns when the wait ends, if `event` is for a paused node or a stalled disk.
     pub fn paused_until(&mut self, now_ns: u64, event: &Event) -> Option<u64> {
         let process = |node: &NodeIndex| &self[*node];
         let of_disk = |node, op| {
@@ -188,7 +188,7 @@ impl Nodes {
         if until <= now_ns {
             return None;
         }
-        // Updates must keep their order, even if the wait has become longer. So a new one queues behind those that wait.
+        // Updates must stay in order even if the wait was extended, so a new one queues behind those already waiting.
         let Event::Storage { node, request: StorageRequest { op: StorageOp::Apply { .. }, .. }, .. } = event
         else {
             return Some(until);
@@ -200,11 +200,11 @@ impl Nodes {
         Some((*resume_ns).min(until))
     }
 
-    /// Does nothing if an earlier timer event is scheduled already.
+    /// Schedules a timer event for the node's next timeout, unless an earlier one is already scheduled.
     fn schedule_timer(&mut self, agenda: &mut Agenda, node: NodeIndex) {
         let process = &mut self[node];
         let Some(wanted) = process.node.as_ref().and_then(Node::next_timeout) else { return };
-        // A suspended machine reaches its timeouts later, never earlier. So the scheduled event is still early enough.
+        // Suspending a machine can only delay its timeouts, so the scheduled event is still early enough.
         if process.timer_for.replace(wanted) == Some(wanted) {
             return;
         }
@@ -215,7 +215,7 @@ impl Nodes {
         }
     }
 
-    /// Checks whether `node` has never run, and all members in its configuration have left and stopped.
+    /// Returns whether `node` has never run, and all members in its configuration have left and stopped.
     fn lists_only_former_members(&self, node: NodeIndex) -> bool {
         let is_former = |id: &NodeId| {
             let mut saved = self.iter().filter_map(|process| process.disk.cluster.as_ref());
@@ -224,7 +224,7 @@ impl Nodes {
         self[node].starts == 0 && self[node].config.founders.iter().all(is_former)
     }
 
-    /// An operator lists the present members in the configuration of `node`.
+    /// Lists the current members in the configuration of `node`, as an operator would.
     fn list_other_members(&mut self, node: NodeIndex) {
         let own = self[node].config.node;
         let saved = self.iter().filter_map(|process| process.disk.cluster.as_ref());

@@ -1,4 +1,4 @@
-//! Passes what happens in a run to the program as it comes. Nothing in this module changes the run.
+//! Observers, which stream the events of a run to the caller. Nothing in this module affects the run.
 
 mod features;
 pub(crate) mod meter;
@@ -24,38 +24,37 @@ use crate::explanation::operations::OperationRow;
 use crate::explanation::trace::Recording;
 use crate::internal::Scenario;
 
-/// The callbacks and flags through which a caller follows a run. None of them changes it.
+/// The callbacks and flags through which a caller observes a run. None of them affects its course.
 #[derive(Default)]
 #[non_exhaustive]
 pub struct Observers<'a> {
-    /// The run regularly stores its simulated time here, in nanoseconds.
+    /// Regularly updated with the simulated time, in nanoseconds.
     pub now_ns: Option<&'a AtomicU64>,
-    /// The run ends soon after this has become true. Its report then says nothing.
+    /// Stops the run soon after it is set. The report is then meaningless.
     pub is_stopped: Option<&'a AtomicBool>,
-    /// This gets each operation when it ends.
+    /// Called with each operation when it completes.
     pub on_operation: Option<&'a mut dyn FnMut(&OperationRow<'_>)>,
-    /// This gets the recording in consecutive parts, for a [`TraceWriter`](crate::trace::TraceWriter).
+    /// Called with consecutive parts of the recording, for a [`TraceWriter`](crate::trace::TraceWriter).
     pub on_recording: Option<&'a mut dyn FnMut(Recording)>,
-    /// The recording comes in one part at the end, as a page needs it. Its memory then grows with the run.
+    /// Whether to deliver the recording in one piece at the end, as an HTML page needs. Memory use then grows with the run.
     pub wants_whole_recording: bool,
-    /// This gets every start and every input of every node, with its outputs. That is enough to execute a node again, unless
-    /// its read policy has state.
+    /// Called with every start and input of every node, and the resulting outputs. That is enough to replay a node, unless its read policy is stateful.
     pub on_node_step: Option<&'a mut dyn FnMut(NodeStep<'_>)>,
-    /// This gets the [explicit scenario](Scenario::run_and_spell_out) at the end. Its memory grows with the run.
+    /// Called with the [explicit scenario](Scenario::run_and_spell_out) at the end. Memory use grows with the run.
     pub on_explicit_scenario: Option<&'a mut dyn FnMut(Scenario)>,
-    /// This gets all requests and responses at the end. Their memory grows with the run.
+    /// Called with all requests and responses at the end. Memory use grows with the run.
     pub on_transcript: Option<&'a mut dyn FnMut(&Transcript)>,
 }
 
-/// One call of a node's core.
+/// One call into a node's core.
 #[derive(Clone, Copy, Debug)]
 pub struct NodeStep<'a> {
-    /// Nodes are counted from 0.
+    /// The zero-based index of the node.
     pub node: u32,
     pub now: Now,
     pub cause: StepCause<'a>,
     pub outputs: &'a [Output],
-    /// The node wants its next timeout at this time.
+    /// The node's next timeout.
     pub next: Option<Instant>,
 }
 
@@ -65,7 +64,7 @@ pub enum StepCause<'a> {
     Input(&'a Input),
 }
 
-/// The observers of a run, with the recording that they have not got yet.
+/// The observers of a run, with the part of the recording that they have not received yet.
 pub(crate) struct Audience<'a> {
     observers: Observers<'a>,
     recorder: Option<Box<Recorder>>,
@@ -93,26 +92,26 @@ impl<'a> Audience<'a> {
         self.observers.on_node_step.is_some()
     }
 
-    pub fn pass_step_on(&mut self, step: NodeStep<'_>) {
+    pub fn emit_step(&mut self, step: NodeStep<'_>) {
         if let Some(on_step) = &mut self.observers.on_node_step {
             on_step(step);
         }
     }
 
-    /// Returns whether the run goes on.
+    /// Publishes the simulated time. Returns whether the run should continue.
     pub fn note_progress(&self, now_ns: u64) -> bool {
-        self.observers.now_ns.inspect(|it| it.store(now_ns, Ordering::Relaxed));
-        !self.observers.is_stopped.is_some_and(|it| it.load(Ordering::Relaxed))
+        self.observers.now_ns.inspect(|clock| clock.store(now_ns, Ordering::Relaxed));
+        !self.observers.is_stopped.is_some_and(|flag| flag.load(Ordering::Relaxed))
     }
 
-    pub fn pass_operation_on<'r, R: Borrow<OperationRow<'r>>>(&mut self, row: impl FnOnce() -> R) {
+    pub fn emit_operation<'r, R: Borrow<OperationRow<'r>>>(&mut self, row: impl FnOnce() -> R) {
         if let Some(on_operation) = &mut self.observers.on_operation {
             on_operation(row().borrow());
         }
     }
 
-    /// Call this before the first event of a moment, so that no part ends within one.
-    pub fn pass_recording_on(&mut self, now_ns: u64) {
+    /// Emits the next part of the recording. Call this before the first event at `now_ns`, so that simultaneous events are not split across parts.
+    pub fn emit_recording(&mut self, now_ns: u64) {
         if let (Some(on_recording), Some(recorder)) = (&mut self.observers.on_recording, &mut self.recorder)
             && !self.observers.wants_whole_recording
         {
@@ -120,7 +119,7 @@ impl<'a> Audience<'a> {
         }
     }
 
-    pub fn pass_last_part_on(&mut self, agenda: &Agenda, end_ns: u64) {
+    pub fn emit_last_part(&mut self, agenda: &Agenda, end_ns: u64) {
         let recording = self.finish_recording(agenda, end_ns);
         if let Some(on_recording) = &mut self.observers.on_recording {
             on_recording(recording);
@@ -139,13 +138,13 @@ impl<'a> Audience<'a> {
         recorder.finish(end_ns)
     }
 
-    pub fn pass_results_on(&mut self, scenario: &Scenario, seed: u64, clients: &Clients, faults: &Faults) {
-        self.observers.pass_results_on(scenario, seed, clients, faults);
+    pub fn emit_results(&mut self, scenario: &Scenario, seed: u64, clients: &Clients, faults: &Faults) {
+        self.observers.emit_results(scenario, seed, clients, faults);
     }
 }
 
 impl Observers<'_> {
-    /// Creates the clients of `scenario`. They remember only what these observers and the checks need.
+    /// Creates the clients of `scenario`, which retain only what these observers and the checkers need.
     pub(super) fn clients(&self, scenario: &Scenario, streams: Streams) -> Clients {
         let mut clients = Clients::with_visits(scenario, streams);
         clients.forgets_visits = self.on_explicit_scenario.is_none();
@@ -155,8 +154,8 @@ impl Observers<'_> {
         clients
     }
 
-    /// Call this at the end of a run.
-    pub(super) fn pass_results_on(
+    /// Emits the transcript and the explicit scenario at the end of a run.
+    pub(super) fn emit_results(
         &mut self,
         scenario: &Scenario,
         seed: u64,

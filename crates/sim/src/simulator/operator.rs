@@ -1,4 +1,4 @@
-//! Simulates operators, who change members, N and properties. They repeat each step until it succeeds.
+//! Simulated operators, who change the membership, N and properties. They retry each step until it succeeds.
 
 mod membership;
 mod plans;
@@ -34,13 +34,13 @@ pub(crate) struct Operator {
     tasks: Vec<MembershipTask>,
     plans: Vec<PlanTask>,
     settings: Vec<SettingTask>,
-    /// The newcomers of the changes that were cancelled. They do not stay members.
+    /// The joining nodes of cancelled changes, which do not remain members.
     dismissed: BTreeSet<NodeId>,
     is_careful: bool,
     reuses_names: bool,
 }
 
-/// An operator can look at the nodes, but changes them only by a [`Command`].
+/// An operator's view of the cluster. It can inspect the nodes, but changes them only through a [`Command`].
 pub(crate) struct Console<'a> {
     scenario: &'a Scenario,
     nodes: &'a Nodes,
@@ -69,7 +69,7 @@ impl Operator {
 }
 
 impl Simulator<'_> {
-    /// Lets the operator take a step, and passes its command to the node.
+    /// Runs one step of the operator, and passes the resulting command to its node.
     pub fn operate(&mut self, step: impl FnOnce(&mut Operator, &mut Console<'_>) -> Option<Command>) {
         let (operator, mut console) = self.console();
         if let Some((node, request)) = step(operator, &mut console)
@@ -79,7 +79,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// At most one task waits for the reply, and the others ignore it.
+    /// Offers a reply to all tasks. At most one is waiting for it.
     pub fn on_admin_reply(&mut self, reply: &AdminReply) {
         let (operator, mut console) = self.console();
         operator.on_membership_reply(&mut console, reply);
@@ -89,8 +89,9 @@ impl Simulator<'_> {
         }
     }
 
-    /// Gives an operator the task of `fault`. A node that is down when it is replaced is declared dead for good. The fault
-    /// strikes only when the cluster has taken the change, so the result is always the reason why it has not.
+    /// Assigns an operator the task described by `fault`. A node that is down when it is replaced is declared permanently dead.
+    ///
+    /// The fault takes effect only once the cluster has accepted the change, so this always returns the reason to report if it never does.
     pub fn request_membership_change(&mut self, origin: Origin, fault: &Fault) -> Strike {
         let node = NodeIndex::from_number(fault.nodes()[0]);
         let (counter, change) = match *fault {
@@ -119,7 +120,7 @@ impl Simulator<'_> {
             self.destroy(node);
         }
         self.operator.add_membership_task(&mut self.agenda, node, change, origin, counter);
-        Err("the cluster never took the change")
+        Err("the cluster never accepted the change")
     }
 
     fn start_new_node(&mut self, node: NodeIndex) {
@@ -127,19 +128,19 @@ impl Simulator<'_> {
         if !process.exists && process.starts == 0 {
             process.exists = true;
             if self.operator.reuses_names {
-                self.pass_name_on(node);
+                self.reuse_name(node);
             }
             self.start(node);
         }
     }
 
-    /// Gives `heir` the machine of a node that all serving members know as gone.
-    fn pass_name_on(&mut self, heir: NodeIndex) {
+    /// Gives `heir` the machine of a node that all serving members know to be gone.
+    fn reuse_name(&mut self, heir: NodeIndex) {
         let nodes = &self.nodes;
         let serving = self.nodes.serving();
         let is_free = |node: &NodeIndex| {
             let is_known =
-                serving.iter().filter_map(|it| nodes[*it].status()).all(|it| it.cluster().is_gone(node.id()));
+                serving.iter().filter_map(|member| nodes[*member].status()).all(|status| status.cluster().is_gone(node.id()));
             is_known && !serving.is_empty() && nodes[*node].is_gone() && nodes.names.heir(*node).is_none()
         };
         let Some(gone) = nodes.indexes().find(is_free) else { return };
@@ -152,12 +153,12 @@ impl Simulator<'_> {
 
     pub fn request_setting(&mut self, origin: Origin, fault: &Fault) {
         let Some((node, op)) = setting_of(self.scenario, fault) else { return };
-        self.faults.log.note(origin, Err("the node never took the change"));
+        self.faults.log.note(origin, Err("the node never accepted the change"));
         self.add_setting_task(node, op, Some(origin));
     }
 
     pub fn request_bucket_ttls(&mut self) {
-        let Some(ttl) = self.scenario.expiry.as_ref().map(|it| it.bucket_ttl).filter(|ttl| *ttl > 0) else {
+        let Some(ttl) = self.scenario.expiry.as_ref().map(|expiry| expiry.bucket_ttl).filter(|ttl| *ttl > 0) else {
             return;
         };
         for number in 0..self.scenario.workload.buckets {
@@ -180,7 +181,7 @@ impl Simulator<'_> {
     }
 }
 
-/// A risk to last copies stops no operator, because a node is destroyed before it is removed.
+/// Returns whether `op` would have to wait for an unreachable node. Operators ignore risks to last copies, because a node is destroyed before it is removed.
 fn needs_unreachable_node(nodes: &Nodes, asked: NodeIndex, op: &AdminOp) -> bool {
     let Some(status) = nodes[asked].status() else { return false };
     let unreachable = status.unreachable(|node| nodes[NodeIndex::from_id(node)].node.is_none());

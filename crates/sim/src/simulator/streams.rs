@@ -1,7 +1,6 @@
-//! Provides random numbers. One seed is split into a ChaCha stream for each component.
+//! Random numbers. One seed is split into a ChaCha stream per component.
 //!
-//! A component draws only from its own stream, so that one more client does not change the numbers of all other
-//! components. Messages and disk operations use no stream: their numbers depend on what the event is (see `event_seeds.rs`).
+//! Each component uses only its own stream, so that adding a client does not change the numbers of the other components. Messages and disk operations use no stream: their numbers depend on the event itself (see `event_seeds.rs`).
 
 mod latency;
 
@@ -15,28 +14,28 @@ use rand_core::{Rng, SeedableRng, TryRng};
 pub use crate::compat::former_names::Mixer;
 pub use crate::scenario::Chance;
 
-/// Nodes and clients are counted from 0.
+/// A component with its own random stream. Nodes and clients are numbered from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Component {
-    /// Messages, clients' requests and disk operations.
+    /// Messages, client requests and disk operations.
     Luck,
-    /// The ids of a node's stores.
+    /// The IDs of a node's stores.
     Stores { node: u32 },
     /// The offset and the drift of a node's clocks.
     Clock { node: u32 },
-    /// The seed of a node's core. It depends on the time of the start, so that earlier starts can be left out.
+    /// The seed of a node's core. It depends on the start time, so that removing earlier starts does not change it.
     Boot { node: u32, at_ns: u64 },
     /// All choices of a client except its crashes.
     Client { client: u32 },
-    /// The faults, and their times.
+    /// The faults and their times.
     Nemesis,
     /// The options of a swarm scenario.
     Swarm,
-    /// Only campaigns with a corpus use this stream.
+    /// The mutations of a campaign with a corpus.
     Mutation,
     /// The crashes of a client.
     Outages { client: u32 },
-    /// The order of the keys, from the most popular to the least popular.
+    /// The popularity ranking of the keys.
     Keys,
     /// The times to live in a swarm scenario.
     Expiry,
@@ -66,7 +65,7 @@ pub struct Streams {
 }
 
 impl Streams {
-    /// Equal seeds give equal streams on every machine.
+    /// Creates the streams for `seed`. Equal seeds give equal streams on every machine with the same build.
     pub const fn new(seed: u64) -> Self {
         Self { seed }
     }
@@ -75,20 +74,20 @@ impl Streams {
     pub fn seed(self, component: Component) -> [u8; 32] {
         let mut seed = [0; 32];
         seed[..8].copy_from_slice(&self.seed.to_le_bytes());
-        for (at, word) in component.label().into_iter().enumerate() {
-            seed[8 + 4 * at..12 + 4 * at].copy_from_slice(&word.to_le_bytes());
+        for (index, word) in component.label().into_iter().enumerate() {
+            seed[8 + 4 * index..12 + 4 * index].copy_from_slice(&word.to_le_bytes());
         }
         seed
     }
 
-    /// Returns a further stream for the options of a swarm scenario. Subjects are counted from 1.
+    /// Returns an additional stream for the options of a swarm scenario. Subjects are numbered from 1.
     pub(crate) fn of_swarm_subject(self, subject: u8) -> Stream {
         let mut seed = self.seed(Component::Swarm);
         seed[31] = subject;
         Stream(ChaCha8Rng::from_seed(seed))
     }
 
-    /// Returns the stream of the visit of `client` that arrives at `at_ns`. The arrivals themselves have that of `u64::MAX`.
+    /// Returns the stream for the visit of `client` that arrives at `at_ns`. The arrival times themselves use the stream for `u64::MAX`.
     pub(crate) fn of_arrival(self, client: u32, at_ns: u64) -> Stream {
         let mut seed = self.seed(Component::Client { client });
         seed[16..24].copy_from_slice(&at_ns.to_le_bytes());
@@ -103,7 +102,7 @@ impl Streams {
         Stream(ChaCha8Rng::from_seed(seed))
     }
 
-    /// Each call starts the stream from its beginning.
+    /// Returns the stream of `component`. Each call starts it from the beginning.
     pub fn stream(self, component: Component) -> Stream {
         Stream(ChaCha8Rng::from_seed(self.seed(component)))
     }
@@ -121,18 +120,17 @@ impl<R: Rng> Stream<R> {
         self.0.next_u64()
     }
 
-    /// Draws a number below `bound`, or 0 if `bound` is 0. It multiplies and shifts, so the bias is below 2^-32 for
-    /// bounds below 2^32.
+    /// Returns a random number below `bound`, or 0 if `bound` is 0. Uses multiply and shift, so the bias is below 2^-32 for bounds below 2^32.
     pub fn below(&mut self, bound: u64) -> u64 {
         ((u128::from(self.bits()) * u128::from(bound)) >> 64) as u64
     }
 
-    /// Returns 0 for an empty list.
+    /// Returns a random index into a list of length `len`, or 0 if it is empty.
     pub fn index(&mut self, len: usize) -> usize {
         self.below(len as u64) as usize
     }
 
-    /// Draws the index of one of `weights`, in proportion to the weights. It returns `None` if all are 0.
+    /// Picks an index with probability proportional to its weight. Returns `None` if all weights are 0.
     pub(crate) fn weighted(&mut self, mut weights: impl Iterator<Item = u64> + Clone) -> Option<usize> {
         let drawn = self.below(weights.clone().sum());
         let mut sum = 0_u64;
@@ -142,7 +140,7 @@ impl<R: Rng> Stream<R> {
         })
     }
 
-    /// Both bounds are included.
+    /// Returns a random number between `low` and `high`, inclusive.
     pub fn between(&mut self, low: u64, high: u64) -> u64 {
         low + self.below(high.saturating_sub(low).saturating_add(1))
     }
@@ -151,7 +149,7 @@ impl<R: Rng> Stream<R> {
         chance.0 != 0 && (self.bits() >> 11) < chance.0
     }
 
-    /// Draws a float in (0, 1] with 53 random bits.
+    /// Returns a random float in (0, 1] with 53 random bits.
     pub fn unit(&mut self) -> f64 {
         ((self.bits() >> 11) + 1) as f64 / (1_u64 << 53) as f64
     }
@@ -163,7 +161,7 @@ impl From<u64> for Draws {
     }
 }
 
-/// Unlike ChaCha, this generator needs no setup, and most events draw only one or two numbers.
+/// The generator for single events. Unlike ChaCha it needs no setup, and most events use only one or two numbers.
 #[derive(Clone, Debug)]
 pub struct SplitMix64(u64);
 
@@ -195,8 +193,7 @@ pub fn mix(seed: u64, word: u64) -> u64 {
     scatter(seed.wrapping_add(GOLDEN) ^ word.wrapping_mul(0xD6E8_FEB8_6659_FD93))
 }
 
-/// Mixes the bits, so that each bit of the result depends on every bit of the input. This is Stafford's variant 13 of
-/// MurmurHash3.
+/// Mixes the bits so that each output bit depends on every input bit. This is Stafford's variant 13 of the MurmurHash3 finalizer.
 fn scatter(mut bits: u64) -> u64 {
     bits = (bits ^ (bits >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
     bits = (bits ^ (bits >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);

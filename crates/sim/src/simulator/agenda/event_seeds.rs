@@ -1,11 +1,8 @@
-//! Derives the random numbers of single events: messages, client requests and disk operations.
+//! Per-event random seeds for messages, client requests and disk operations.
 //!
-//! A stream gives out its numbers in order. If a link drew from a stream, one message fewer would change the numbers of
-//! all later messages. Failures that need a rare coincidence would then disappear, and no run could be shrunk.
+//! A random stream yields its numbers in order. If a link used a stream, removing one message would change the numbers of all later ones. Failures that depend on a rare coincidence would then disappear, and no run could be shrunk.
 //!
-//! Here, the numbers of an event depend only on what the event is. For a message, that is its link, its kind, its key,
-//! the tenth of a second in which it is sent, and the number of similar messages in that time. Disk operations and
-//! client requests work in the same way. Other events can be added or left out freely.
+//! Instead, an event's numbers depend only on the event itself. For a message, that means its link, its kind, its key, the tenth of a second in which it is sent, and the number of similar messages in that interval. Disk operations and client requests work the same way. Unrelated events can be added or removed freely.
 
 use cartwheel_core::Key;
 
@@ -17,7 +14,7 @@ use crate::simulator::streams::{Component, Draws, Streams, mix};
 pub enum EventPlace {
     /// A link between two nodes. `kind` is the number of the [message kind](crate::simulator::network).
     Link { from: NodeIndex, to: NodeIndex, kind: u8 },
-    /// A client's request on its way to a node. The client is left out, because shrinking a run renumbers the clients.
+    /// A client request in flight to a node. The client is omitted, because shrinking renumbers the clients.
     Request { node: NodeIndex },
     /// Each kind of `work` has its own random numbers.
     Disk { node: NodeIndex, work: DiskWork },
@@ -35,11 +32,11 @@ pub enum DiskWork {
     ScanTombstones,
     Names,
     SaveCluster,
-    /// The decision whether an operation fails.
+    /// Deciding whether an operation fails.
     Fail,
-    /// The choice of the unsynced data that survives a crash.
+    /// Choosing which unsynced data survives a crash.
     Crash,
-    /// The choice of the part of the disk that a fault damages.
+    /// Choosing which part of the disk a fault damages.
     Damage,
     Occupied,
     Scan,
@@ -57,13 +54,13 @@ impl Subject {
         Self(key.token().0)
     }
 
-    /// `number` identifies a partition, or anything else that has a number.
+    /// Returns the subject for a partition, or anything else that is identified by a number.
     pub fn number(number: u32) -> Self {
         Self(u64::from(number) + 1)
     }
 }
 
-/// The seed of a reply is derived from the seed of its request.
+/// The seed of one event. A reply's seed is derived from that of its request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EventSeed(u64);
 
@@ -77,14 +74,12 @@ impl EventSeed {
 pub struct EventSeeds {
     root: u64,
     interval: u64,
-    /// The number of events of each description in the current interval.
+    /// The number of occurrences of each event in the current interval.
     counts: Lookup<u64, u64>,
 }
 
 impl EventSeeds {
-    /// The length of an interval. Within an interval, equal events differ only by their order. With longer intervals,
-    /// more messages about a key could change each other's numbers. With shorter ones, more numbers would change with
-    /// the time.
+    /// The length of an interval, within which equal events differ only by their order. With longer intervals, more messages about a key would affect each other's numbers. With shorter ones, the numbers would be more sensitive to timing.
     const INTERVAL_NS: u64 = 100_000_000;
 
     pub fn new(streams: Streams) -> Self {
@@ -99,16 +94,15 @@ impl EventSeeds {
         self.next_seed(now_ns, mix(event, interval))
     }
 
-    /// Returns the seed of a reply of some kind to the request with the seed `request`.
+    /// Returns the seed for a reply of type `kind` to the request whose seed is `request`.
     ///
-    /// The seed does not depend on the time of the reply, because that time depends on everything else that the node
-    /// did.
+    /// The seed is independent of the time of the reply, because that time depends on everything else that the node did.
     pub fn reply_seed(&mut self, now_ns: u64, request: EventSeed, kind: u8) -> EventSeed {
         let event = mix(request.0, u64::from(kind));
         self.next_seed(now_ns, event)
     }
 
-    /// Counts one more `event` in the current interval, and returns a seed of its own for it.
+    /// Counts an occurrence of `event` in the current interval, and returns a unique seed for it.
     fn next_seed(&mut self, now_ns: u64, event: u64) -> EventSeed {
         let interval = now_ns / Self::INTERVAL_NS;
         if interval != self.interval {
@@ -139,7 +133,7 @@ mod tests {
     const A: NodeIndex = NodeIndex::new(0);
     const B: NodeIndex = NodeIndex::new(1);
 
-    /// An event is a time, a link and a subject.
+    /// Returns the first random number of each event, given as a time, a direction and a subject.
     fn first_numbers(events: &[(u16, bool, u8)]) -> Vec<u64> {
         let mut seeds = EventSeeds::new(Streams::new(1));
         let mut draw = |(at_ms, back, subject): &(u16, bool, u8)| {
@@ -152,8 +146,7 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-            /// Leaves out all events about one subject, and checks that the numbers of the other events on the same link
-            /// stay the same.
+            /// Removing all events about one subject does not change the numbers of other events on the same link.
             fn without_one_subject_the_others_keep_their_numbers(events: Vec<(u16, bool, u8)>, left_out: u8) -> bool {
                 let mut events: Vec<_> = events.into_iter().map(|(at, back, subject)| (at, back, subject % 4)).collect();
                 events.sort_by_key(|(at, ..)| *at);

@@ -1,30 +1,28 @@
-//! Orders the events by time. Events of the same time keep the order in which they were scheduled.
+//! The event queue, ordered by time. Simultaneous events stay in the order in which they were scheduled.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use slab::Slab;
 
-/// An event is due soon if at most this time is left.
+/// The horizon within which an event counts as due soon.
 const SOON_NS: u64 = 50_000_000;
-/// If [`Queue::soon`] has this many events, further events go to the heap.
+/// The capacity of [`Queue::soon`]. Additional events go to the heap.
 const SOON_EVENTS_MAX: usize = 32;
 
-/// Future events of type `E`. The heap moves only small entries, and the events stay where they are in memory. The
-/// functions that move an event are inlined, because a call would copy it once more.
+/// A queue of future events of type `E`. The heap moves only small entries, while the events stay in place. Functions that move an event are inlined to avoid an extra copy.
 #[derive(Debug)]
 pub struct Queue<E> {
-    /// Most events are due soon after they are scheduled. A short list orders these faster than the heap does. Its last
-    /// entry is the earliest.
+    /// Events that are due soon, earliest last. Most events are, and a short list orders them faster than the heap.
     soon: Vec<Entry>,
     heap: BinaryHeap<Reverse<Entry>>,
-    /// The time of the event that was removed last.
+    /// The time of the last event popped.
     now_ns: u64,
     events: Slab<E>,
     seq: u64,
 }
 
-/// The time of an event (64 bits), its sequence number (40) and its slot in [`Queue::events`] (24), in one number.
+/// An event's time (64 bits), sequence number (40) and slot in [`Queue::events`] (24), packed into one integer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Entry(u128);
 
@@ -52,7 +50,7 @@ impl<E> Queue<E> {
         Self { soon: Vec::new(), now_ns: 0, heap: BinaryHeap::new(), events: Slab::new(), seq: 0 }
     }
 
-    /// `at` is in nanoseconds. Events of the same time keep their order.
+    /// Schedules `event` for the time `at`, in nanoseconds.
     #[inline(always)]
     pub fn push(&mut self, at: u64, event: E) {
         let slot = self.events.insert(event);
@@ -65,22 +63,22 @@ impl<E> Queue<E> {
         if at.saturating_sub(self.now_ns) > SOON_NS || self.soon.len() == SOON_EVENTS_MAX {
             return self.heap.push(Reverse(entry));
         }
-        let mut place = self.soon.len();
+        let mut index = self.soon.len();
         self.soon.push(entry);
-        while place > 0 && self.soon[place - 1].at() <= at {
-            self.soon[place] = self.soon[place - 1];
-            place -= 1;
+        while index > 0 && self.soon[index - 1].at() <= at {
+            self.soon[index] = self.soon[index - 1];
+            index -= 1;
         }
-        self.soon[place] = entry;
+        self.soon[index] = entry;
     }
 
-    /// The events come in no particular order.
+    /// Returns the events with their times, in no particular order.
     pub fn iter(&self) -> impl Iterator<Item = (u64, &E)> {
         let entries = self.soon.iter().chain(self.heap.iter().map(|Reverse(entry)| entry));
         entries.map(|entry| (entry.at(), &self.events[entry.slot()]))
     }
 
-    /// Removes the events for which `keep` returns false.
+    /// Removes the events for which `keep` returns `false`.
     pub fn retain(&mut self, keep: impl Fn(&E) -> bool) {
         self.events.retain(|_, event| keep(event));
         self.soon.retain(|entry| self.events.contains(entry.slot()));
@@ -114,7 +112,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     cartwheel_laws::laws! {
-            /// Each step schedules an event, and some also remove one.
+            /// Each step schedules an event, and some also pop one.
             fn events_leave_by_time_and_then_in_the_order_of_their_arrival(steps: Vec<(u8, u8)>) -> bool {
                 let mut queue = Queue::new();
     let mut model = BTreeSet::new();

@@ -1,4 +1,4 @@
-//! Lets the visits of an application take the place of a scenario's workload. `cartwheel-app` is built on this.
+//! Support for replacing a scenario's workload with an application's visits. `cartwheel-app` is built on this.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -26,20 +26,20 @@ use crate::simulator::observers::Observers;
 pub use crate::simulator::workload::AttemptFailure;
 use crate::simulator::workload::{AppAttempt, OutgoingRequest};
 
-/// The true wall clock shows this time at the start of each run, in nanoseconds since 1970.
+/// The true wall-clock time at the start of every run, in nanoseconds since 1970.
 pub const EPOCH_NS: u64 = EPOCH_US as u64 * 1_000;
 
-/// The application chooses a ticket for each thing that it waits for.
+/// An ID that the application chooses for each thing that it waits for.
 pub type Ticket = u64;
 
 pub trait Application {
-    /// Returns the names of the visits, of which the simulator draws one each time.
+    /// Returns the names of the visits. The simulator picks one at random each time.
     fn visits(&self) -> &[String];
 
-    /// Returns the function that finds the index entries of a value.
+    /// Returns the function that extracts the index entries of a value.
     fn indexer(&self) -> Indexer;
 
-    /// The time to settle begins only when the application is idle, so it must limit its visits itself.
+    /// Returns whether the application is busy. The settling period starts only once it is idle, so it must bound its visits itself.
     fn is_busy(&self) -> bool;
 
     fn handle(&mut self, cluster: &mut Cluster<'_, '_>, input: AppInput);
@@ -53,11 +53,11 @@ pub enum AppInput {
     Executed(Ticket, Result<Answer, AttemptFailure>),
     Listed(Ticket, Result<Vec<Entry>, ListingError>),
     Changed(Ticket, Result<(), PlanError>),
-    /// All faults have ended, and all homes agree.
+    /// All faults have ended, and all primary replicas agree.
     Converged,
 }
 
-/// The way from a client to a node and back, with the nanoseconds that it takes.
+/// The state of the path between a client and a node, with its round-trip time in nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Link {
     Open(u64),
@@ -66,8 +66,7 @@ pub enum Link {
     Cut,
 }
 
-/// Runs the cluster and the faults of `scenario`, which must come from [`Scenario::for_application`]. It also returns the run as a
-/// scenario that lists all its visits and faults.
+/// Runs `application` against the cluster and faults of `scenario`, which must come from [`Scenario::for_application`]. Returns the report, and an explicit scenario that lists all visits and faults of the run.
 pub fn run<'a>(
     scenario: &'a Scenario,
     seed: u64,
@@ -110,23 +109,23 @@ pub fn run<'a>(
 
 /// The simulator's side of an application.
 pub(crate) struct Host<'a> {
-    /// This is `None` while the application handles an input.
+    /// `None` while the application is handling an input.
     application: Option<&'a mut dyn Application>,
     pub indexer: Indexer,
-    /// The remaining visits of each client, if the scenario lists them. The next one comes last.
+    /// The remaining visits of each client in reverse order, if the scenario lists them.
     listed: BTreeMap<usize, Vec<AppVisit>>,
     visits: Vec<AppVisit>,
     attempts: BTreeMap<CallId, (Ticket, AppAttempt)>,
-    /// The calls on their way that a node gets as `Input::GetForWrite`.
+    /// The in-flight calls that their node receives as `Input::GetForWrite`.
     pub gets_for_write: BTreeSet<CallId>,
-    /// The running listings and changes of properties, each with its node and the number of its start.
+    /// The listings and property changes in progress, each with its node and that node's start count.
     calls: BTreeMap<CallId, (Ticket, NodeIndex, u32)>,
     entries: BTreeMap<CallId, Vec<Entry>>,
     last_input_ns: u64,
     has_converged: bool,
 }
 
-/// An application sees this of the run. Clients and nodes are counted from 0. All results come later, as an [`AppInput`].
+/// An application's handle to the run. Clients and nodes are numbered from 0. All results arrive later, as an [`AppInput`].
 pub struct Cluster<'s, 'a>(&'s mut Simulator<'a>);
 
 impl Cluster<'_, '_> {
@@ -143,18 +142,18 @@ impl Cluster<'_, '_> {
         self.0.nodes[NodeIndex::new(node)].status()
     }
 
-    /// Returns whether all running members take requests, and know the same bucket types and properties.
+    /// Returns whether all running members are serving requests, and agree on the bucket types and properties.
     pub fn is_ready(&self) -> bool {
         let mut founders = (0..self.0.scenario.cluster.nodes).filter_map(|node| self.status(node));
         founders.all(|status| status.serves()) && self.0.nodes.cluster_states_agree()
     }
 
-    /// Returns whether any running node knows this bucket type as active.
+    /// Returns whether this bucket type is active on any running node.
     pub fn has_type(&self, name: &[u8]) -> bool {
-        self.0.nodes.iter().any(|process| process.status().is_some_and(|it| it.cluster().has_type(name)))
+        self.0.nodes.iter().any(|process| process.status().is_some_and(|status| status.cluster().has_type(name)))
     }
 
-    /// Lets a client make its next visit.
+    /// Schedules a client's next visit.
     pub fn resume(&mut self, client: usize) {
         let now = self.0.agenda.now();
         let simulator = &mut *self.0;
@@ -175,7 +174,7 @@ impl Cluster<'_, '_> {
     }
 
     pub fn wake(&mut self, ticket: Ticket, after_ns: u64) {
-        self.0.tell_application(after_ns, AppInput::Woken(ticket));
+        self.0.notify_application(after_ns, AppInput::Woken(ticket));
     }
 
     pub fn link(&mut self, client: usize, node: u32) -> Link {
@@ -198,7 +197,7 @@ impl Cluster<'_, '_> {
         }
     }
 
-    /// Sends one attempt of a request. The result is for [`abandon`](Self::abandon).
+    /// Sends one attempt of a request. Returns an ID for [`abandon`](Self::abandon).
     pub fn execute(
         &mut self,
         ticket: Ticket,
@@ -207,7 +206,7 @@ impl Cluster<'_, '_> {
         timeout: Option<Duration>,
     ) -> CallId {
         let simulator = &mut *self.0;
-        let timeout = timeout.map(|it| Span::from_ns(u64::try_from(it.as_nanos()).unwrap_or(u64::MAX)));
+        let timeout = timeout.map(|duration| Span::from_ns(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)));
         let sent = OutgoingRequest { node: node as usize, request, key, op, crash_after: None, timeout };
         let attempt = simulator.clients.begin_application_attempt(client, simulator.agenda.now(), sent);
         let call = simulator.send_request(client, attempt.request.clone());
@@ -215,7 +214,7 @@ impl Cluster<'_, '_> {
         call
     }
 
-    /// Like [`execute`](Self::execute), for a [get that decides about a write](cartwheel_core::internal::Input::GetForWrite).
+    /// Like [`execute`](Self::execute), for a [get on which a write depends](cartwheel_core::internal::Input::GetForWrite).
     pub fn get_for_write(
         &mut self,
         ticket: Ticket,
@@ -228,12 +227,12 @@ impl Cluster<'_, '_> {
         call
     }
 
-    /// The client no longer waits for the response. Its node may still carry the request out.
+    /// Stops waiting for the response to `call`. The node may still execute the request.
     pub fn abandon(&mut self, call: CallId) {
         self.0.expire_call(call);
     }
 
-    /// No result comes if the node stops meanwhile.
+    /// Starts a listing. No result arrives if the node stops in the meantime.
     pub fn list(&mut self, ticket: Ticket, node: u32, listing: Listing) {
         let node = NodeIndex::new(node);
         let call = self.begin_call(ticket, node);
@@ -241,7 +240,7 @@ impl Cluster<'_, '_> {
         self.0.handle(node, Input::Coverage(ListingRequest { call, op }));
     }
 
-    /// No result comes if the node stops meanwhile.
+    /// Sends an admin request. No result arrives if the node stops in the meantime.
     pub fn change(&mut self, ticket: Ticket, node: u32, op: AdminOp) {
         let node = NodeIndex::new(node);
         let call = self.begin_call(ticket, node);
@@ -256,7 +255,7 @@ impl Cluster<'_, '_> {
     }
 }
 
-/// Only such a write must succeed whenever W nodes can be reached. Any other may have to read first.
+/// Returns whether `op` is unconditional. Only such a write must succeed whenever W nodes are reachable, because any other may have to read first.
 fn is_unconditional(op: &ClientOp) -> bool {
     match op {
         ClientOp::Put { options, .. } => options.condition.is_none(),
@@ -271,7 +270,7 @@ impl<'a> Simulator<'a> {
         self.host.as_mut().expect("the run has an application")
     }
 
-    pub fn tell_application(&mut self, after_ns: u64, input: AppInput) {
+    pub fn notify_application(&mut self, after_ns: u64, input: AppInput) {
         self.agenda.schedule(after_ns, Event::Application(Box::new(input)));
     }
 
@@ -284,16 +283,16 @@ impl<'a> Simulator<'a> {
     }
 
     pub fn is_application_busy(&self) -> bool {
-        self.host.as_ref().and_then(|host| host.application.as_ref()).is_some_and(|it| it.is_busy())
+        self.host.as_ref().and_then(|host| host.application.as_ref()).is_some_and(|application| application.is_busy())
     }
 
-    /// Returns whether the cluster still has time to settle at `at_ns`, because the application has worked until lately.
+    /// Returns whether the cluster still has time to settle at `at_ns`, because the application was recently active.
     pub fn has_application_delayed_settling(&self, at_ns: u64) -> bool {
         let is_recent = |host: &Host<'_>| at_ns <= host.last_input_ns + self.scenario.settle.ns();
         self.is_application_busy() || self.host.as_deref().is_some_and(is_recent)
     }
 
-    /// Returns whether the application has seen the converged cluster. The final reads must come after its last writes.
+    /// Notifies the application of convergence, once. Returns `true` if it had already been notified, because the final reads must follow its last writes.
     pub fn finish_application(&mut self) -> bool {
         let is_new = self.host.as_mut().is_some_and(|host| !std::mem::replace(&mut host.has_converged, true));
         if is_new {
@@ -308,7 +307,7 @@ impl<'a> Simulator<'a> {
         let visit = listed.map(|visit| AppVisit { at, ..visit }).unwrap_or_else(|| {
             let drawn = self.clients.draw(client);
             let host = self.host();
-            let names = host.application.as_ref().map_or(&[][..], |it| it.visits());
+            let names = host.application.as_ref().map_or(&[][..], |application| application.visits());
             let name = names[(drawn >> 32) as usize % names.len()].clone();
             AppVisit {
                 at,
@@ -322,7 +321,7 @@ impl<'a> Simulator<'a> {
         self.run_application(AppInput::Visit(visit));
     }
 
-    /// `call` has just left the running calls.
+    /// Reports the result of `call`, which was just removed from the running calls.
     pub fn end_application_call(
         &mut self,
         id: CallId,
@@ -347,7 +346,7 @@ impl<'a> Simulator<'a> {
         }
         self.clients.end_application_attempt(attempt, self.agenda.now(), result.as_ref(), failure);
         self.measure_finished_request();
-        self.tell_application(0, AppInput::Executed(ticket, result));
+        self.notify_application(0, AppInput::Executed(ticket, result));
     }
 
     pub fn on_application_listing(&mut self, reply: &ListingReply) {
@@ -363,12 +362,12 @@ impl<'a> Simulator<'a> {
         }
         host.calls.remove(&call);
         let result = reply.result.as_ref().map(|_| entries).map_err(Clone::clone);
-        self.tell_application(0, AppInput::Listed(ticket, result));
+        self.notify_application(0, AppInput::Listed(ticket, result));
     }
 
     pub fn on_application_change(&mut self, reply: &AdminReply) {
         if let Some((ticket, ..)) = self.host.as_mut().and_then(|host| host.calls.remove(&reply.call)) {
-            self.tell_application(0, AppInput::Changed(ticket, reply.result.clone().map(drop)));
+            self.notify_application(0, AppInput::Changed(ticket, reply.result.clone().map(drop)));
         }
     }
 }

@@ -1,7 +1,6 @@
-//! Keeps the calls to nodes that wait for a response.
+//! Calls to nodes that are awaiting a response.
 //!
-//! Only a paused node or a lost message can exceed the time limit of a client: otherwise the node responds in time, or the
-//! connection breaks.
+//! A client times out only if its node is paused or a message is lost. Otherwise the node responds in time, or the connection breaks.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +15,7 @@ use crate::scenario::Span;
 use crate::simulator::agenda::event_seeds::EventSeed;
 use crate::simulator::agenda::{Agenda, Event};
 
-/// The time that a client waits in addition to the timeout of its request, so that a node can report a timeout itself.
+/// How long a client waits beyond its request's timeout, so that the node can report the timeout itself.
 const RESPONSE_TIME_NS: u64 = 100_000_000;
 
 #[derive(Clone, Debug)]
@@ -24,18 +23,18 @@ pub(crate) struct Call {
     pub client: usize,
     pub node: NodeIndex,
     pub key: Key,
-    /// The request needs this quorum, according to the properties that its node knew when it arrived.
+    /// The required quorum, according to the node's bucket properties when the request arrived.
     pub needs: Option<Needs>,
-    /// The ring that the node knew when the request arrived.
+    /// The node's ring when the request arrived.
     pub ring: Option<Ring>,
     pub is_get: bool,
     pub sent_ns: u64,
-    /// The number of other calls that were under way then.
+    /// The number of other calls in flight when this one was sent.
     pub concurrent: usize,
     pub has_reached_node: bool,
-    /// The client gives up at this time if the node is paused.
+    /// When the client times out if the node is paused.
     pub expires_ns: u64,
-    /// The random numbers of the response are derived from this seed of the request.
+    /// The request's seed, from which the response's random numbers are derived.
     pub seed: EventSeed,
 }
 
@@ -47,7 +46,7 @@ pub(crate) struct Calls {
 }
 
 impl Calls {
-    /// Clients, operators and the final reads share one sequence of ids.
+    /// Returns a new call ID. Clients, operators and the final reads share one sequence.
     pub fn next_id(&mut self) -> CallId {
         self.begun += 1;
         CallId(self.begun)
@@ -78,7 +77,7 @@ impl Calls {
         received.map(|(id, _)| *id).collect()
     }
 
-    /// Lets clients give up their pending calls to `node`, which has just been paused, when these expire.
+    /// Schedules the timeouts of pending calls to `node`, which has just been paused.
     pub fn schedule_timeouts(&mut self, agenda: &mut Agenda, node: NodeIndex) {
         for (call, Call { expires_ns, .. }) in self.running.iter().filter(|(_, call)| call.node == node) {
             agenda.schedule_at((*expires_ns).max(agenda.now()), Event::ClientTimeout { call: *call });
@@ -86,7 +85,7 @@ impl Calls {
     }
 }
 
-/// Returns when a client gives up an attempt that reaches its node at `arrives_ns`.
+/// Returns when a client times out an attempt that reaches its node at `arrives_ns`.
 pub fn call_expires_ns(scenario: &Scenario, arrives_ns: u64, timeout: Option<Span>) -> u64 {
     let timeout = timeout.unwrap_or(scenario.cluster.request_timeout);
     arrives_ns.saturating_add(timeout.ns()).saturating_add(RESPONSE_TIME_NS)

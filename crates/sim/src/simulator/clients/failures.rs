@@ -1,4 +1,4 @@
-//! Tells the judges of availability what a failed attempt would have needed. The error only appears in their sentences.
+//! What a failed attempt would have needed to succeed, as input for the availability checkers. They use the error itself only in their messages.
 
 use cartwheel_check::{Attempt, Exemption, FailedGet, Failure, Outcome, Violation};
 use cartwheel_core::bucket::EffectiveProps;
@@ -14,7 +14,7 @@ use crate::simulator::clients::calls::Call;
 use crate::simulator::workload::OutgoingRequest;
 
 impl Simulator<'_> {
-    /// Notes what a request needs according to the node at which it has just arrived.
+    /// Records what a request needs, according to the node at which it has just arrived.
     pub fn note_demand(&mut self, node: NodeIndex, request: &ClientRequest) {
         let Some(status) = self.nodes[node].status() else { return };
         let Some(needs) = needs_of(&status, &request.key, &request.op) else { return };
@@ -42,7 +42,7 @@ impl Simulator<'_> {
         service.count(call.sent_ns, Ok(()));
     }
 
-    /// Without `error`, the connection broke.
+    /// Records a failed attempt. `error` is `None` if the connection broke.
     pub fn note_failure(&mut self, call: &Call, error: Option<&ClientError>) {
         self.note_late_messages();
         let request = self.clients.ask(call.client);
@@ -50,10 +50,10 @@ impl Simulator<'_> {
         if matches!(&request.op, ClientOp::Put { options, .. } if options.condition.is_some()) {
             return self.note_failed_conditional_put(call, failure, error);
         }
-        // An attempt says nothing about the load if it could have failed in an idle cluster too.
+        // A failure says nothing about load if it could also have happened in an idle cluster.
         let mut shows_load = failure.limit != Some(Exemption::SizeLimit)
             && failure.timeout_ns >= self.scenario.cluster.request_timeout.ns()
-            && self.network.outages.last_mishap_ns < Some(call.sent_ns);
+            && self.network.outages.last_disruption_ns < Some(call.sent_ns);
         if let ClientOp::Get(options) = &request.op {
             let homes = failure.homes.concat();
             let get = self.failed_get(call, options, failure);
@@ -70,10 +70,10 @@ impl Simulator<'_> {
         }
     }
 
-    /// A conditional put begins with a get, which no fallback fills. It has to succeed if all homes can answer that.
+    /// Records a failed conditional put. It starts with a get that cannot be a sloppy read, so it must succeed only if all homes can answer that get.
     fn note_failed_conditional_put(&mut self, call: &Call, failure: Failure, error: Option<&ClientError>) {
         let notfound_ok =
-            self.nodes[call.node].status().map(|it| it.effective_props_of_key(&call.key).notfound_ok);
+            self.nodes[call.node].status().map(|status| status.effective_props_of_key(&call.key).notfound_ok);
         let get =
             self.failed_get(call, &ReadOptions { notfound_ok, ..ReadOptions::default() }, failure.clone());
         let homes = failure.homes.concat();
@@ -97,15 +97,15 @@ impl Simulator<'_> {
         let status =
             nodes[call.node].status().or_else(|| nodes.iter().find_map(|process| process.status()))?;
         let needs = needs_of(&status, key, &request.op)?;
-        // If the properties of the bucket or the ring have changed meanwhile, the node may have used either.
+        // If the bucket properties or the ring changed in the meantime, the node may have used either version.
         let needs = [call.needs.unwrap_or(needs), needs];
         let most = |of: fn(&Needs) -> u8| of(&needs[0]).max(of(&needs[1]));
         let cluster = status.cluster();
-        // A node that is down is a member with an outage. One that runs without serving has left, or is not ready.
+        // A node that is down still counts as a member. One that is running but not serving has left, or is not ready.
         let is_member = |node: NodeIndex| {
             cluster.is_active(node.id()) && nodes[node].status().is_none_or(|status| status.serves())
         };
-        // A member that has handed everything over does not take new writes in the place of a failing disk.
+        // A member that has handed off everything does not accept new writes on behalf of a failing disk.
         let is_drained = |node: NodeIndex| {
             cluster.status(node.id()) == Some(MemberStatus::Leaving)
                 && !cluster.ring.preference_list(key.token(), needs[0].n).nodes().contains(&node.id())
@@ -114,7 +114,7 @@ impl Simulator<'_> {
         let partition = cluster.ring.partition(key.token());
         let has_met = |fact| !call.is_get && self.oracle.facts.has_happened(call.sent_ns, key, fact);
         let is_coordinator = |node| has_met(KeyFact::PassedOn(call.node, node));
-        // A coordinator may know of new homes before the node that was asked.
+        // A coordinator may learn of new homes before the node that received the request.
         let coordinators =
             nodes.indexes().filter(|node| is_coordinator(*node)).filter_map(|node| nodes[node].status());
         let rings =
@@ -143,7 +143,7 @@ impl Simulator<'_> {
         if self.oracle.facts.too_large.get(&request.request) >= Some(&call.sent_ns) {
             return Some(Exemption::SizeLimit);
         }
-        // A request occupies the node that was asked, and its coordinator.
+        // A request occupies both the node that received it and its coordinator.
         (2 * call.concurrent >= self.nodes[call.node].config.requests_max as usize)
             .then_some(Exemption::Overloaded)
     }
@@ -168,7 +168,7 @@ impl Simulator<'_> {
         };
         let may_lack_key = |node| options.notfound_ok == Some(true) && !facts.was_recovering(*sent_ns, node);
         let is_home = |node: NodeIndex| failure.homes.iter().all(|homes| homes.contains(&node.number()));
-        // After a digest, the node knows that "not found" would be wrong.
+        // Once it has received a digest, the node knows that "not found" would be wrong.
         let needs_copy = facts.has_happened(*sent_ns, key, KeyFact::Digest(call.node));
         let is_witness = |node| has_copy(node) || (!needs_copy && is_home(node) && may_lack_key(node));
         let witnesses = self.select(|node| may_answer(node) && is_witness(node));

@@ -1,6 +1,4 @@
-//! Simulates clients that list all keys of a bucket, or all buckets. During the first phase of the run, listings start
-//! at regular intervals. When the cluster has converged, everything is listed once more. `oracle/listing.rs` checks the
-//! results.
+//! Simulated clients that list all keys of a bucket, or all buckets. During the fault phase, listings start at regular intervals. Once the cluster has converged, everything is listed one last time. `oracle/listing.rs` checks the results.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,19 +17,19 @@ use crate::simulator::observers::meter::Meter;
 use crate::simulator::operator::settings::bucket_of;
 use crate::simulator::workload::Clients;
 
-/// The time that a client needs to process a part of a listing.
+/// How long a client takes to process one part of a listing.
 const PART_NS: u64 = 3_000_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct Listings {
     begun: u64,
-    /// The running listings, each with its node and the number of its start.
+    /// The listings in progress, each with its node and that node's start count.
     running: BTreeMap<CallId, (NodeIndex, u32)>,
-    /// The listings after the convergence. `None`: the cluster has not converged yet.
+    /// The listings after convergence, or `None` until the cluster has converged.
     final_round: Option<FinalRound>,
 }
 
-/// The final round lists each bucket, and the buckets themselves, until each listing has succeeded once.
+/// The final round, which lists each bucket and the buckets themselves, retrying each listing until it succeeds.
 #[derive(Debug, Default)]
 struct FinalRound {
     /// The numbers of the listings that have not succeeded yet.
@@ -48,7 +46,7 @@ impl Listings {
         self.begun
     }
 
-    /// Returns `None` if the node is down.
+    /// Registers a listing and returns its request, or `None` if the node is down.
     pub fn begin(
         &mut self,
         nodes: &Nodes,
@@ -103,14 +101,14 @@ impl Listings {
         self.final_round.as_ref().is_some_and(|round| round.remaining.is_empty())
     }
 
-    /// Returns the listings of keys of the final round, each beside what the final reads have found.
+    /// Returns the key listings of the final round, each paired with what the final reads found.
     pub fn final_listings(
         &self,
         scenario: &Scenario,
         clients: &Clients,
         reads: &FinalReads,
     ) -> Vec<cartwheel_check::Listing> {
-        // A listing asks one home of each key. If nothing makes the homes agree, it may differ from a get.
+        // A listing queries only one home per key, so it may differ from a get if no mechanism makes the homes converge.
         let is_comparable = reads.are_complete() && scenario.cluster.converges();
         let Some(round) = self.final_round.as_ref().filter(|_| is_comparable) else {
             return Vec::new();
@@ -138,7 +136,7 @@ impl Listings {
     }
 }
 
-/// Returns the query of a listing: the keys of each bucket in turn, then the buckets, and so on again.
+/// Returns the query for listing `number`. The queries cycle through the keys of each bucket, and then the buckets.
 pub fn query(scenario: &Scenario, number: u64) -> Query {
     let number = number % queries(scenario);
     if number == u64::from(scenario.workload.buckets) {
@@ -151,7 +149,7 @@ fn queries(scenario: &Scenario) -> u64 {
     u64::from(scenario.workload.buckets) + 1
 }
 
-/// Returns an index entry with the id of the write, so that the runs also use the indexes.
+/// Indexes a value by the ID of its write, so that runs also exercise the indexes.
 pub(crate) fn indexer(value: &Bytes) -> Vec<(Bytes, Bytes)> {
     let Some(id) = value.first_chunk::<8>() else { return Vec::new() };
     vec![(Bytes::from_static(b"write"), Bytes::copy_from_slice(id))]

@@ -1,5 +1,4 @@
-//! Reads each key that clients have written once more, after the cluster has converged. The judges of the guarantees
-//! know the final state only from these reads.
+//! The final reads: one read of every key that clients wrote, after the cluster has converged. They are the checkers' only view of the final state.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -12,18 +11,18 @@ use crate::simulator::workload::Clients;
 
 #[derive(Debug, Default)]
 pub(crate) struct FinalReads {
-    /// The keys that were not read yet. This is `None` until the reads begin.
+    /// The keys not yet read, or `None` until the reads start.
     unread: Option<VecDeque<usize>>,
-    /// The key and the node of each read that is under way.
+    /// The key and node of each read in flight.
     running: BTreeMap<CallId, (usize, NodeIndex)>,
     /// The keys that have a value.
     pub found: BTreeSet<usize>,
-    /// The latest read has succeeded at this time.
+    /// The time of the last successful read.
     pub last_ns: u64,
 }
 
 impl FinalReads {
-    /// Returns the number of keys that no read has returned since the reads began.
+    /// Returns the number of keys that have not been read successfully yet.
     pub fn missing(&self) -> usize {
         self.unread.as_ref().map_or(0, VecDeque::len) + self.running.len()
     }
@@ -43,7 +42,7 @@ impl FinalReads {
         self.running.insert(call, (key, node));
     }
 
-    /// Does nothing unless `call` is a final read. A read that has failed is repeated later.
+    /// Handles the response to `call` if it is a final read. A failed read is retried later.
     pub fn on_response(
         &mut self,
         now_ns: u64,
@@ -54,7 +53,7 @@ impl FinalReads {
         let Some((key, node)) = self.running.remove(&call) else { return };
         let answer = match result {
             Some(Ok(answer)) => answer,
-            // Such a key has no value. The judges object if a write of it was acknowledged.
+            // Such a key has no value. The checkers report a violation if a write to it was acknowledged.
             Some(Err(ClientError::NoType)) if clients.serves_application() => {
                 Answer { siblings: Siblings::default(), seen: None, dot: None, by: Vec::new() }
             }

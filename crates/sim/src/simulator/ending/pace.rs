@@ -1,7 +1,6 @@
-//! Paces the simulator's own reads, so that they never overload the cluster which they are to judge.
+//! Pacing of the simulator's own reads, so that they never overload the cluster under test.
 //!
-//! Reads go out in rounds, one after the other. A round doubles while its reads are about as quick as the quickest round's, and
-//! otherwise it halves.
+//! Reads are sent in consecutive rounds. The round size doubles while the reads are about as fast as in the fastest round, and halves otherwise.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +11,7 @@ use crate::scenario::ClusterSpec;
 const FIRST_ROUND: usize = 8;
 const ROUND_MAX: usize = 256;
 
-/// A queue may add this much to the median of a round, unless that would come close to `replica_timeout`.
+/// How much queueing may add to a round's median latency, unless that would come close to `replica_timeout`.
 const QUEUE_NS_MAX: u64 = 25_000_000;
 
 #[derive(Debug)]
@@ -33,9 +32,9 @@ impl Default for Pace {
 }
 
 impl Pace {
-    /// Returns the number of reads that may begin now. It is 0 while a round is under way.
+    /// Returns the number of reads that may start now, which is 0 while a round is in progress.
     pub fn allowance(&mut self, now_ns: u64, cluster: &ClusterSpec) -> usize {
-        // A node that has stopped answers never.
+        // A stopped node never responds, so a round can time out.
         if !self.running.is_empty() && now_ns - self.began_ns <= cluster.request_timeout.ns() {
             return 0;
         }

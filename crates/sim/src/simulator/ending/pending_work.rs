@@ -1,4 +1,4 @@
-//! Describes the work in the cluster that must end before it can have converged.
+//! Descriptions of the work that must finish before the cluster can converge.
 
 use std::collections::BTreeSet;
 use std::iter;
@@ -20,7 +20,7 @@ use crate::simulator::nodes::process::Process;
 pub const STORAGE_REQUESTS: &str = "for its store";
 pub const EXPIRING: &str = "values that will expire, or retained tombstones";
 
-/// The iterator is lazy, because most callers only ask whether there is any work.
+/// Describes the pending work lazily, because most callers only ask whether there is any.
 pub fn work_in_cluster(scenario: &Scenario, agenda: &Agenda, nodes: &Nodes) -> impl Iterator<Item = String> {
     let existing = nodes.indexed().filter(|(process, _)| process.exists);
     let of_nodes = existing.flat_map(|(process, node)| work_of(scenario, agenda, nodes, process, node));
@@ -28,11 +28,11 @@ pub fn work_in_cluster(scenario: &Scenario, agenda: &Agenda, nodes: &Nodes) -> i
     let disagree = iter::once_with(|| nodes.cluster_states_agree())
         .filter(|agree| !agree)
         .map(|_| "nodes disagree on the cluster's state".to_owned());
-    of_nodes.chain(changes_under_way(agenda, nodes)).chain(disagree)
+    of_nodes.chain(changes_in_flight(agenda, nodes)).chain(disagree)
 }
 
-/// Describes the messages that can still change data or members. Their senders may have forgotten them long ago.
-fn changes_under_way(agenda: &Agenda, nodes: &Nodes) -> impl Iterator<Item = String> {
+/// Describes the in-flight messages that can still change data or membership. Their senders may have long forgotten them.
+fn changes_in_flight(agenda: &Agenda, nodes: &Nodes) -> impl Iterator<Item = String> {
     let scheduled = agenda.iter().filter_map(|(due_ns, event)| {
         let (what, to) = match event {
             Event::Request { node, .. } => ("a client's request", *node),
@@ -40,7 +40,7 @@ fn changes_under_way(agenda: &Agenda, nodes: &Nodes) -> impl Iterator<Item = Str
             _ => return None,
         };
         let is_received = !nodes[to].is_gone();
-        is_received.then(|| format!("{what} is on its way to {to} until {}", seconds(due_ns)))
+        is_received.then(|| format!("{what} is in flight to {to} until {}", seconds(due_ns)))
     });
     let on_links =
         nodes.links.iter().flat_map(|links| links.messages()).filter_map(|((from, to), message)| {
@@ -55,9 +55,9 @@ fn change_in(nodes: &Nodes, from: NodeIndex, to: NodeIndex, message: &Message) -
         Message::Forward(_) => Some("a forwarded put"),
         Message::Replica(ReplicaMessage::Write { .. }) => Some("the state of a key"),
         Message::Reap(_) => Some("a message about tombstones"),
-        // A node ignores the state of a former member, which may send it for ever.
+        // A node ignores the state of a former member, which may keep sending it forever.
         Message::Membership(MembershipMessage::State { .. })
-            if !nodes[to].status().is_some_and(|it| it.cluster().is_gone(from.id())) =>
+            if !nodes[to].status().is_some_and(|status| status.cluster().is_gone(from.id())) =>
         {
             Some("the state of the cluster")
         }
@@ -65,7 +65,7 @@ fn change_in(nodes: &Nodes, from: NodeIndex, to: NodeIndex, message: &Message) -
     }
 }
 
-/// Counts the running members that the failure detector of a member still takes for failed.
+/// Counts the running members that this member's failure detector still considers failed.
 fn misjudged_members(nodes: &Nodes, status: &Status<'_>) -> usize {
     let is_live =
         |node: &NodeId| status.cluster().is_active(*node) && !nodes[NodeIndex::from_id(*node)].is_gone();
@@ -74,15 +74,15 @@ fn misjudged_members(nodes: &Nodes, status: &Status<'_>) -> usize {
     if is_live(&status.node()) { failed.len() } else { 0 }
 }
 
-/// Returns the time by which `process` goes shortly before the cluster must have converged. A node that had reason to doubt the time may give a later expiry.
-fn beyond_the_run(scenario: &Scenario, agenda: &Agenda, nodes: &Nodes, process: &Process) -> WallTime {
-    let remaining = nodes.iter().filter(|it| !it.is_gone());
+/// Returns the wall time that `process` will use shortly before the convergence deadline. A node that had reason to doubt the time may assign a later expiry.
+fn wall_time_near_deadline(scenario: &Scenario, agenda: &Agenda, nodes: &Nodes, process: &Process) -> WallTime {
+    let remaining = nodes.iter().filter(|other| !other.is_gone());
     let settle_ns = scenario.settle.ns();
     let end_ns = scenario.duration.ns().saturating_add(settle_ns - settle_ns / 8).max(agenda.now());
     if !process.config.compares_clocks {
         return process.clock.read(end_ns).wall;
     }
-    let mut times: Vec<WallTime> = remaining.map(|it| it.clock.read(end_ns).wall).collect();
+    let mut times: Vec<WallTime> = remaining.map(|other| other.clock.read(end_ns).wall).collect();
     times.sort_unstable();
     times[(times.len() - 1) / 2]
 }
@@ -96,7 +96,7 @@ fn work_of(
 ) -> impl Iterator<Item = String> + use<> {
     let work = process.status().map(|status| {
         let cluster = &scenario.cluster;
-        // Nodes remove a tombstone once all homes have it. A node that has left can have some on an old copy of its disk.
+        // Nodes reap a tombstone once all homes have it. A node that has left can still have some on a stale copy of its disk.
         let reaps = !cluster.reap_after.is_zero() && cluster.anti_entropy && !process.is_gone();
         // A tombstone may have to wait several times.
         let is_brief = |retention| retention <= scenario.settle.duration() / 8;
@@ -104,7 +104,7 @@ fn work_of(
         let will_expire = || {
             let has_sweeper = process.config.expiry_interval.is_some() && !process.is_gone();
             let due = || {
-                let end = beyond_the_run(scenario, agenda, nodes, process);
+                let end = wall_time_near_deadline(scenario, agenda, nodes, process);
                 let retention = process.config.tombstone_retention.unwrap_or_default();
                 let stamped_by = WallTime(end.0.saturating_sub(retention.as_micros() as u64));
                 process.disk.scan_expired(end, stamped_by, u32::MAX).records
@@ -117,13 +117,13 @@ fn work_of(
         let is_leaving = status.cluster().status(status.node()) == Some(MemberStatus::Leaving);
         let counts = [
             (process.disk.hints(), "hint", ""),
-            // This total must be zero, too: a node cannot leave the cluster while it counts hints.
+            // This total must also be zero: a node cannot leave the cluster while it counts any hints.
             (hints_counted, "hint", "by its own count"),
             (status.requests_running(), "request", ""),
             (status.storage_in_flight(), "request", STORAGE_REQUESTS),
             (status.fetches(), "exchange", "to fetch missing data"),
-            (status.handoff_open(), "partition", "to hand over"),
-            (status.rebuilding(), "record", "to mend"),
+            (status.handoff_open(), "partition", "to hand off"),
+            (status.rebuilding(), "record", "to rebuild"),
             (if reaps { process.disk.tombstones.len() } else { 0 }, "tombstone", ""),
             (misjudged_members(nodes, &status), "live member", "that it suspects or considers down"),
         ];

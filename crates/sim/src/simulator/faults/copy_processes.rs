@@ -1,9 +1,6 @@
-//! Simulates copy processes. Such a process has the name of a running node, and runs on a copy of that node's disk.
+//! Copy processes: second processes that have the name of a running node, and run on a copy of its disk.
 //!
-//! Peers accept only one of the two processes, by [`PeerAdmission`], like the driver of a real node. While they hear
-//! from the original, they reject the copy, which must do no harm. If the original has been silent for too long, a peer
-//! accepts the copy. The node then continues with the disk of the copy, as if an old disk had been restored, because
-//! the oracles know only one disk per node.
+//! Like the driver of a real node, peers use [`PeerAdmission`] to accept only one of the two processes. While they hear from the original, they reject the copy, which must do no harm. If the original has been silent for too long, a peer accepts the copy. The node then continues on the copy's disk, as if a stale disk had been restored, because the oracles track only one disk per node.
 
 use std::collections::BTreeMap;
 
@@ -20,16 +17,16 @@ use crate::simulator::network::Network;
 use crate::simulator::nodes::Nodes;
 use crate::simulator::nodes::disk::Disk;
 
-/// The time until a peer has accepted or rejected a connection.
+/// How long a peer takes to accept or reject a connection.
 const CONNECT_NS: u64 = 1_000_000;
 
-/// The time after which a rejected copy process connects again, as the driver of a real node does.
+/// The delay before a rejected copy process reconnects, as the driver of a real node does.
 const RECONNECT_NS: u64 = 500_000_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct CopyProcesses {
     by_node: BTreeMap<NodeIndex, CopyProcess>,
-    /// The processes from which each peer accepts connections. They are tracked only while a copy process runs.
+    /// The processes from which each peer accepts connections. Tracked only while a copy process is running.
     callers: BTreeMap<NodeIndex, PeerAdmission>,
     started: u32,
 }
@@ -39,7 +36,7 @@ struct CopyProcess {
     node: Node,
     disk: Disk,
     start: u32,
-    /// The boot of the original when the copy process last connected to a peer.
+    /// The original's boot ID when the copy process last connected to a peer.
     original: Option<BootId>,
 }
 
@@ -63,7 +60,7 @@ impl CopyProcesses {
         self.by_node.is_empty()
     }
 
-    /// Starts a copy process for `node` on a copy of its disk that was made `back` ago or earlier, if there is one.
+    /// Starts a copy process for `node` on a disk copy that is at least `back` old, if there is one.
     pub fn start(
         &mut self,
         agenda: &mut Agenda,
@@ -77,7 +74,7 @@ impl CopyProcesses {
             return Err("the disk had not been copied yet");
         };
         if process.node.is_none() || self.by_node.contains_key(&node) {
-            return Err("the node was down, or a copy of it ran already");
+            return Err("the node was down, or a copy of it was already running");
         }
         let seed = nodes.boot_seed_of_copy(agenda.now(), node);
         let config = process.config.clone();
@@ -103,7 +100,7 @@ impl CopyProcesses {
 
     pub fn on_timer(&mut self, agenda: &mut Agenda, nodes: &Nodes, of: NodeIndex) {
         let now = nodes[of].clock.read(agenda.now()).monotonic;
-        if self.by_node.get(&of).and_then(|copy| copy.node.next_timeout()).is_some_and(|at| at <= now) {
+        if self.by_node.get(&of).and_then(|copy| copy.node.next_timeout()).is_some_and(|due| due <= now) {
             self.handle(agenda, nodes, of, Input::Timeout);
         } else {
             self.schedule_timer(agenda, nodes, of);
@@ -115,7 +112,7 @@ impl CopyProcesses {
         self.callers.clear();
     }
 
-    /// Returns the disk of the process.
+    /// Stops the copy process, and returns its disk.
     pub fn stop(&mut self, of: NodeIndex) -> Option<Disk> {
         let copy = self.by_node.remove(&of);
         if self.by_node.is_empty() {
@@ -124,7 +121,7 @@ impl CopyProcesses {
         copy.map(|copy| copy.disk)
     }
 
-    /// `peer` accepts only one process of each node. The result is `None` if the copy cannot reach it.
+    /// Connects the copy process to `peer`, which accepts only one process per node. Returns `None` if `peer` is unreachable.
     pub fn connect(
         &mut self,
         now_ns: u64,
@@ -147,7 +144,7 @@ impl CopyProcesses {
         }
         let now = Instant(now_ns);
         let callers = callers.entry(peer).or_default();
-        // The original had connected before the copy was started. This call only registers that.
+        // The original connected before the copy started. This call only registers that.
         if let Some(original) = original {
             _ = callers.admit(now, name, original);
         }
@@ -169,7 +166,7 @@ impl CopyProcesses {
         self.schedule_connection(agenda, of, peer, RECONNECT_NS);
     }
 
-    /// Remembers that `to` has received a message from `from`, if `from` is the original of a copy process.
+    /// Records that `to` received a message from `from`, if `from` has a copy process.
     pub fn note_original_heard(&mut self, now_ns: u64, nodes: &Nodes, from: NodeIndex, to: NodeIndex) {
         if self.by_node.contains_key(&from)
             && let Some(original) = &nodes[from].node
@@ -189,7 +186,7 @@ impl CopyProcesses {
         self.execute_outputs(agenda, nodes, of, outbox);
     }
 
-    /// Executes the outputs of a copy process. Messages only cause connections, and storage requests never complete.
+    /// Executes the outputs of a copy process. Messages only trigger connections, and storage requests never complete.
     fn execute_outputs(&mut self, agenda: &mut Agenda, nodes: &Nodes, of: NodeIndex, mut outbox: Outbox) {
         let mut receivers = Vec::new();
         for output in outbox.drain() {

@@ -1,4 +1,4 @@
-//! Injects the faults of one node's disk.
+//! Injection of faults into one node's disk.
 
 use cartwheel_core::Key;
 
@@ -43,15 +43,15 @@ impl Simulator<'_> {
             Fault::RestoreDisk { lasts, back, .. } => self.restore_disk(node, lasts, back, 0),
             Fault::StartCopy { lasts, back, starts, .. } => self.restore_disk(node, lasts, back, starts),
             Fault::DamageDisk { lasts, what, .. } => self.damage_disk(node, lasts, what),
-            _ => unreachable!("{} is no fault of a disk", fault.name()),
+            _ => unreachable!("{} is not a disk fault", fault.name()),
         }
-        // These faults strike only when an operation fails.
+        // These faults take effect only when an operation fails.
         let waits =
             matches!(fault, Fault::ReadErrors { .. } | Fault::WriteErrors { .. } | Fault::SyncErrors { .. });
-        if waits { Err("no operation of the disk failed in its time") } else { Ok(()) }
+        if waits { Err("no operation on the disk failed while it lasted") } else { Ok(()) }
     }
 
-    /// `lose` loses one record, and returns whether it existed.
+    /// Loses the records of `keys`. `lose` destroys one record, and returns whether it existed.
     pub fn lose_records(
         &mut self,
         node: NodeIndex,
@@ -90,7 +90,7 @@ impl Simulator<'_> {
         self.replace_disk(node, disk);
     }
 
-    /// `disk` is an old copy.
+    /// Replaces the node's disk with a stale copy.
     pub fn replace_disk(&mut self, node: NodeIndex, disk: Disk) {
         self.nodes[node].disk = disk;
         self.nodes[node].disk.is_unnoticed_copy = true;
@@ -99,7 +99,7 @@ impl Simulator<'_> {
         self.meter.count(Counter::DiskRestores);
     }
 
-    /// Restarts a node on an empty disk, because the node has found its disk to be an old copy.
+    /// Restarts a node on an empty disk after it has detected that its disk is a stale copy.
     pub fn start_over(&mut self, node: NodeIndex, start: u32) {
         let process = &mut self.nodes[node];
         if process.starts != start || process.node.take().is_none() {
@@ -112,9 +112,9 @@ impl Simulator<'_> {
         self.start(node);
     }
 
-    /// Copies the disks of all running nodes, for faults that restore an old disk, and schedules the next copies.
+    /// Snapshots the disks of all running nodes for faults that restore a stale disk, and schedules the next snapshots.
     pub fn copy_disks(&mut self) {
-        /// The nemesis needs younger copies. Damage can uncover versions of this age.
+        /// The minimum time for which snapshots are kept. The nemesis needs only newer ones, but damage can expose versions this old.
         const KEPT_NS_MIN: u64 = 30_000_000_000;
         let back = |fault: &Fault| match fault {
             Fault::RestoreDisk { back, .. }
@@ -145,12 +145,12 @@ impl Simulator<'_> {
 
     fn damage_disk(&mut self, node: NodeIndex, lasts: Span, what: DiskDamage) {
         if what == DiskDamage::PageBeforeRecovery {
-            // The power cut comes with the damage, so that nothing opens the journal between them.
+            // Cut the power together with the damage, so that nothing opens the journal in between.
             return self.damage_with_power_cut(node, lasts);
         }
         _ = self.crash(node, lasts);
         let mut draws = self.agenda.disk_draws(node, DiskWork::Damage, Subject::NONE);
-        // The blocks of different nodes have no key in common, so all of them together take one copy of each.
+        // Each node's block covers different keys, so together they destroy at most one copy of each key.
         let share = u64::MAX / self.nodes.count() as u64;
         let Process { disk, copies, .. } = &mut self.nodes[node];
         let earlier: Vec<&Disk> =

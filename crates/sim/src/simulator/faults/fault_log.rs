@@ -1,12 +1,12 @@
-//! Remembers which faults have struck. A run says nothing about a fault that never did, so its report names those.
+//! A log of which faults took effect. A run proves nothing about a fault that never did, so the report lists those.
 
 use crate::explanation::trace::describe;
 use crate::internal::{Fault, FaultKind, Scenario};
 
-/// An error says why a fault had no effect.
+/// Whether a fault took effect, with the reason if it did not.
 pub(crate) type Strike = Result<(), &'static str>;
 
-/// Identifies a listed fault, or a kind of the nemesis, in the [`FaultLog`].
+/// Identifies a listed fault, or a kind of nemesis fault, in the [`FaultLog`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Origin(usize);
 
@@ -22,12 +22,12 @@ struct Entry {
 #[derive(Debug)]
 enum Source {
     Listed(Fault),
-    /// A fault in the `then` of a listed `after` fault whose event has come.
+    /// A fault in the `then` of a listed `after` fault whose trigger has fired.
     Aimed(Fault),
     Drawn(FaultKind, &'static str),
 }
 
-const TOO_LATE: Strike = Err("all faults had ended before its time");
+const TOO_LATE: Strike = Err("it was due after all faults had ended");
 
 impl FaultLog {
     pub fn new(scenario: &Scenario) -> Self {
@@ -38,7 +38,7 @@ impl FaultLog {
         let weights = scenario.nemesis.iter().flat_map(|nemesis| nemesis.weights());
         let drawn = weights.filter(|(.., weight)| *weight > 0).map(|(kind, name, _)| Entry {
             source: Source::Drawn(kind, name),
-            strike: Err("it was never drawn"),
+            strike: Err("it was never picked"),
         });
         Self(listed.chain(drawn).collect())
     }
@@ -47,13 +47,13 @@ impl FaultLog {
         Origin(index)
     }
 
-    /// A kind without a weight can still be drawn as a follow-up fault. The log has no entry for it.
+    /// Returns the origin for a nemesis fault. A kind without a weight can still be generated as a follow-up fault, but has no entry in the log.
     pub fn drawn(&self, kind: FaultKind) -> Origin {
         let is_of_kind = |entry: &Entry| matches!(entry.source, Source::Drawn(other, _) if other == kind);
         Origin(self.0.iter().position(is_of_kind).unwrap_or(usize::MAX))
     }
 
-    /// Returns the origin of one of the faults for which the `after` fault of `whole` has waited.
+    /// Returns the origin for `part`, one of the faults triggered by the `after` fault `whole`.
     pub fn part(&mut self, whole: Origin, part: &Fault) -> Origin {
         let Some(Entry { source: Source::Listed(_), strike }) = self.0.get_mut(whole.0) else { return whole };
         *strike = Ok(());
@@ -61,14 +61,14 @@ impl FaultLog {
         Origin(self.0.len() - 1)
     }
 
-    /// One strike is enough. Of several misses, the log keeps the reason of the last one.
+    /// Records an outcome. One hit is enough. If there are only misses, the last reason is kept.
     pub fn note(&mut self, origin: Origin, strike: Strike) {
         if let Some(entry) = self.0.get_mut(origin.0) {
             entry.strike = entry.strike.or(strike);
         }
     }
 
-    /// Returns a sentence for each listed fault, and each kind of the nemesis with a weight, that has not struck.
+    /// Describes each listed fault, and each weighted kind of nemesis fault, that never took effect.
     pub fn missed_faults(&self) -> Vec<String> {
         let sentence = |Entry { source, strike }: &Entry| {
             let reason = strike.err()?;

@@ -1,7 +1,6 @@
-//! Finds out when the cluster has made up for its losses of data. From then on, it must survive as many losses again.
+//! Detection of when the cluster has recovered from its data losses. From then on, it must survive as many losses again.
 //!
-//! Clients go on writing, so the homes of all keys are hardly ever equal at the same moment. It is enough that those of
-//! each key have been equal at some moment since the last loss: later writes were acknowledged by W sound disks.
+//! Clients keep writing, so the homes of all keys are hardly ever in sync at the same moment. It is enough that each key's homes have been in sync at some point since the last loss, because later writes were acknowledged by W healthy disks.
 
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
@@ -18,9 +17,9 @@ use crate::simulator::workload::Clients;
 #[derive(Debug)]
 pub(crate) struct Healing {
     request_timeout_ns: u64,
-    /// Until this time, a put can succeed that counts a lost copy.
+    /// Until this time, a put that counted a lost copy can still succeed.
     earliest_ns: u64,
-    /// The keys whose homes have not been equal since then. `None`: nobody has looked yet.
+    /// The keys whose homes have not been in sync since then, or `None` before the first check.
     unequal_keys: Option<Vec<Key>>,
 }
 
@@ -37,7 +36,7 @@ impl Healing {
         }
     }
 
-    /// A disk loses data `after_ns` from now.
+    /// Records that a disk will lose data `after_ns` from now.
     pub fn note_loss(&mut self, now_ns: u64, after_ns: u64) {
         let earliest_ns = now_ns.saturating_add(after_ns).saturating_add(self.request_timeout_ns);
         self.earliest_ns = earliest_ns.max(self.earliest_ns);
@@ -47,7 +46,7 @@ impl Healing {
     pub fn has_healed(&mut self, snapshot: &ClusterSnapshot<'_>, nodes: &Nodes, clients: &Clients) -> bool {
         let now_ns = snapshot.at_ns;
         let ring = nodes.latest_ring();
-        let is_whole = |process: &Process| {
+        let is_healthy = |process: &Process| {
             let is_idle =
                 process.status().is_some_and(|status| status.recovering() == 0 && status.membership_idle());
             is_idle
@@ -56,7 +55,7 @@ impl Healing {
                 && !process.disk.has_damaged_records()
         };
         let is_steady =
-            now_ns >= self.earliest_ns && nodes.iter().filter(|process| !process.is_gone()).all(is_whole);
+            now_ns >= self.earliest_ns && nodes.iter().filter(|process| !process.is_gone()).all(is_healthy);
         if !is_steady {
             return false;
         }

@@ -1,4 +1,4 @@
-//! Injects faults, and ends them.
+//! Injecting and ending faults.
 
 use cartwheel_core::internal::Message;
 use cartwheel_core::message::LivenessMessage;
@@ -37,11 +37,11 @@ impl Simulator<'_> {
         }
     }
 
-    /// Nodes that have left the cluster can still run. The nemesis ignores them.
+    /// Takes a census for the nemesis, which never targets nodes that have left the cluster but are still running.
     fn census(&self) -> Census {
         let now_ns = self.agenda.now();
         let existing = self.nodes.indexed().filter(|(process, _)| process.exists);
-        let is_steady = |it: &Process| it.node.is_some() && it.downtime.is_steady(now_ns) && !it.is_gone();
+        let is_steady = |process: &Process| process.node.is_some() && process.downtime.is_steady(now_ns) && !process.is_gone();
         self.faults.census(now_ns, existing.map(|(process, node)| (node, is_steady(process))))
     }
 
@@ -157,7 +157,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// The node restarts on the disk of the copy process.
+    /// Restarts the node on the disk of its copy process.
     fn replace_original(&mut self, of: NodeIndex) {
         if let Some(disk) = self.faults.copy_processes.stop(of)
             && self.nodes[of].exists
@@ -180,7 +180,7 @@ impl Simulator<'_> {
             }
             FaultEnd::LyingSync { node } => self.nodes[node].disk.set_lying(false),
             FaultEnd::DiskFull { node } => self.free_disk_space(node),
-            // In the second phase the network is healed already, and this does nothing.
+            // After the fault phase the network is already healed, and this has no effect.
             FaultEnd::Links { links, fault } => {
                 for (from, to) in links {
                     self.network.remove_fault(self.agenda.now(), from, to, fault);
@@ -201,7 +201,7 @@ impl Simulator<'_> {
             if self.host.is_some() {
                 continue;
             }
-            // A value that was written by a clock that was far ahead would outlast the run.
+            // Otherwise, a value written under a clock that was far ahead would not expire before the run ends.
             let behind_us =
                 self.oracle.expiry.latest_wall.0.saturating_sub(process.clock.read(self.agenda.now()).wall.0);
             process.clock.jump(behind_us as i64);

@@ -1,4 +1,4 @@
-//! Stops nodes: one of them, or all at once, as a power cut does and an operator who copies or restores the cluster.
+//! Stopping nodes: individually, or all together as in a power cut or when an operator copies or restores the cluster.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::simulator::agenda::event_seeds::{DiskWork, Subject};
 use crate::simulator::nodes::disk::{Disk, Loss};
 
 impl Simulator<'_> {
-    /// Does what `cartwheel restore` does on each node. `empty` is counted from 1.
+    /// Simulates `cartwheel restore` on every node. `empty` holds one-based node numbers.
     pub fn restore_cluster(&mut self, lasts: Span, back: Span, empty: &[u32]) -> Strike {
         let nodes = self.nodes.existing();
         let backup_ns = self.agenda.now().saturating_sub(back.ns());
@@ -79,8 +79,7 @@ impl Simulator<'_> {
         Ok(())
     }
 
-    /// Puts the copies back while all nodes are down. A node without one had not joined yet, and stays off unless it is
-    /// listed in `empty`.
+    /// Restores the copies while all nodes are down. A node without a copy had not joined yet, and stays off unless it is listed in `empty`.
     fn undo_since_copies(&mut self, copies: Vec<(NodeIndex, (u64, Disk))>, empty: &[u32]) {
         let copied_ns = copies.iter().map(|(_, (taken_ns, _))| *taken_ns).min().unwrap_or(self.agenda.now());
         self.faults.rollbacks.push(Rollback { copied_ns, at_ns: self.agenda.now() });
@@ -90,7 +89,7 @@ impl Simulator<'_> {
             }
         }
         copies.into_iter().for_each(|(node, (_, disk))| self.replace_disk(node, disk));
-        // No connection outlives the work of the operator, so no message from the undone time arrives afterwards.
+        // No connection survives the restore, so no message from the undone period arrives afterwards.
         self.agenda.retain(|event| !matches!(event, Event::Deliver { .. }));
         self.faults.copy_processes.stop_all();
     }
@@ -103,7 +102,7 @@ impl Simulator<'_> {
         self.record(|recorder, snapshot| recorder.record_disk(snapshot, node, |_| Occasion::Destruction));
     }
 
-    /// Returns whether the node was running.
+    /// Kills the node's process. Returns whether it was running.
     pub fn kill(&mut self, node: NodeIndex) -> bool {
         let was_running = self.nodes[node].node.take().is_some();
         if was_running {
@@ -114,7 +113,7 @@ impl Simulator<'_> {
         was_running
     }
 
-    /// Returns whether the node was running.
+    /// Shuts the node down cleanly. Returns whether it was running.
     pub fn shut_down(&mut self, node: NodeIndex) -> bool {
         let was_running = self.nodes[node].node.take().is_some();
         if was_running {
@@ -148,7 +147,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// Returns whether the node was running.
+    /// Cuts the node's power. Returns whether it was running.
     pub fn lose_power(&mut self, node: NodeIndex) -> bool {
         let process = &mut self.nodes[node];
         let was_running = process.node.take().is_some();

@@ -1,4 +1,4 @@
-//! Defines what the faults of processes and links do. Both designs inject them through this code.
+//! Process and link faults, shared by the leaderless and the leader-based design.
 
 use super::fault_log::{Origin, Strike};
 use super::{Faults, NO_SUCH_NODE, NODE_IS_DOWN};
@@ -11,7 +11,7 @@ use crate::simulator::nodes::disk_errors::DiskErrors;
 /// The times until which faults keep a process from running.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Downtime {
-    /// The end of the latest crash or restart. It is 0 while the node runs.
+    /// When the latest crash or restart ends, or 0 while the node is running.
     pub down_until_ns: u64,
     pub paused_until_ns: u64,
     pub crash_loop_until_ns: u64,
@@ -23,7 +23,7 @@ impl Downtime {
         self.paused_until_ns = 0;
     }
 
-    /// Returns whether a process that is running is neither paused nor about to crash again.
+    /// Returns whether a running process is neither paused nor in a crash loop.
     pub fn is_steady(&self, now_ns: u64) -> bool {
         self.paused_until_ns.max(self.crash_loop_until_ns) <= now_ns
     }
@@ -31,9 +31,9 @@ impl Downtime {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Stop {
-    /// The machine loses what its disk has not synced.
+    /// The machine loses unsynced writes.
     PowerLoss,
-    /// The process has no time to sync, but the machine keeps what it has written.
+    /// The process cannot sync, but the machine keeps its writes.
     Kill,
     Clean,
 }
@@ -43,7 +43,7 @@ pub(crate) trait FaultTarget {
     fn now_ns(&self) -> u64;
     /// Returns the time at which all faults end.
     fn faults_end_ns(&self) -> u64;
-    /// Spare and destroyed nodes count too.
+    /// Returns the number of nodes, including spare and destroyed ones.
     fn node_count(&self) -> usize;
     fn exists(&self, node: NodeIndex) -> bool;
     fn is_running(&self, node: NodeIndex) -> bool;
@@ -52,15 +52,15 @@ pub(crate) trait FaultTarget {
     fn faults(&mut self) -> &mut Faults;
     fn network(&mut self) -> &mut Network;
     fn count(&mut self, counter: Counter);
-    /// Stops and counts the process, and returns whether it was running.
+    /// Stops the process and counts the stop. Returns whether it was running.
     fn stop(&mut self, node: NodeIndex, stop: Stop) -> bool;
-    /// Called when the pause of a node has begun or become longer.
+    /// Called when a node's pause starts or is extended.
     fn on_pause(&mut self, node: NodeIndex);
     fn schedule_start(&mut self, after_ns: u64, node: NodeIndex);
     fn schedule_reconnect(&mut self, failure: LinkFailure);
     fn schedule_part(&mut self, after_ns: u64, origin: Origin, part: Fault);
 
-    /// Injects a fault that both designs have, other than those for [`Self::inject_repeatedly`].
+    /// Injects a fault that both designs support, except those handled by [`Self::inject_repeatedly`].
     fn inject_common_fault(&mut self, fault: &Fault) -> Strike {
         let index = NodeIndex::from_number;
         match *fault {
@@ -86,7 +86,7 @@ pub(crate) trait FaultTarget {
         }
     }
 
-    /// Injects a fault that consists of several shorter faults. It strikes if one of them does.
+    /// Injects a fault that consists of several shorter ones. It counts as effective if any of them is.
     fn inject_repeatedly(&mut self, origin: Origin, fault: &Fault) {
         let members = self.existing_nodes();
         let now_ns = self.now_ns();
@@ -129,8 +129,7 @@ pub(crate) trait FaultTarget {
         self.keep_down(node, has_stopped, lasts)
     }
 
-    /// Schedules the start of a node that a fault has just stopped, or had stopped before. In the second case, the node
-    /// starts at the later of the two ends.
+    /// Schedules the restart of a node that a fault has just stopped. If it was already down, it restarts when the later of the two faults ends.
     fn keep_down(&mut self, node: NodeIndex, has_stopped: bool, lasts: Span) -> Strike {
         let now_ns = self.now_ns();
         let until_ns = now_ns.saturating_add(lasts.ns());
@@ -143,7 +142,7 @@ pub(crate) trait FaultTarget {
         if has_stopped || is_longer { Ok(()) } else { NODE_IS_DOWN }
     }
 
-    /// Pauses a node, but not longer than until all faults end, and returns the added time. All events for the node wait meanwhile.
+    /// Pauses a node, at most until all faults end, and returns the time added to its pause. Its events are deferred in the meantime.
     fn pause(&mut self, node: NodeIndex, lasts: Span) -> Result<u64, &'static str> {
         if !self.is_running(node) {
             NODE_IS_DOWN?;

@@ -1,5 +1,4 @@
-//! Aims faults at events of the protocol. Random times rarely hit the moment between a promise of a node and the next
-//! thing that it does.
+//! Faults triggered by protocol events. Randomly timed faults rarely hit the moment between a node's making a commitment and its next action.
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::{Event as CoreEvent, Message, Output};
@@ -20,7 +19,7 @@ use crate::simulator::workload::Clients;
 
 const HEALING_CHECK_INTERVAL_NS: u64 = 100_000_000;
 
-/// An `after` fault that waits for its event.
+/// An `after` fault that is waiting for its trigger.
 #[derive(Debug)]
 pub(crate) struct AimedFault {
     origin: Origin,
@@ -71,7 +70,7 @@ impl Faults {
         self.aimed.iter().any(|aimed| aimed.event == Trigger::Healed)
     }
 
-    /// Releases only one fault, because the cluster has to heal again before the next one.
+    /// Releases a fault that is waiting for the cluster to heal, if it has. Only one is released, because the cluster must heal again before the next.
     pub fn check_healing(
         &mut self,
         agenda: &mut Agenda,
@@ -84,7 +83,7 @@ impl Faults {
         let Some(index) = self.aimed.iter().position(|aimed| aimed.event == Trigger::Healed) else {
             return;
         };
-        // A loss that waits for another event could strike at any moment.
+        // A data loss that is waiting for another trigger could happen at any moment.
         let mut others =
             self.aimed.iter().filter(|aimed| aimed.event != Trigger::Healed).flat_map(|aimed| &aimed.then);
         if others.all(|fault| lossy_nodes(fault).is_empty())
@@ -99,7 +98,7 @@ impl Faults {
         }
     }
 
-    /// The faults get events of their own, so that the node finishes its present input first.
+    /// Schedules the triggered faults as separate events, so that the node finishes its current input first.
     fn release(&mut self, agenda: &mut Agenda, meter: &mut Meter, index: usize) {
         let AimedFault { origin, then, .. } = self.aimed.remove(index);
         meter.features.note(Feature::AimedFault);

@@ -1,4 +1,4 @@
-//! Carries the requests of clients to their routers, and the responses back.
+//! Delivery of client requests to their routers, and of the responses to the clients.
 
 use std::rc::Rc;
 
@@ -29,7 +29,7 @@ pub struct Call {
 #[derive(Debug)]
 pub enum Response {
     Done(Outcome),
-    /// The router or the client has given up.
+    /// The router or the client timed out.
     Timeout,
     /// The router is down.
     Broken,
@@ -53,7 +53,7 @@ impl Run<'_> {
             let observer = &mut self.observers.on_operation;
             return self
                 .clients
-                .end_visits(client, self.now_ns, &mut |row| observer.iter_mut().for_each(|it| it(row)));
+                .end_visits(client, self.now_ns, &mut |row| observer.iter_mut().for_each(|observe| observe(row)));
         }
         let ask = self.clients.begin(client, self.now_ns);
         self.begin_attempt(client, ask.crash_after.map(Span::ns));
@@ -70,11 +70,11 @@ impl Run<'_> {
         let seed = self.seeds.seed(self.now_ns, EventPlace::Request { node }, Subject::key(&ask.key));
         self.calls.insert(call, Call { request: Rc::clone(&request), node, has_reached_node: false, seed });
         let [distance, _] = self.network.sites.round_trip(client, ask.node);
-        let way_ns = self.scenario.network.client_latency().sample_with(distance, &mut seed.draws());
-        // A client with a long timeout gives up a lost request soon after all faults have ended, as in the other design.
+        let latency_ns = self.scenario.network.client_latency().sample_with(distance, &mut seed.draws());
+        // As in the leaderless design, a lost request with a long timeout fails soon after all faults have ended.
         let latest_ns =
-            call_expires_ns(self.scenario, self.scenario.duration.ns().max(self.now_ns + way_ns), None);
-        let expires_ns = call_expires_ns(self.scenario, self.now_ns + way_ns, ask.timeout).min(latest_ns);
+            call_expires_ns(self.scenario, self.scenario.duration.ns().max(self.now_ns + latency_ns), None);
+        let expires_ns = call_expires_ns(self.scenario, self.now_ns + latency_ns, ask.timeout).min(latest_ns);
         self.queue.push(expires_ns, Event::Response { call, response: Response::Timeout });
         if let Some(after_ns) = crash_after_ns {
             self.schedule(after_ns, Event::ClientCrash { call });
@@ -83,7 +83,7 @@ impl Run<'_> {
             return self.meter.count(Counter::ClientMessagesLost);
         }
         let timeout_ns = ask.timeout.unwrap_or(self.scenario.cluster.request_timeout).ns();
-        self.schedule(way_ns, Event::Arrival { node, call, request, timeout_ns });
+        self.schedule(latency_ns, Event::Arrival { node, call, request, timeout_ns });
     }
 
     pub(super) fn on_arrival(
@@ -108,8 +108,8 @@ impl Run<'_> {
         }
         let [_, distance] = self.network.sites.round_trip(request.client, node.position());
         let mut draws = self.seeds.reply_seed(self.now_ns, seed, 1).draws();
-        let way_ns = self.scenario.network.client_latency().sample_with(distance, &mut draws);
-        self.schedule(way_ns, Event::Response { call, response });
+        let latency_ns = self.scenario.network.client_latency().sample_with(distance, &mut draws);
+        self.schedule(latency_ns, Event::Response { call, response });
     }
 
     pub(super) fn break_connections(&mut self, node: NodeIndex) {
@@ -149,7 +149,7 @@ impl Run<'_> {
         self.continue_client(client, next);
     }
 
-    /// After its restart, the client repeats the request.
+    /// Crashes the client of `call`, which retries the request after it restarts.
     pub(super) fn crash_client(&mut self, call: CallId) {
         let Some(Call { request, .. }) = self.calls.remove(&call) else { return };
         let downtime_ns = self.clients.on_crash(request.client);
@@ -157,7 +157,7 @@ impl Run<'_> {
     }
 }
 
-/// Clients know only the responses of Cartwheel's core. So a record becomes a single sibling, whose dot has its version.
+/// Converts an outcome to a response of Cartwheel's core, the only kind that clients understand. A record becomes a single sibling whose dot holds its version.
 pub(super) fn answer(outcome: &Outcome) -> Answer {
     let actor = Actor { node: NodeIndex::FIRST.id(), store: StoreId(0), boot: 0, sequence: 0 };
     let version = |record: &Rc<Record>| Version {

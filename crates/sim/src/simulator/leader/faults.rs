@@ -1,4 +1,4 @@
-//! Lets the faults of both designs strike the nodes of this one.
+//! Injection of the shared faults into the leader-based design.
 
 use super::log::Log;
 use super::{Event, Run};
@@ -120,7 +120,7 @@ impl FaultTarget for Run<'_> {
         self.meter.count(counter);
     }
 
-    /// The power can also fail after a kill, which has left unsynced writes in the memory of the machine.
+    /// Stops a node. The power can also fail after a kill, which leaves unsynced writes in the machine's memory.
     fn stop(&mut self, node: NodeIndex, stop: Stop) -> bool {
         let process = &mut self.nodes[node.position()];
         let was_running = std::mem::take(&mut process.is_running);
@@ -128,7 +128,7 @@ impl FaultTarget for Run<'_> {
             Stop::PowerLoss => (Counter::Crashes, Log::lose_power),
             _ if !was_running => return false,
             Stop::Kill => (Counter::Kills, Log::end_sync),
-            Stop::Clean => (Counter::Restarts, Log::sync_at_once),
+            Stop::Clean => (Counter::Restarts, Log::sync_now),
         };
         if matches!(stop, Stop::PowerLoss) && process.logs.values().any(Log::needs_sync) {
             self.meter.count(Counter::UnsyncedUpdatesLost);

@@ -1,4 +1,4 @@
-//! Divides the ring into groups: one for each set of homes.
+//! The division of the ring into groups, one per set of homes.
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -19,13 +19,13 @@ pub struct Groups {
 
 #[derive(Debug)]
 pub struct Group {
-    /// Paxos names a home by its place in this list, counted from 1.
+    /// The members. Paxos identifies each by its one-based position in this list.
     pub homes: Vec<NodeIndex>,
     pub first_leader: NodeIndex,
 }
 
 impl Groups {
-    /// The first leader of a group is the home that leads the fewest groups so far, and of those the one with the lowest number.
+    /// Builds the groups. Each group's first leader is the home that leads the fewest groups so far, with ties going to the lowest number.
     pub fn of(scenario: &Scenario, streams: Streams) -> Self {
         let ring = scenario.first_ring_of_run(streams);
         let mut groups = Vec::new();

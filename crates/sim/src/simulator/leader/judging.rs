@@ -1,4 +1,4 @@
-//! Ends a run: compares the replicas with each other and with what clients were told, and writes the report.
+//! The end of a run: comparing the replicas with each other and with the clients' responses, and building the report.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,14 +21,14 @@ impl Run<'_> {
     pub(super) fn finish(mut self, seed: u64) -> Report {
         self.has_converged = self.open_groups().count() == 0;
         let diverged = self.read_replicas();
-        self.observers.pass_results_on(self.scenario, seed, &self.clients, &self.faults);
+        self.observers.emit_results(self.scenario, seed, &self.clients, &self.faults);
         let (lost, judgement) = self.judge_writes();
         let acked_writes = self.writes().filter(|(.., outcome)| *outcome == Outcome::Acked).count() as u64;
         let (gets, puts) = self.clients.requests();
         let counts = self.counters();
         let mut report = Report {
             judgement,
-            oracles: Promise::ALL.iter().map(|it| (it.to_string(), not_checked(OTHER_DESIGN))).collect(),
+            oracles: Promise::ALL.iter().map(|promise| (promise.to_string(), not_checked(OTHER_DESIGN))).collect(),
             build: crate::BUILD.into(),
             missed_faults: self.faults.log.missed_faults(),
             scenario: self.scenario.name.clone(),
@@ -69,7 +69,7 @@ impl Run<'_> {
         let mut work: Vec<String> = if self.clients.is_quiet() {
             self.open_groups().map(lagging).collect()
         } else {
-            vec!["clients wait".into()]
+            vec!["clients are waiting".into()]
         };
         work.extend(self.clients.file_error().map(str::to_owned));
         work
@@ -88,9 +88,9 @@ impl Run<'_> {
             let group = self.groups.of_key(&self.clients.keys()[key]);
             let mut reads: Vec<_> = self.stores(group).map(|(home, store)| (home, store.read(key))).collect();
             if reads.iter().any(|(_, read)| read.write() != reads[0].1.write()) {
-                let copies = reads.iter().map(|(home, it)| Copy {
+                let copies = reads.iter().map(|(home, copy)| Copy {
                     node: home.to_string(),
-                    versions: it.write().into_iter().collect(),
+                    versions: copy.write().into_iter().collect(),
                 });
                 diverged
                     .push(DivergedKey { key: self.clients.key_name(key).into(), copies: copies.collect() });
@@ -102,17 +102,17 @@ impl Run<'_> {
         diverged
     }
 
-    /// Counts how often each write has taken effect in the final log of its group. The lost writes are returned too.
+    /// Checks how many times each write took effect in its group's final log. Returns the lost writes and the verdicts.
     fn judge_writes(&self) -> (Violations, Judgement) {
         let mut judgement = Judgement::default();
-        judgement.guarantees.extend(Guarantee::ALL.map(|it| (it, not_checked(OTHER_DESIGN))));
-        judgement.service.extend(Service::ALL.iter().map(|it| (*it, not_checked(OTHER_DESIGN))));
+        judgement.guarantees.extend(Guarantee::ALL.map(|guarantee| (guarantee, not_checked(OTHER_DESIGN))));
+        judgement.service.extend(Service::ALL.iter().map(|service| (*service, not_checked(OTHER_DESIGN))));
         let mut lost = Violations::default();
         let mut surplus = Violations::default();
         if !self.has_converged {
             judgement
                 .guarantees
-                .extend([Guarantee::Kept, Guarantee::Once].map(|it| (it, not_checked(NO_END))));
+                .extend([Guarantee::Kept, Guarantee::Once].map(|guarantee| (guarantee, not_checked(NO_END))));
             return (lost, judgement);
         }
         let mut effects = BTreeMap::<WriteId, u64>::new();
@@ -166,7 +166,7 @@ impl Run<'_> {
         Measurements {
             bytes: Traffic::ALL
                 .iter()
-                .map(|it| (*it, self.meter.bytes.get(it).copied().unwrap_or(0)))
+                .map(|traffic| (*traffic, self.meter.bytes.get(traffic).copied().unwrap_or(0)))
                 .collect(),
             elections: Some(self.meter.elections),
             converge_us: self

@@ -1,6 +1,6 @@
-//! Keeps the log of one replica twice: as its process sees it, and as it would be after a power failure.
+//! A replica's log, in two versions: as its process sees it, and as it would be after a power failure.
 //!
-//! `omnipaxos` takes each write for durable at once. So the replica must hold back what depends on a write until its sync has ended.
+//! `omnipaxos` treats every write as immediately durable, so the replica must hold back anything that depends on a write until it is synced.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -10,7 +10,7 @@ use omnipaxos::storage::{NoSnapshot, StopSign, Storage, StorageOp, StorageResult
 
 use super::store::Command;
 
-/// All clones are the same log. The node keeps one while its process is down.
+/// A shared handle to a log. The node keeps one while its process is down.
 #[derive(Clone, Debug, Default)]
 pub struct Log(Rc<RefCell<Copies>>);
 
@@ -18,9 +18,9 @@ pub struct Log(Rc<RefCell<Copies>>);
 struct Copies {
     present: Acceptor,
     durable: Acceptor,
-    /// The entries before this index have not changed since the last sync began.
+    /// The entries before this index have not changed since the last sync started.
     unchanged: usize,
-    /// A running sync replaces the durable entries from this index on.
+    /// The sync in progress, which replaces the durable entries from the given index on.
     syncing: Option<(usize, Acceptor)>,
 }
 
@@ -29,7 +29,7 @@ struct Acceptor {
     entries: Vec<Command>,
     promise: Option<Ballot>,
     accepted_round: Option<Ballot>,
-    /// A replica can learn this again, so a change of it needs no sync and is no write.
+    /// The decided index. A replica can relearn it, so changing it needs no sync and does not count as a write.
     decided: usize,
     writes: u64,
 }
@@ -68,7 +68,7 @@ impl Log {
         *durable = Acceptor { entries, ..batch };
     }
 
-    pub fn sync_at_once(&self) {
+    pub fn sync_now(&self) {
         self.end_sync();
         self.begin_sync();
         self.end_sync();
@@ -106,7 +106,7 @@ impl Log {
     }
 }
 
-/// No group changes its members or compacts its log.
+/// Reconfiguration and log compaction are not supported.
 impl Storage<Command> for Log {
     fn write_atomically(&mut self, ops: Vec<StorageOp<Command>>) -> StorageResult<()> {
         self.write(ops)

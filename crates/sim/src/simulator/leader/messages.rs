@@ -1,4 +1,4 @@
-//! Defines the messages between nodes, and carries them over the network.
+//! The messages between nodes, and their delivery.
 
 use std::rc::Rc;
 
@@ -17,7 +17,7 @@ use crate::node_index::NodeIndex;
 use crate::simulator::agenda::event_seeds::Subject;
 use crate::simulator::network::Leg;
 
-/// No message is encoded. Each message and each entry counts with this size for its ids, plus its value.
+/// The assumed size of a message or entry, excluding its value. Messages are never actually encoded.
 const HEADER_BYTES: u64 = 64;
 
 pub type Paxos = omnipaxos::messages::Message<Command>;
@@ -35,20 +35,20 @@ pub enum Message {
         ballot: Ballot,
         traffic: Traffic,
     },
-    /// A new leader tells the routers that are no homes of its group.
+    /// A new leader's announcement to the routers outside its group.
     Elected(Ballot),
     AskIfLeader(Question),
-    /// The follower has promised no higher ballot.
+    /// The follower has not promised a higher ballot.
     StillLeader(Question),
 }
 
-/// The network and the digest see only this part of a message.
+/// The part of a message that the network and the digest see.
 pub struct Label {
     pub kind: u8,
     leg: Leg,
     pub traffic: Traffic,
     pub bytes: u64,
-    /// These tell messages of one kind apart, such as a ballot and an index of the log.
+    /// Values that distinguish messages of one kind, such as a ballot and a log index.
     pub numbers: [u64; 2],
 }
 
@@ -70,14 +70,14 @@ impl Message {
                 label(2, *traffic, bytes, [call.0, outcome.version()])
             }
             Self::Elected(ballot) => label(3, Traffic::Gossip, 0, [ballot.n.into(), 0]),
-            Self::AskIfLeader(it) => Label { leg: Leg::Read, ..label(6, Traffic::Gets, 0, [it.call.0, 0]) },
-            Self::StillLeader(it) => {
-                Label { leg: Leg::Response, ..label(7, Traffic::Gets, 0, [it.call.0, 0]) }
+            Self::AskIfLeader(question) => Label { leg: Leg::Read, ..label(6, Traffic::Gets, 0, [question.call.0, 0]) },
+            Self::StillLeader(question) => {
+                Label { leg: Leg::Response, ..label(7, Traffic::Gets, 0, [question.call.0, 0]) }
             }
             Self::Paxos(Paxos::BLE(heartbeat)) => match &heartbeat.msg {
-                HeartbeatMsg::Request(it) => label(4, Traffic::FailureDetection, 0, [it.round.into(), 0]),
-                HeartbeatMsg::Reply(it) => {
-                    label(5, Traffic::FailureDetection, 0, [it.round.into(), it.leader.n.into()])
+                HeartbeatMsg::Request(request) => label(4, Traffic::FailureDetection, 0, [request.round.into(), 0]),
+                HeartbeatMsg::Reply(reply) => {
+                    label(5, Traffic::FailureDetection, 0, [reply.round.into(), reply.leader.n.into()])
                 }
             },
             Self::Paxos(Paxos::SequencePaxos(message)) => label_of_log(&message.msg),
@@ -87,16 +87,16 @@ impl Message {
 
 fn label_of_log(message: &PaxosMsg<Command>) -> Label {
     let (kind, leg, ballot, index, entries): (_, _, _, _, &[Command]) = match message {
-        PaxosMsg::PrepareReq(it) => (10, Leg::Other, it.n, 0, &[]),
-        PaxosMsg::Prepare(it) => (11, Leg::Other, it.n, it.accepted_idx, &[]),
-        PaxosMsg::Promise(it) => {
-            (12, Leg::Other, it.n, it.accepted_idx, it.log_sync.as_ref().map_or(&[], |sync| &sync.suffix))
+        PaxosMsg::PrepareReq(body) => (10, Leg::Other, body.n, 0, &[]),
+        PaxosMsg::Prepare(body) => (11, Leg::Other, body.n, body.accepted_idx, &[]),
+        PaxosMsg::Promise(body) => {
+            (12, Leg::Other, body.n, body.accepted_idx, body.log_sync.as_ref().map_or(&[], |sync| &sync.suffix))
         }
-        PaxosMsg::AcceptSync(it) => (13, Leg::Write, it.n, it.decided_idx, &it.log_sync.suffix),
-        PaxosMsg::AcceptDecide(it) => (14, Leg::Write, it.n, it.decided_idx, &it.entries),
-        PaxosMsg::Accepted(it) => (15, Leg::Ack, it.n, it.accepted_idx, &[]),
-        PaxosMsg::NotAccepted(it) => (16, Leg::Other, it.n, 0, &[]),
-        PaxosMsg::Decide(it) => (17, Leg::Other, it.n, it.decided_idx, &[]),
+        PaxosMsg::AcceptSync(body) => (13, Leg::Write, body.n, body.decided_idx, &body.log_sync.suffix),
+        PaxosMsg::AcceptDecide(body) => (14, Leg::Write, body.n, body.decided_idx, &body.entries),
+        PaxosMsg::Accepted(body) => (15, Leg::Ack, body.n, body.accepted_idx, &[]),
+        PaxosMsg::NotAccepted(body) => (16, Leg::Other, body.n, 0, &[]),
+        PaxosMsg::Decide(body) => (17, Leg::Other, body.n, body.decided_idx, &[]),
         PaxosMsg::ProposalForward(entries) => (18, Leg::Other, Ballot::default(), 0, entries),
         PaxosMsg::Compaction(_) | PaxosMsg::AcceptStopSign(_) | PaxosMsg::ForwardStopSign(_) => {
             unreachable!("no group changes its members or compacts its log")
@@ -125,7 +125,7 @@ fn value_bytes(value: &Value) -> u64 {
 }
 
 impl Run<'_> {
-    /// A node's messages to itself take no time, and the second copy of a message has no effect.
+    /// Sends a message. Delivery to the sender itself is immediate, and duplicates are ignored.
     pub(super) fn send(&mut self, (from, to): (NodeIndex, NodeIndex), group: usize, message: Message) {
         let Label { kind, leg, traffic, bytes, .. } = message.label();
         let now_ns = self.now_ns;
@@ -147,8 +147,7 @@ impl Run<'_> {
         }
     }
 
-    /// `omnipaxos` needs the messages about a log in order, but the network lets them overtake each other. So each one repeats those that
-    /// are still on their way, as a Raft leader repeats the entries that a follower has not acknowledged. No message waits for another.
+    /// Delivers a log message. `omnipaxos` needs these in order, but the network can reorder them. So each one also carries the earlier ones still in flight, much as a Raft leader resends unacknowledged entries, and no message waits for another.
     pub(super) fn on_log_message(&mut self, from: NodeIndex, to: NodeIndex, group: usize, number: u64) {
         while let Some(waiting) = self.node(to).log_messages.get_mut(&(group, from))
             && let Some((earlier, message)) = waiting.pop_front_if(|(earlier, _)| *earlier <= number)

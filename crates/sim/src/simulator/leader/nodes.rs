@@ -1,4 +1,4 @@
-//! Runs the nodes: their replicas, their timers and their disks.
+//! The nodes, with their replicas, timers and disks.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -17,22 +17,22 @@ use crate::simulator::faults::target::Downtime;
 use crate::simulator::nodes::disk_errors::DiskErrors;
 use crate::simulator::streams::Component;
 
-/// The maps have an entry for each group of which the node is a home.
+/// A node. Its maps have an entry for each group that it belongs to.
 #[derive(Default)]
 pub struct Node {
     pub is_running: bool,
     pub starts: u32,
     pub logs: BTreeMap<usize, Log>,
-    /// This is empty while the node is down.
+    /// Empty while the node is down.
     pub replicas: BTreeMap<usize, Replica>,
     pub router: Router,
-    /// One sync covers all logs.
+    /// Whether a sync is in progress. One sync covers all logs.
     is_syncing: bool,
-    /// The disk has applied all writes at this time.
+    /// When the disk will have applied all writes.
     written_ns: u64,
-    /// The numbered messages about each group's log that are on their way from each peer, in order.
+    /// The numbered log messages in flight to this node, by group and sender, in order.
     pub log_messages: BTreeMap<(usize, NodeIndex), VecDeque<(u64, Message)>>,
-    /// A paused node collects its inputs here.
+    /// The inputs that arrived while the node is paused.
     pub deferred: Option<Vec<NodeInput>>,
     pub downtime: Downtime,
     pub disk_errors: DiskErrors,
@@ -58,7 +58,7 @@ pub enum NodeInput {
         group: usize,
         number: u64,
     },
-    /// The answer to a get has waited for a read of the disk.
+    /// An answer that is ready to send. For a get, the disk read has completed.
     Answer(Waiter, Outcome),
     Synced,
     Tick,
@@ -68,20 +68,20 @@ pub enum NodeInput {
 }
 
 impl Run<'_> {
-    /// The first elections take no time, because the other design is ready at once too.
-    pub(super) fn found_groups(&mut self) {
+    /// Bootstraps the groups. The first elections take no time, because the leaderless design is also ready immediately.
+    pub(super) fn bootstrap_groups(&mut self) {
         for (index, group) in self.groups.iter().enumerate() {
             let logs: Vec<Log> = group.homes.iter().map(|_| Log::default()).collect();
             let start = |(home, log): (&NodeIndex, &Log)| Replica::start(group, *home, log.clone());
             let mut replicas: Vec<Replica> = group.homes.iter().zip(&logs).map(start).collect();
             replicas[group.pid(group.first_leader) as usize - 1].stand_for_election();
             loop {
-                logs.iter().for_each(Log::sync_at_once);
+                logs.iter().for_each(Log::sync_now);
                 let messages: Vec<_> = replicas.iter_mut().flat_map(Replica::take_messages).collect();
                 if messages.is_empty() {
                     break;
                 }
-                messages.into_iter().for_each(|it| replicas[it.get_receiver() as usize - 1].receive(it));
+                messages.into_iter().for_each(|message| replicas[message.get_receiver() as usize - 1].receive(message));
             }
             for ((home, log), replica) in group.homes.iter().zip(logs).zip(replicas) {
                 self.nodes[home.position()].logs.insert(index, log);
@@ -95,7 +95,7 @@ impl Run<'_> {
         }
     }
 
-    /// A replica stands for election after two rounds of heartbeats without its leader.
+    /// Returns the length of a heartbeat round. A replica stands for election after two rounds without its leader.
     fn round_ns(&self) -> u64 {
         self.scenario.election_timeout().ns() / 2
     }
@@ -171,7 +171,7 @@ impl Run<'_> {
             Message::Paxos(message) => self.step(node, group, |replica| replica.receive(message)),
             Message::Forward { call, request } => {
                 let reads = self.scenario.further.cluster.leader_reads.unwrap_or_default();
-                self.step(node, group, |it| it.on_request(Waiter { router: from, call, request }, reads));
+                self.step(node, group, |replica| replica.on_request(Waiter { router: from, call, request }, reads));
             }
             Message::Answer { call, outcome, ballot, .. } => {
                 self.on_answer(node, call, outcome);
@@ -182,7 +182,7 @@ impl Run<'_> {
                     self.send((node, from), group, Message::StillLeader(question));
                 }
             }
-            Message::StillLeader(question) => self.step(node, group, |it| it.on_confirmation(from, question)),
+            Message::StillLeader(question) => self.step(node, group, |replica| replica.on_confirmation(from, question)),
             Message::Elected(ballot) => self.learn_leader(node, group, ballot),
         }
     }
@@ -192,7 +192,7 @@ impl Run<'_> {
         groups.into_iter().for_each(|group| self.step(node, group, act));
     }
 
-    /// Lets a replica act, and carries out what follows from that.
+    /// Runs `act` on a replica, and executes the resulting effects.
     pub(super) fn step(&mut self, node: NodeIndex, group: usize, act: impl FnOnce(&mut Replica)) {
         let Node { replicas, logs, .. } = self.node(node);
         let replica = replicas.get_mut(&group).expect("the node is a home");

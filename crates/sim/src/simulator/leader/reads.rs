@@ -1,7 +1,6 @@
-//! Serves linearizable gets without an entry in the log, as Raft's read index does.
+//! Linearizable gets without a log entry, like Raft's read index.
 //!
-//! The leader notes how much of the log may be decided, and asks its followers whether it still leads. Once a majority has confirmed
-//! that, no other leader can have decided anything before the get began.
+//! The leader records how much of the log may be decided, and asks its followers whether it is still the leader. Once a majority confirms that, no other leader can have decided anything before the get started.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +19,7 @@ pub struct Question {
 
 #[derive(Default)]
 pub struct PendingReads {
-    /// Each client has at most one.
+    /// At most one per client.
     reads: BTreeMap<usize, PendingRead>,
     pub unsent: Vec<Question>,
 }
@@ -28,7 +27,7 @@ pub struct PendingReads {
 struct PendingRead {
     waiter: Waiter,
     question: Question,
-    /// The leader must have applied this many entries.
+    /// The number of entries that the leader must have applied.
     index: usize,
     confirmed_by: BTreeSet<NodeIndex>,
 }
@@ -55,7 +54,7 @@ impl PendingReads {
         }
     }
 
-    /// Removes the gets that a leader of this many `homes` may answer after it has `applied` this many entries.
+    /// Removes and returns the gets that the leader of a group with `homes` members may answer after applying `applied` entries.
     pub fn take_ready(&mut self, homes: usize, applied: usize) -> impl Iterator<Item = Waiter> {
         let is_ready = move |_: &usize, read: &mut PendingRead| {
             read.confirmed_by.len() >= homes / 2 && read.index <= applied

@@ -1,8 +1,6 @@
-//! Runs Multi-Paxos for one group on one node, and applies what is decided.
+//! A replica, which runs Multi-Paxos for one group on one node and applies the decided entries.
 //!
-//! A replica sends a promise or an acknowledgement only after its sync. A leader sends new entries at once, so that its sync and those of
-//! its followers overlap. `omnipaxos` counts the leader's own copy from the start, so an acknowledgement waits at the leader until that
-//! copy is synced too.
+//! A replica sends a promise or an acknowledgement only after syncing. A leader sends new entries immediately, so that its sync overlaps with those of its followers. `omnipaxos` counts the leader's own copy from the start, so the leader holds back acknowledgements until that copy is synced too.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -28,19 +26,19 @@ pub struct Replica {
     log: Log,
     pub store: Store,
     applied: usize,
-    /// Each client has at most one.
+    /// At most one per client.
     waiters: BTreeMap<usize, Waiter>,
     answers: Vec<(Waiter, Outcome)>,
     homes: usize,
     reads: PendingReads,
-    /// The length of the log when this replica began to lead with this ballot. An earlier leader may have decided all these entries.
+    /// The ballot with which this replica became leader, and the log length at that time. An earlier leader may have decided all those entries.
     inherited: (Ballot, usize),
-    /// Each message waits until this many writes are synced.
+    /// Outgoing messages, each with the number of writes that must be synced first.
     held: Vec<(u64, Paxos)>,
     early_acks: Vec<Paxos>,
-    /// The replica has sent a promise since its last tick.
+    /// Whether the replica has sent a promise since its last tick.
     has_just_promised: bool,
-    /// The replica had promised this before it started.
+    /// The ballot that the replica had promised before it started.
     recovered: Option<Ballot>,
 }
 
@@ -80,7 +78,7 @@ impl Replica {
         }
     }
 
-    /// A leader that has been deposed may not know it yet.
+    /// Returns whether this replica considers itself the leader. A deposed leader may not know yet.
     pub fn is_leader(&self) -> bool {
         self.paxos.get_current_leader() == Some((self.paxos.get_pid(), true))
     }
@@ -93,12 +91,12 @@ impl Replica {
         self.paxos.try_become_leader();
     }
 
-    /// Ends a round of heartbeats, and repeats the messages of an election that have got no reply.
+    /// Ends a heartbeat round, and resends unanswered election messages.
     pub fn tick(&mut self) {
         self.paxos.tick();
         let mut messages = Vec::new();
         self.paxos.take_outgoing_messages(&mut messages);
-        // The reply to a recent promise may still be under way. A second promise would make the leader begin anew with this follower.
+        // The reply to a recent promise may still be in flight. A second promise would make the leader start over with this follower.
         if std::mem::take(&mut self.has_just_promised) {
             messages.retain(|message| !matches!(content(message), Some(PaxosMsg::Promise(_))));
         }
@@ -119,8 +117,7 @@ impl Replica {
         }
     }
 
-    /// A candidate that restarts keeps the promise to its own ballot, but `omnipaxos` no longer stands with it. If the others have never
-    /// heard of that ballot, they keep a leader with a lower one, whom this replica could never follow.
+    /// Returns whether `message` shows a leader that this replica could never follow. A restarted candidate keeps its promise to its own ballot, but `omnipaxos` stops campaigning for it. If the others never heard of that ballot, they keep a leader with a lower one.
     fn is_shut_out_by(&self, message: &Paxos) -> bool {
         let Paxos::BLE(BLEMessage { msg: HeartbeatMsg::Reply(peer), .. }) = message else { return false };
         let own = self.ballot();
@@ -132,7 +129,7 @@ impl Replica {
         std::mem::take(&mut self.early_acks).into_iter().for_each(|ack| self.receive(ack));
     }
 
-    /// A follower passes the entry on to its leader.
+    /// Proposes an entry. A follower forwards it to its leader.
     pub fn propose(&mut self, command: Command) {
         self.paxos.append(command).expect("no group changes its members");
     }
@@ -149,7 +146,7 @@ impl Replica {
             self.reads.begin(waiter, self.ballot(), self.paxos.get_decided_idx().max(self.inherited.1));
         } else if self.waiters.get(&request.client).is_none_or(|other| other.call <= waiter.call) {
             self.waiters.insert(request.client, waiter);
-            // The request may be in the log already. A further entry shows the followers whether they have missed one.
+            // The request may already be in the log, but another entry lets the followers detect whether they missed one.
             self.propose(Command::Request(request));
         }
     }
@@ -189,7 +186,7 @@ impl Replica {
         std::mem::take(&mut self.answers)
     }
 
-    /// Returns the messages that may leave now. Except for heartbeats, none overtakes an earlier one to the same peer.
+    /// Returns the messages that may be sent now. Except for heartbeats, messages to the same peer stay in order.
     pub fn take_messages(&mut self) -> Vec<Paxos> {
         let mut messages = Vec::new();
         self.paxos.take_outgoing_messages(&mut messages);

@@ -1,6 +1,6 @@
-//! Forwards the requests of clients to the leaders, and waits for their answers.
+//! The router, which forwards client requests to the leaders and waits for their answers.
 //!
-//! A router does not fail a request because its leader is down. It waits for the next leader as long as the request may take.
+//! A router does not fail a request because its leader is down. It waits for the next leader until the request times out.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -16,14 +16,14 @@ use super::store::{Outcome, Request};
 use crate::internal::Counter;
 use crate::node_index::NodeIndex;
 
-/// The first leader of each group has a ballot with this number.
+/// The ballot number of each group's first leader.
 const FIRST_BALLOT: u32 = 1;
 
 #[derive(Debug, Default)]
 pub struct Router {
-    /// Each request has the time at which the router gives it up.
+    /// The pending requests, each with its deadline.
     pub requests: BTreeMap<CallId, (Rc<Request>, u64)>,
-    /// The highest known ballot of each group that has had an election. A restart keeps these, like a service for metadata would.
+    /// The highest known ballot of each group that has had an election. These survive a restart, as they would in a metadata service.
     ballots: BTreeMap<usize, Ballot>,
 }
 
@@ -39,7 +39,7 @@ impl Run<'_> {
         self.await_answer(node, call, expires_ns);
     }
 
-    /// A message may be lost, or the leader may be another one, or only a follower may reach it. So the router asks all homes.
+    /// Resends an unanswered request to all homes: a message may have been lost, the leader may have changed, or only a follower may be able to reach it.
     pub(super) fn on_unanswered(&mut self, node: NodeIndex, call: CallId) {
         let Some((request, expires_ns)) = self.node(node).router.requests.get(&call).cloned() else { return };
         if self.now_ns >= expires_ns {
@@ -58,7 +58,7 @@ impl Run<'_> {
         }
     }
 
-    /// A new leader gets the waiting requests of its group at once.
+    /// Records a group's new leader, and immediately sends it the group's pending requests.
     pub(super) fn learn_leader(&mut self, node: NodeIndex, group: usize, ballot: Ballot) {
         let Router { requests, ballots } = &mut self.node(node).router;
         if ballot.n == FIRST_BALLOT || ballots.get(&group).is_some_and(|known| *known >= ballot) {
@@ -80,9 +80,9 @@ impl Run<'_> {
         self.send(link, request.group, Message::Forward { call, request: Rc::clone(request) });
     }
 
-    /// An answer needs two round trips: one to the leader, and one from there to a follower.
+    /// Waits for an answer, allowing for two round trips: to the leader, and from there to a follower.
     fn await_answer(&mut self, node: NodeIndex, call: CallId, expires_ns: u64) {
-        let patience_ns = self.scenario.cluster.replica_timeout.ns().saturating_mul(2);
-        self.schedule_input(patience_ns.min(expires_ns - self.now_ns), node, NodeInput::Unanswered { call });
+        let timeout_ns = self.scenario.cluster.replica_timeout.ns().saturating_mul(2);
+        self.schedule_input(timeout_ns.min(expires_ns - self.now_ns), node, NodeInput::Unanswered { call });
     }
 }

@@ -1,4 +1,4 @@
-//! Defines the entries of a log, and the state machine that applies them.
+//! Log entries, and the state machine that applies them.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -13,7 +13,7 @@ use crate::simulator::workload::Put;
 #[derive(Clone, Debug)]
 pub enum Command {
     Request(Rc<Request>),
-    /// The run is over, and later entries change nothing.
+    /// Marks the end of the run. Later entries have no effect.
     Seal,
 }
 
@@ -24,17 +24,17 @@ impl Entry for Command {
 #[derive(Debug)]
 pub struct Request {
     pub client: usize,
-    /// All attempts have the same id, and a later request of the client has a higher one.
+    /// The same for all attempts, and higher for each later request of the client.
     pub id: RequestId,
     pub key: usize,
     pub group: usize,
-    /// A get has none.
+    /// `None` for a get.
     pub put: Option<Put>,
 }
 
 #[derive(Debug)]
 pub struct Record {
-    /// The writes of a key are counted from 1.
+    /// The number of this write among those to its key, starting at 1.
     pub version: u64,
     pub write: WriteId,
     pub request: RequestId,
@@ -43,18 +43,18 @@ pub struct Record {
 
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// The key has this record after the request.
+    /// The key's record after the request.
     pub record: Option<Rc<Record>>,
-    /// This is `false` for a get, and for a put that has met a conflict.
+    /// `false` for a get, and for a put that encountered a conflict.
     pub has_written: bool,
 }
 
 #[derive(Debug, Default)]
 pub struct Store {
     pub records: BTreeMap<usize, Rc<Record>>,
-    /// The latest request of each client. A log can have a request many times, and only the first entry takes effect.
+    /// The latest request of each client. A request can appear in the log several times, but only its first entry takes effect.
     sessions: BTreeMap<usize, (RequestId, Outcome)>,
-    /// The judges read this list of all writes that have taken effect.
+    /// All writes that have taken effect, for the checkers.
     pub effects: Vec<WriteId>,
     pub is_sealed: bool,
 }
@@ -66,7 +66,7 @@ impl Store {
             return;
         }
         let mut outcome = self.read(request.key);
-        let (version, present) = outcome.record.as_ref().map_or((0, None), |it| (it.version, Some(it.write)));
+        let (version, present) = outcome.record.as_ref().map_or((0, None), |record| (record.version, Some(record.write)));
         if let Some(put) = request.put.as_ref().filter(|put| put.condition.admits(present)) {
             let write = put.write;
             let value = put.value.clone();
@@ -82,7 +82,7 @@ impl Store {
         Outcome { record: self.records.get(&key).cloned(), has_written: false }
     }
 
-    /// Returns `None` unless `request` is the latest one of its client that was applied.
+    /// Returns the outcome of `request`, or `None` unless it is its client's last applied request.
     pub fn outcome_of(&self, request: &Request) -> Option<Outcome> {
         let (id, outcome) = self.sessions.get(&request.client)?;
         (*id == request.id).then(|| outcome.clone())

@@ -1,4 +1,4 @@
-//! Defines the keys of the ledger, and how each kind of value holds their entries.
+//! The ledger's keys, and how each kind of value stores their entries.
 
 use std::sync::Arc;
 
@@ -16,18 +16,17 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::internal::{Fault, Scenario};
 
-/// A set of entries. Each has two bits, of which the higher one shows that a counter has counted it twice.
+/// A bit set of entries. Each entry has two bits, and the higher one shows that a counter counted it twice.
 pub type Entries = u64;
 
 pub const DOUBLED: Entries = 0xAAAA_AAAA_AAAA_AAAA;
-/// An increment has room for so many entries.
+/// The number of entries that fit in an increment.
 pub const ENTRIES_MAX: u8 = 30;
 pub const PREFIX: &str = "ledger-";
-/// With this precision, each entry has a register of its own in a HyperLogLog.
+/// At this precision, each entry has a separate HyperLogLog register.
 const PRECISION: u8 = 9;
 
-/// Returns each key with its data type. The keys are in the buckets of the workload, so that their properties change too. If the
-/// scenario has a bucket type, the last two are in it.
+/// Returns each key with its data type. The keys are in the workload's buckets, so that property changes affect them too. If the scenario has a bucket type, the last two keys use it.
 pub fn keys(scenario: &Scenario) -> Vec<(Key, Option<Kind>)> {
     let drops_siblings = |fault: &Fault| match *fault {
         Fault::SetBucketProps { allow_mult, last_write_wins, .. }
@@ -59,7 +58,7 @@ pub fn entry(number: u8) -> Entries {
     1 << (2 * number)
 }
 
-/// Returns the request that writes the entry `number`. Only a plain value replaces what `context` contains.
+/// Returns the request that writes entry `number`. Only a plain value supersedes the versions in `context`.
 pub fn write(kind: Option<Kind>, number: u8, context: Context, options: WriteOptions) -> ClientOp {
     let bytes = Bytes::from(vec![number]);
     let add = SetOp { adds: vec![bytes.clone()], removes: Vec::new() };
@@ -81,7 +80,7 @@ pub fn write(kind: Option<Kind>, number: u8, context: Context, options: WriteOpt
     ClientOp::Update { op, context: None, options: WriteOptions { condition: None, ..options } }
 }
 
-/// Returns the export of another cluster, whose first node has written the entry `number` at the time `now`.
+/// Returns an export from another cluster, whose first node wrote entry `number` at time `now`.
 pub fn foreign_export(kind: Option<Kind>, number: u8, now: WallTime) -> Siblings {
     let value = match write(kind, number, Context::EMPTY, WriteOptions::default()) {
         ClientOp::Update { op, context, .. } => WriteContent::Changed(Arc::new(Mutation { op, context })),
@@ -100,7 +99,7 @@ pub fn foreign_export(kind: Option<Kind>, number: u8, now: WallTime) -> Siblings
         policy: Policy::KeepSiblings,
         flaw: None,
     };
-    let (_, change) = update.apply(None).expect("an empty record takes any entry");
+    let (_, change) = update.apply(None).expect("an empty record accepts any entry");
     change.siblings
 }
 
@@ -115,7 +114,7 @@ pub fn remove(kind: Option<Kind>, number: u8) -> ClientOp {
     ClientOp::Update { op, context: None, options: WriteOptions { ttl: Some(0), ..WriteOptions::default() } }
 }
 
-/// In a map, each entry is a field.
+/// Returns the type of the map field that represents entry `number`.
 fn field_kind(number: u8) -> FieldKind {
     let kinds = [FieldKind::Set, FieldKind::Counter, FieldKind::Flag, FieldKind::Register, FieldKind::Map];
     kinds[usize::from(number) % kinds.len()]
@@ -126,7 +125,7 @@ pub fn of(state: &Siblings) -> Entries {
         let plain = state
             .versions()
             .iter()
-            .filter_map(|it| if let Value::Data(bytes) = &it.value { Some(bytes) } else { None });
+            .filter_map(|version| if let Value::Data(bytes) = &version.value { Some(bytes) } else { None });
         return of_elements(plain);
     };
     match value.state() {

@@ -1,4 +1,4 @@
-//! Draws faults that wait for an event of one node, and then strike this node one after the other.
+//! Generation of faults that wait for an event on one node, and then hit that node in sequence.
 
 use super::{Draw, Nemesis};
 use crate::internal::{Fault, FaultKind, Trigger};
@@ -16,11 +16,11 @@ const EVENTS: [Trigger; 9] = [
     Trigger::HandedOver,
 ];
 
-/// These are drawn only if the nemesis changes the ring.
+/// Triggers that are used only if the nemesis changes the ring.
 const RING_EVENTS: [Trigger; 4] =
     [Trigger::ChangedRing, Trigger::ReportedRing, Trigger::ReportedRing, Trigger::Fetched];
 
-/// These lose no data.
+/// Faults that lose no data.
 const KINDS: [FaultKind; 9] = [
     FaultKind::Crash,
     FaultKind::Crash,
@@ -49,11 +49,11 @@ impl Nemesis {
             let fault = self.draw_at_node(kind, lasts, node)?;
             let is_allowed = self.budget.admit(&fault, 0).is_ok();
             then.extend(is_allowed.then(|| fault.struck_at(Span::from_ns(delay_ns))));
-            // The next fault strikes during this one, or just after it.
+            // The next fault starts during this one, or just after it.
             delay_ns += self.pick(&[0, lasts.ns(), lasts.ns()]) + self.draw_gap();
         }
         if then.is_empty() {
-            return Err("the fault budget allowed none of the drawn faults");
+            return Err("the fault budget allowed none of the generated faults");
         }
         if event == Trigger::Started && self.budget.may_go_down(down) {
             let kind = self.pick(&KINDS[..4]);
@@ -63,7 +63,7 @@ impl Nemesis {
         Ok(Fault::After { at: Span::default(), event, node: Some(node), then })
     }
 
-    /// Returns the kinds of faults that can be aimed at a node. Those that lose data need a weight.
+    /// Returns the kinds of fault that can target a node. Those that lose data are included only if they have a weight.
     pub(super) fn aimed_kinds(&self) -> Vec<FaultKind> {
         let weighted = [
             (FaultKind::WipeDisk, self.spec.wipe_disk),
@@ -75,12 +75,12 @@ impl Nemesis {
         KINDS.into_iter().chain(weighted).collect()
     }
 
-    /// A short fault ends before the peers notice it, and before the protocol has gone on.
+    /// Samples a duration. Half are short enough to end before the peers notice or the protocol moves on.
     pub(super) fn draw_aimed_duration(&mut self) -> Span {
         if self.stream.below(2) == 0 { self.draw_ms(1, 50) } else { self.draw_duration() }
     }
 
-    /// Draws a fault that hits only `node`. A partition isolates it from all others.
+    /// Generates a fault that hits only `node`. A partition isolates it from all others.
     pub(super) fn draw_at_node(&mut self, kind: FaultKind, lasts: Span, node: u32) -> Draw {
         match kind {
             FaultKind::Partition => Ok(Fault::Partition { at: Span::default(), lasts, side: vec![node] }),
@@ -88,7 +88,7 @@ impl Nemesis {
         }
     }
 
-    /// Draws a time, in nanoseconds, in which a node does nothing, one sync, or a few round trips.
+    /// Samples a delay in nanoseconds: none, about one sync, or a few round trips.
     pub(super) fn draw_gap(&mut self) -> u64 {
         let max_ns = self.pick(&[0, 0, 2_000_000, 50_000_000]);
         self.stream.below(max_ns)

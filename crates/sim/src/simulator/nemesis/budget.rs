@@ -1,4 +1,4 @@
-//! Decides which faults a cluster must survive.
+//! The fault budget, which defines what a cluster must survive.
 
 use std::collections::BTreeSet;
 
@@ -8,22 +8,18 @@ use crate::internal::{DiskDamage, Fault, Scenario, Trigger};
 use crate::scenario::{ClusterSpec, QuorumSpec, Span};
 
 pub(super) const NO_LOSS_LEFT: &str =
-    "the fault budget allowed no further node to lose data (at most W - 1 may)";
+    "the fault budget allowed no additional node to lose data (at most W - 1 may)";
 
-/// The faults that a cluster must survive with its N, R and W. Within this budget, every red verdict is a bug.
+/// The faults that a cluster must survive, given its N, R and W. Within this budget, every failing run is a bug.
 ///
-/// - Acknowledged writes are on the disks of W different nodes, so at most W - 1 nodes may lose data. W is
-///   the lowest value of all buckets: if some keys have only one home, no node may lose data. Without anti-entropy,
-///   nodes do not find out what a disk has lost, so no node may lose data then either.
-/// - Damaged blocks take one copy of each key, on however many nodes they are. Together they count as one node.
-/// - When the cluster has healed, W - 1 nodes may lose data again. Such faults wait for [`Trigger::Healed`].
-/// - Crashes without a loss of the disk lose no data. But W nodes must be up for writes to succeed. At most `nodes - W`
-///   nodes may therefore be down at the same time (one of three, for N = 3 and W = 2).
-/// - A paused node counts as down for as long as the pause lasts, and a node in a crash loop for as long as the loop
-///   lasts. A rolling restart counts as one node that is down.
-/// - The power may fail everywhere, and an operator may stop all nodes. Faults that wait for an event may stop any node.
-/// - Full, stalled and failing disks are unlimited. They lose no data: the node reports the error, and acknowledges nothing.
-/// - All network faults and wrong clocks are unlimited.
+/// - Acknowledged writes are on the disks of W different nodes, so at most W - 1 nodes may lose data. W is the lowest value of any bucket: if some keys have only one replica, no node may lose data. Nor may any without anti-entropy, because nodes then cannot discover what a disk has lost.
+/// - Damaged blocks destroy at most one copy of each key, however many nodes they are on, so together they count as one node.
+/// - Once the cluster has healed, W - 1 nodes may lose data again. Such faults wait for [`Trigger::Healed`].
+/// - Crashes that keep the disk lose no data, but W nodes must be up for writes to succeed. At most `nodes - W` nodes may therefore be down at the same time (one of three, for N = 3 and W = 2).
+/// - A node counts as down for the duration of a pause or a crash loop. A rolling restart counts as one node down.
+/// - The power may fail everywhere, and an operator may stop all nodes. Triggered faults may stop any node.
+/// - Full, stalled and failing disks are unlimited. They lose no data: the node reports the error and acknowledges nothing.
+/// - Network faults and wrong clocks are unlimited.
 #[derive(Clone, Debug)]
 pub struct Budget {
     lossy_nodes_max: usize,
@@ -32,7 +28,7 @@ pub struct Budget {
 }
 
 impl Budget {
-    /// Returns the budget of a cluster in which all buckets have N homes.
+    /// Returns the budget of a cluster in which all buckets have N replicas.
     pub fn new(cluster: &ClusterSpec) -> Self {
         let w = cluster.w.0.resolve(Quorum::Majority, cluster.n).unwrap_or(1);
         Self {
@@ -42,7 +38,7 @@ impl Budget {
         }
     }
 
-    /// Returns the budget of a scenario, in which some buckets can have fewer homes than N, or a lower W.
+    /// Returns the budget of a scenario, in which some buckets can have fewer than N replicas, or a lower W.
     pub fn of(scenario: &Scenario) -> Self {
         let cluster = &scenario.cluster;
         let homes_min = fewest_homes(scenario);
@@ -60,14 +56,14 @@ impl Budget {
         Self { lossy_nodes_max, ..of_cluster }
     }
 
-    /// Returns what the listed faults of `scenario` leave of its budget.
+    /// Returns the budget that remains after the listed faults of `scenario`.
     pub(super) fn left_by(scenario: &Scenario) -> Self {
         let mut budget = Self::of(scenario);
         budget.lossy_nodes.extend(scenario.all_faults().flat_map(lossy_nodes));
         budget
     }
 
-    /// If the result is true, the budget counts `node` as a node that has lost data.
+    /// Returns whether `node` may lose data. If so, charges it to the budget.
     pub fn may_lose_data(&mut self, node: u32) -> bool {
         let is_counted = self.lossy_nodes.contains(&node);
         let is_allowed = self.lossy_nodes.len() + usize::from(!is_counted) <= self.lossy_nodes_max;
@@ -77,13 +73,13 @@ impl Budget {
         is_allowed
     }
 
-    /// Checks whether `fault` loses little enough data. If so, the budget counts its nodes.
+    /// Returns whether the data loss of `fault` is within the budget. If so, charges its nodes.
     fn affords(&mut self, fault: &Fault) -> bool {
         let nodes: BTreeSet<u32> = fault.parts().iter().flat_map(lossy_nodes).copied().collect();
         if !matches!(fault, Fault::After { event: Trigger::Healed, .. }) {
             return nodes.into_iter().all(|node| self.may_lose_data(node));
         }
-        // Nobody knows in advance when this fault strikes. So it counts against all losses that do not wait for healing.
+        // The time of this fault is not known in advance, so it counts against all losses that do not wait for healing.
         let is_allowed = nodes.len() <= self.lossy_nodes_max;
         self.lossy_nodes.extend(nodes.into_iter().filter(|_| is_allowed));
         is_allowed
@@ -93,15 +89,15 @@ impl Budget {
         down < self.down_max
     }
 
-    /// Checks whether `fault` may strike while `down` nodes are down. If it can lose data, the budget counts its node.
+    /// Checks that `fault` may be injected while `down` nodes are down. If it can lose data, charges its node to the budget.
     pub(super) fn admit(&mut self, fault: &Fault, down: usize) -> Result<(), &'static str> {
         if fault.downtime().is_some() && !self.may_go_down(down) {
-            return Err("the fault budget allowed no further node to be down (W must stay up)");
+            return Err("the fault budget allowed no additional node to be down (W must stay up)");
         }
         self.affords(fault).then_some(()).ok_or(NO_LOSS_LEFT)
     }
 
-    /// Checks whether the cluster must survive the faults that `scenario` lists.
+    /// Returns whether the cluster must survive the faults that `scenario` lists.
     pub fn covers(mut self, scenario: &Scenario) -> bool {
         self.lossy_nodes_max = self.lossy_nodes_max.min(Self::of(scenario).lossy_nodes_max);
         let loses_little = scenario.fault.iter().all(|fault| self.affords(fault));
@@ -127,9 +123,9 @@ impl Scenario {
     }
 }
 
-/// Returns the nodes that can lose data by `fault`. A rollback of all nodes names none: it is no loss that peers could make up for.
+/// Returns the nodes that can lose data through `fault`. A rollback of all nodes returns none, because it is not a loss that peers could repair.
 pub(crate) fn lossy_nodes(fault: &Fault) -> &[u32] {
-    /// No node has this number.
+    /// A pseudo-node for all damaged blocks. No real node has this number.
     const ALL_BLOCKS: &[u32] = &[0];
     match fault {
         Fault::DamageDisk { what: DiskDamage::Block, .. } => ALL_BLOCKS,
@@ -184,7 +180,7 @@ mod tests {
         let failing = |node| Fault::WriteErrors { at, lasts, node, one_in };
         let all_fail =
             crate::internal::Scenario { fault: (1..=5).map(failing).collect(), ..scenario.clone() };
-        assert!(all_fail.is_within_budget(), "a disk that says no loses nothing");
+        assert!(all_fail.is_within_budget(), "a disk that rejects writes loses nothing");
         let wipes = (1..=2).map(|node| Fault::WipeDisk { at, lasts, node }).collect();
         let mut left = Budget::left_by(&Scenario { fault: wipes, ..scenario });
         assert!(left.may_lose_data(2) && !left.may_lose_data(3), "the listed faults count");

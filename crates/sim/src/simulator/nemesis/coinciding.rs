@@ -1,28 +1,28 @@
-//! Draws faults that coincide with rare states of the protocol. A fault at a random time hardly ever hits one.
+//! Generation of faults that coincide with rare protocol states, which a randomly timed fault hardly ever hits.
 
 use super::{Draw, Nemesis};
 use crate::internal::{Fault, FaultKind};
 use crate::simulator::observers::states::Beginning;
 
-/// From this rarity on, a state gets the full probability. Each step below it divides the probability by three.
+/// The rarity at which a state gets the full probability. Each step below it divides the probability by three.
 const RARITY_MAX: u32 = 3;
 
-/// The number of faults that are drawn until the budget allows one.
+/// The number of attempts to generate a fault that the budget allows.
 const ATTEMPTS_MAX: usize = 3;
 
 impl Nemesis {
-    /// Decides whether a fault coincides with `beginning`, and returns its delay in nanoseconds.
+    /// Decides whether a fault coincides with `beginning`, and if so returns its delay in nanoseconds.
     pub(in crate::simulator) fn delay_of_coinciding(&mut self, beginning: Beginning) -> Option<u64> {
         if self.spec.coincide.value() == 0.0 || beginning.rarity == 0 {
             return None;
         }
         let one_in = 3_u64.pow(RARITY_MAX.saturating_sub(beginning.rarity)) * u64::from(beginning.count);
         let strikes = self.stream.below(one_in) == 0 && self.stream.happens(self.spec.coincide.chance());
-        // A listed fault comes before the other events of its time. So a run can only be written down if no event shares the time.
+        // A listed fault runs before other events at the same time, so a run can be expanded into explicit steps only if no event shares the fault's time.
         strikes.then(|| self.stream.between(1, 999) + self.draw_gap())
     }
 
-    /// Draws a fault of `node` or of `peer`. Without a peer, any running node can take its place.
+    /// Generates a fault for `node` or `peer`. If there is no peer, any running node can stand in.
     pub(in crate::simulator) fn draw_coinciding(
         &mut self,
         node: u32,

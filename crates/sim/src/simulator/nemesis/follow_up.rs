@@ -1,4 +1,4 @@
-//! Draws follow-up faults, which strike the same node soon after a fault, for example during its recovery from a crash.
+//! Generation of follow-up faults, which hit the same node soon after another fault, for example while it recovers from a crash.
 
 use super::{Draw, Nemesis};
 use crate::internal::{Fault, FaultKind};
@@ -7,7 +7,7 @@ use crate::scenario::Span;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FollowUp {
     node: u32,
-    /// The time for which the node is down because of the first fault.
+    /// How long the first fault keeps the node down.
     downtime_ns: u64,
 }
 
@@ -25,7 +25,7 @@ const KINDS: [FaultKind; 8] = [
 ];
 
 impl Nemesis {
-    /// Decides whether a follow-up fault strikes the same node. It draws nothing if the scenario has no such faults.
+    /// Decides whether a follow-up fault hits the same node. Consumes no random numbers if the scenario has no follow-up faults.
     pub(super) fn plan_follow_up(&mut self, fault: &Fault) {
         let is_operator_action = matches!(
             fault,
@@ -48,7 +48,7 @@ impl Nemesis {
         }
     }
 
-    /// Draws the time until the planned follow-up fault, in nanoseconds. The node is up again by then.
+    /// Samples the time until the planned follow-up fault, in nanoseconds. The node is up again by then.
     pub(super) fn follow_up_pause(&mut self) -> Option<u64> {
         let downtime_ns = self.follow_up?.downtime_ns;
         Some(downtime_ns + 1 + self.stream.below(300_000_000))

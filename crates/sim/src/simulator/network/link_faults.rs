@@ -1,10 +1,10 @@
-//! Says which links a fault of a scenario affects, and how. Both designs inject their network faults by this.
+//! Which links a scenario's fault affects, and how. Shared by both designs.
 
 use super::LinkFault;
 use crate::internal::{Counter, Fault};
 use crate::node_index::NodeIndex;
 
-pub const NO_LINK: &str = "it names no link between two nodes of the cluster";
+pub const NO_LINK: &str = "it affects no link between two nodes of the cluster";
 
 pub struct LinkFailure {
     pub counter: Counter,
@@ -14,7 +14,7 @@ pub struct LinkFailure {
 }
 
 impl LinkFailure {
-    /// Returns `None` if `fault` is not one of links. The cluster has this many `nodes`.
+    /// Returns the effect of `fault` on a cluster of `nodes` nodes, or `None` if it is not a link fault.
     pub fn of(fault: &Fault, nodes: usize) -> Option<Self> {
         let select = |is_affected: &dyn Fn(u32, u32) -> bool| {
             let links =

@@ -1,4 +1,4 @@
-//! Classifies messages, to derive their random numbers.
+//! Classification of messages, for deriving their random numbers.
 
 use cartwheel_core::id::OpId;
 use cartwheel_core::internal::{LeaseMessage, Message};
@@ -11,11 +11,11 @@ use crate::simulator::agenda::event_seeds::Subject;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// The replies name this operation of the sender.
+    /// A request, whose replies refer to this operation of the sender.
     Request(OpId, Subject),
-    /// The operation is the receiver's. More replies may follow.
+    /// A reply to this operation of the receiver. More replies may follow.
     PartialReply(OpId),
-    /// The operation is the receiver's.
+    /// The last reply to this operation of the receiver.
     FinalReply(OpId),
     OneWay,
 }
@@ -34,7 +34,7 @@ pub fn classify(message: &Message) -> (u8, Role) {
             | MembershipMessage::Occupied { .. },
         ) => (50, Role::OneWay),
         Message::Membership(MembershipMessage::State { .. }) => (51, Role::OneWay),
-        // Such a request is about a varying number of keys, so none of them can be its subject.
+        // This request covers a varying set of keys, so no single key can be its subject.
         Message::Reap(ReapMessage::Ask { op, .. }) => (60, Role::Request(*op, Subject::NONE)),
         Message::Reap(ReapMessage::Agree { op, .. }) => (61, Role::FinalReply(*op)),
         Message::Reap(ReapMessage::Drop { .. }) => (62, Role::OneWay),

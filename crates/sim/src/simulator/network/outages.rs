@@ -1,4 +1,4 @@
-//! Records when links did not carry the messages of requests, so that a judge can tell which nodes could be reached.
+//! A record of when links failed to deliver the messages of requests, so that a checker can tell which nodes were reachable.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -11,21 +11,21 @@ use crate::node_index::NodeIndex;
 #[derive(Clone, Copy, Debug)]
 pub struct LinkOutage {
     pub link: (NodeIndex, NodeIndex),
-    /// `None` stands for a single message that was lost or late.
+    /// The fault, or `None` for a single lost or late message.
     pub fault: Option<LinkFault>,
     pub from_ns: u64,
-    /// This is `u64::MAX` while the fault lasts.
+    /// `u64::MAX` while the fault lasts.
     pub until_ns: u64,
 }
 
 #[derive(Debug, Default)]
 pub struct LinkOutages {
-    /// A message that takes this much longer than is usual on its link has met a fault, even if the scenario lists none.
+    /// A message that takes this much longer than usual on its link counts as faulty, even if the scenario lists no fault.
     pub late_ns: u64,
-    /// The times of the other messages.
+    /// The latencies of all other messages.
     pub times: Peaks,
-    /// The last time at which a message was lost or late.
-    pub last_mishap_ns: Option<u64>,
+    /// When a message was last lost or late.
+    pub last_disruption_ns: Option<u64>,
     ended: Vec<LinkOutage>,
     lasting: BTreeMap<(NodeIndex, NodeIndex), Vec<LinkOutage>>,
 }
@@ -38,8 +38,8 @@ impl LinkOutages {
 
     pub fn end(&mut self, now_ns: u64, link: (NodeIndex, NodeIndex), fault: LinkFault) {
         let Some(lasting) = self.lasting.get_mut(&link) else { return };
-        if let Some(at) = lasting.iter().position(|outage| outage.fault == Some(fault)) {
-            self.ended.push(LinkOutage { until_ns: now_ns, ..lasting.remove(at) });
+        if let Some(index) = lasting.iter().position(|outage| outage.fault == Some(fault)) {
+            self.ended.push(LinkOutage { until_ns: now_ns, ..lasting.remove(index) });
         }
     }
 
@@ -48,7 +48,7 @@ impl LinkOutages {
         self.ended.extend(lasting.map(|outage| LinkOutage { until_ns: now_ns, ..outage }));
     }
 
-    /// `takes_ns` is `None` if the message is lost by chance.
+    /// Records the latency of a message. `takes_ns` is `None` if it was randomly lost.
     #[inline(always)]
     pub fn on_message(
         &mut self,
@@ -59,12 +59,12 @@ impl LinkOutages {
         if let Some(takes_ns) = takes_ns.filter(|ns| *ns <= usual_ns + self.late_ns) {
             return self.times.note(now_ns, takes_ns);
         }
-        self.on_mishap(link, now_ns..now_ns.saturating_add(takes_ns.unwrap_or(0)));
+        self.on_disruption(link, now_ns..now_ns.saturating_add(takes_ns.unwrap_or(0)));
     }
 
     /// Records a single message that was lost or late.
-    pub fn on_mishap(&mut self, link: (NodeIndex, NodeIndex), period: Range<u64>) {
-        self.last_mishap_ns = self.last_mishap_ns.max(Some(period.end));
+    pub fn on_disruption(&mut self, link: (NodeIndex, NodeIndex), period: Range<u64>) {
+        self.last_disruption_ns = self.last_disruption_ns.max(Some(period.end));
         self.ended.push(LinkOutage { link, fault: None, from_ns: period.start, until_ns: period.end });
     }
 

@@ -1,11 +1,11 @@
-//! Remembers the requests between nodes, because a reply has the purpose of its request, and derives its random numbers from it.
+//! Tracking of requests between nodes, because a reply inherits its purpose and its random seed from its request.
 
 use cartwheel_core::id::OpId;
 
 use crate::node_index::NodeIndex;
 use crate::simulator::lookup::Lookup;
 
-/// Requests that get no reply are forgotten after a while.
+/// The requests awaiting a reply. Those that never get one are eventually forgotten.
 #[derive(Debug)]
 pub struct PendingRequests<T> {
     rotated_ns: u64,
@@ -30,7 +30,7 @@ impl<T: Copy> PendingRequests<T> {
         self.recent.insert((from, to, op), value);
     }
 
-    /// Returns the value of the request that `from` sent to `to`. Further replies may follow.
+    /// Returns the value for the request that `from` sent to `to`, keeping it for later replies.
     pub fn get(&self, (from, to): (NodeIndex, NodeIndex), op: OpId) -> Option<T> {
         self.recent.get(&(from, to, op)).or_else(|| self.old.get(&(from, to, op))).copied()
     }

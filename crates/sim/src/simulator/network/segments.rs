@@ -1,4 +1,4 @@
-//! Carries the bytes of [links](crate::simulator::nodes::links), and tells the judges what has become of their messages.
+//! Transport of the bytes of [links](crate::simulator::nodes::links), and reporting of their messages' fate to the checkers.
 
 use std::ops::Range;
 
@@ -10,9 +10,9 @@ use crate::scenario::Latency;
 use crate::simulator::agenda::event_seeds::{EventPlace, Subject};
 use crate::simulator::streams::Draws;
 
-/// TCP sends a lost segment again after this time.
+/// TCP's retransmission timeout.
 pub const RETRANSMISSION_NS: u64 = 200_000_000;
-/// No message has this number as its kind.
+/// A kind number that no message uses.
 const SEGMENT_KIND: u8 = u8::MAX - 1;
 
 type Ends = (NodeIndex, NodeIndex);
@@ -20,7 +20,7 @@ type Ends = (NodeIndex, NodeIndex);
 /// The fate of one write to a connection.
 #[derive(Clone, Copy, Debug)]
 pub struct Segment {
-    /// The wait behind earlier bytes.
+    /// The time spent queued behind earlier bytes.
     pub queued_ns: u64,
     pub transmission_ns: u64,
     pub latency_ns: u64,
@@ -29,7 +29,7 @@ pub struct Segment {
 }
 
 impl Network {
-    /// Counts a message for a link, and returns whether it escapes the faults that pick single messages.
+    /// Counts a message for a link, and returns whether it survives the faults that drop individual messages.
     pub fn admit_to_link(&mut self, ends: Ends, message: &Message) -> bool {
         let is_dropped = self.faults_of(ends).contains(&LinkFault::AcksDropped)
             && LinkFault::AcksDropped.drops(Leg::of(message));
@@ -57,7 +57,7 @@ impl Network {
         let late_by = if is_late { self.spec.reordering_delay.sample(&mut draws) } else { 0 }
             + u64::from(is_lost) * RETRANSMISSION_NS;
         self.delayed += u64::from(late_by > 0);
-        // A late segment holds up all that follow it.
+        // A late segment blocks all later ones.
         if is_faulty || late_by > self.outages.late_ns {
             let until_ns = self.delayed_until_ns.entry(ends).or_default();
             *until_ns = (*until_ns).max(now_ns + latency_ns + late_by);
@@ -81,7 +81,7 @@ impl Network {
         self.faults_of(ends).contains(&LinkFault::Cut)
     }
 
-    /// Records whether a link has yet to recover from a fault, which may be over.
+    /// Records whether a link has yet to recover from a fault, which may itself have ended.
     pub fn set_disrupted(&mut self, now_ns: u64, ends: Ends, is_disrupted: bool) {
         if is_disrupted {
             self.disrupted.insert(ends);
@@ -90,26 +90,26 @@ impl Network {
         }
     }
 
-    /// Returns the time since which no fault has held up the connection of a link, or `None` if it has yet to recover from one.
+    /// Returns the time since which no fault has delayed the link's connection, or `None` if it has yet to recover from one.
     pub(super) fn flows_since(&self, ends: Ends) -> Option<u64> {
         (!self.disrupted.contains(&ends)).then(|| self.delayed_until_ns.get(&ends).copied().unwrap_or(0))
     }
 
-    /// Records that a message has been on its way during `period`.
+    /// Records that a message was in flight during `period`.
     pub fn note_time_on_link(&mut self, ends: Ends, period: Range<u64>) {
         let distance = self.sites.between_nodes(ends.0.position(), ends.1.position());
         let usual_ns = self.spec.latency.usual_ns() + distance.map_or(0, Latency::usual_ns);
         if period.end - period.start <= usual_ns + self.outages.late_ns {
             self.outages.times.note(period.end, period.end - period.start);
         } else {
-            self.outages.on_mishap(ends, period);
+            self.outages.on_disruption(ends, period);
         }
     }
 
     /// Records that a message was lost at the end of `period`.
     pub fn note_loss_on_link(&mut self, ends: Ends, period: Range<u64>) {
         self.lost += 1;
-        self.outages.on_mishap(ends, period);
+        self.outages.on_disruption(ends, period);
     }
 
     fn faults_of(&self, ends: Ends) -> &[LinkFault] {

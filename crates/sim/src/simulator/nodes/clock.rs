@@ -1,31 +1,31 @@
-//! Simulates the clocks of each node. They differ from the simulator's true time by an offset and a drift.
+//! The simulated clocks of a node, which differ from the simulator's true time by an offset and a drift.
 
 use cartwheel_core::time::{Instant, Now, WallTime};
 
 const PPB: i64 = 1_000_000_000;
 
-/// The wall-clock time at which every simulation begins: 2026-01-01T00:00:00Z.
+/// The wall-clock time at which every simulation starts: 2026-01-01T00:00:00Z.
 pub const EPOCH_US: i64 = 1_767_225_600_000_000;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
-    /// The lead of the wall clock over true time.
+    /// How far the wall clock is ahead of true time.
     pub offset_us: i64,
-    /// The extra speed of both clocks compared to true time, in parts per billion.
+    /// How much faster than true time both clocks run, in parts per billion.
     pub drift_ppb: i64,
-    /// The monotonic clock stood still during this time.
+    /// The total time spent suspended, during which the monotonic clock was stopped.
     pub suspended_ns: u64,
     /// The resolution of the wall clock.
     pub tick_us: i64,
-    /// The sum of the sizes of all jumps of the wall clock.
+    /// The total magnitude of all wall-clock jumps.
     pub jumped_us: u64,
 }
 
 impl Clock {
-    /// Returns what both clocks show at `true_ns`. The monotonic clock starts at one second.
+    /// Reads both clocks at `true_ns`. The monotonic clock starts at one second.
     pub fn read(&self, true_ns: u64) -> Now {
         let local = self.local_ns(true_ns.saturating_sub(self.suspended_ns));
-        // The wall clock goes on while the machine is suspended.
+        // The wall clock keeps running while the machine is suspended.
         let unsuspended = if self.suspended_ns == 0 { local } else { self.local_ns(true_ns) };
         let wall = EPOCH_US + self.offset_us + (unsuspended / 1_000) as i64;
         let wall = if self.tick_us == 1 { wall } else { wall - wall.rem_euclid(self.tick_us) };
@@ -42,13 +42,13 @@ impl Clock {
         self.jumped_us += by_us.unsigned_abs();
     }
 
-    /// Returns an upper bound of how wrong the wall clock has been at any time until `true_ns`.
+    /// Returns an upper bound on the wall clock's error at any time up to `true_ns`.
     pub fn error_max_ns(&self, true_ns: u64) -> u64 {
         let error_us = self.offset_us.unsigned_abs() + self.jumped_us + self.tick_us.unsigned_abs();
         1_000 * error_us + self.local_ns(true_ns).abs_diff(true_ns)
     }
 
-    /// Returns the first true time at which the monotonic clock shows `instant` or more.
+    /// Returns the first true time at which the monotonic clock reads at least `instant`.
     pub fn true_time_of(&self, instant: Instant) -> u64 {
         let local = instant.0.saturating_sub(1_000_000_000);
         let ahead = scale(local, self.drift_ppb, PPB + self.drift_ppb);
@@ -62,7 +62,7 @@ impl Clock {
 
 /// Returns `ns * part / whole`, rounded down.
 ///
-/// Years times parts per million do not fit in 64 bits. The slow 128-bit division is only the fallback.
+/// Years times parts per million overflow 64 bits, so this falls back to the slower 128-bit division when needed.
 fn scale(ns: u64, part: i64, whole: i64) -> i64 {
     if part == 0 {
         return 0;
@@ -108,6 +108,6 @@ mod tests {
         let clock = Clock { offset_us: 0, drift_ppb: 0, suspended_ns: 0, tick_us: 1_000, jumped_us: 0 };
         let walls = [0, 999_999, 1_000_000, 2_500_000].map(|ns| clock.read(ns).wall.0 - EPOCH_US as u64);
         assert_eq!(walls, [0, 0, 1_000, 2_000]);
-        assert_eq!(clock.read(999_999).monotonic, Instant(1_000_999_999), "timers go by the other one");
+        assert_eq!(clock.read(999_999).monotonic, Instant(1_000_999_999), "timers use the monotonic clock");
     }
 }

@@ -1,6 +1,6 @@
-//! Lets each node read the clocks of its peers, as a real node does over connections of their own.
+//! Readings of the peers' clocks, which a real node takes over dedicated connections.
 //!
-//! A reading needs a peer that runs, and both links. Single messages are not lost, because TCP would send them again.
+//! A reading needs a running peer and working links in both directions. Individual messages are never lost, because TCP would retransmit them.
 
 use std::collections::BTreeMap;
 
@@ -12,40 +12,39 @@ use crate::node_index::NodeIndex;
 use crate::simulator::Simulator;
 use crate::simulator::agenda::Event;
 
-/// A node looks this often for peers that it has to ask.
+/// How often a node checks for peers that are due to be queried.
 const ROUND_NS: u64 = 500_000_000;
 
 #[derive(Debug)]
 pub(crate) enum ClockEvent {
     Round,
-    /// The peer has started, and has connected to the node.
+    /// The peer has started and connected to the node.
     Call(NodeIndex),
     Answer(Box<ClockReading>, Box<Measurement>),
 }
 
-/// The true circumstances of a reading.
+/// The ground truth behind a reading.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Measurement {
     pub asked_ns: u64,
     pub arrived_ns: u64,
-    /// This and the next two fields describe the clocks at the time of the question.
+    /// The node's clock when it sent the query. The next two fields describe the peer's clock at that time.
     pub own: Clock,
     pub peer_lead_us: i64,
     pub peer_drift_ppb: i64,
 }
 
-/// A process keeps these measurements until it stops.
+/// A process's measurements, kept until it stops.
 #[derive(Debug, Default)]
 pub(crate) struct PeerClocks {
     pub last: BTreeMap<NodeIndex, Measurement>,
-    /// A peer without an entry is asked in the next round.
+    /// When each peer is next due. A peer without an entry is queried in the next round.
     due_ns: BTreeMap<NodeIndex, u64>,
     jumps: u64,
 }
 
 impl Simulator<'_> {
-    /// Readings take time, so runs do without them if nothing can expire. An application can give its writes a time to live
-    /// in any scenario.
+    /// Returns whether nodes read each other's clocks. That slows down the simulation, so it is skipped if nothing can expire. An application can set a time to live in any scenario.
     pub(super) fn compares_clocks(&self) -> bool {
         self.scenario.expiry.is_some() || self.host.is_some()
     }
@@ -74,7 +73,7 @@ impl Simulator<'_> {
             ClockEvent::Answer(reading, measurement) => {
                 let last = &mut process.peer_clocks.last;
                 let peer = NodeIndex::from_id(reading.peer);
-                // A real node asks a peer one question at a time, so its answers keep their order.
+                // A real node has only one query outstanding per peer, so the replies stay in order.
                 if last.get(&peer).is_none_or(|last| last.asked_ns <= measurement.asked_ns) {
                     last.insert(peer, Measurement { arrived_ns: self.agenda.now(), ..*measurement });
                     self.handle(node, Input::Clock(*reading));
@@ -83,15 +82,14 @@ impl Simulator<'_> {
         }
     }
 
-    /// A real node asks a peer as soon as it is connected to it. So a message from a peer that could not be asked ends the wait for the
-    /// next round.
+    /// Queries a previously unreachable peer when a message from it arrives, without waiting for the next round. A real node also queries a peer as soon as it is connected.
     pub(super) fn ask_for_missing_time(&mut self, node: NodeIndex, peer: NodeIndex) {
         if self.compares_clocks() && !self.nodes[node].peer_clocks.due_ns.contains_key(&peer) {
             self.ask_for_time_if_due(node, peer);
         }
     }
 
-    /// Asks all peers again if the core has noticed a jump of its clock.
+    /// Queries all peers again if the core has detected a jump of its clock.
     pub(super) fn follow_clock_jumps(&mut self, node: NodeIndex) {
         let process = &mut self.nodes[node];
         let jumps = process.status().map_or(0, |status| status.clock_jumps());

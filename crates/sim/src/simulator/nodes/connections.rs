@@ -1,5 +1,4 @@
-//! Passes the messages with large sets and maps through the encoding of real connections. The receiver then works with the value
-//! that it has built from a base and a difference.
+//! Round-tripping of messages with large sets and maps through the real wire encoding, so that the receiver works with the value that it reconstructed from a base and a delta.
 
 use std::collections::BTreeMap;
 
@@ -9,16 +8,16 @@ use cartwheel_wire::{AmendmentReader, AmendmentWriter};
 
 use crate::node_index::NodeIndex;
 
-/// The slots hold only a few values of a workload, so bases are dropped too.
+/// Room for only a few values of a workload, so that eviction of bases is exercised too.
 const BASES_BYTES_MAX: u64 = 256 << 10;
 
-/// A process has these connections from its peers.
+/// A process's incoming connections, by peer.
 #[derive(Debug, Default)]
 pub(crate) struct Connections(BTreeMap<NodeIndex, Connection>);
 
 #[derive(Debug)]
 struct Connection {
-    /// A new start of either end makes a new connection.
+    /// The start counts of both ends. A restart of either creates a new connection.
     starts: [u32; 2],
     writer: AmendmentWriter,
     reader: AmendmentReader,
@@ -39,8 +38,8 @@ impl Connections {
         let mut bytes = BytesMut::new();
         connection.writer.put_message(&mut bytes, message, |_| false);
         let received =
-            connection.reader.decode_message(bytes.freeze()).expect("a peer can read an amendment");
-        assert!(received == *message, "an amendment has changed a message");
+            connection.reader.decode_message(bytes.freeze()).expect("a peer can decode a delta");
+        assert!(received == *message, "delta encoding changed a message");
         *message = received;
     }
 }

@@ -1,7 +1,6 @@
-//! Simulates a disk as one device, which serves all requests one by one, in the order in which they came.
+//! A disk modelled as a single device that serves requests one at a time, in arrival order.
 //!
-//! A scan for hints therefore delays the reads behind it. Syncs wait in the same queue. A sync covers all updates that were
-//! applied before its turn, because the committer of a real node also empties its queue before it syncs.
+//! A hint scan therefore delays the reads behind it. Syncs wait in the same queue. A sync covers all updates applied before its turn, because the committer of a real node also drains its queue before syncing.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -26,14 +25,14 @@ impl Device {
         self.queue.push_back(Job::Request(Box::new(request)));
     }
 
-    /// Does nothing if a sync is waiting in the queue already.
+    /// Queues a sync, unless one is already queued.
     pub fn enqueue_sync(&mut self) {
         if !mem::replace(&mut self.is_sync_queued, true) {
             self.queue.push_back(Job::Sync);
         }
     }
 
-    /// Returns `None` while the device is busy.
+    /// Takes the next job. Returns `None` while the device is busy.
     pub(super) fn next_job(&mut self) -> Option<Job> {
         if self.is_busy {
             return None;
@@ -56,7 +55,7 @@ pub(super) enum Job {
     Sync,
 }
 
-/// Returns the time that each access to the disk takes for `op`.
+/// Returns the latency of each disk access for `op`.
 pub(crate) fn latency_of<'a>(spec: &'a DiskSpec, op: &StorageOp) -> &'a Latency {
     match op {
         StorageOp::SaveCluster { .. } => &spec.sync,
@@ -65,7 +64,7 @@ pub(crate) fn latency_of<'a>(spec: &'a DiskSpec, op: &StorageOp) -> &'a Latency 
     }
 }
 
-/// Returns the work of the device for `op`: the numbers of accesses, of scanned records, and of bytes of values.
+/// Returns the work that `op` causes: the number of accesses, of records scanned, and of value bytes.
 pub(super) fn work(disk: &Disk, op: &StorageOp) -> (usize, usize, u64) {
     let scan_of = |found: &[(Key, Siblings)]| {
         (1, found.len(), found.iter().map(|(_, state)| state.value_bytes()).sum())
@@ -92,7 +91,7 @@ pub(super) fn work(disk: &Disk, op: &StorageOp) -> (usize, usize, u64) {
         StorageOp::Names { keys } => (keys.len(), 0, 0),
         StorageOp::Occupied => (disk.occupied().len(), 0, 0),
         StorageOp::SaveCluster { .. } => (1, 0, 0),
-        // Hash trees are in memory, so reading them does not use the disk.
+        // Merkle trees are in memory, so reading them does not touch the disk.
         StorageOp::TreeHashes { .. } => (0, 1, 0),
         StorageOp::LeafKeys { partition, leaves } => {
             (leaves.len(), disk.leaf_keys(*partition, leaves).len(), 0)

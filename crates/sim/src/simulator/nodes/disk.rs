@@ -1,8 +1,6 @@
-//! Simulates a disk, without any timing. A crash loses unsynced updates, and faults can wipe or damage the disk.
+//! The contents of a simulated disk, without timing. A crash loses unsynced updates, and faults can wipe or damage the disk.
 //!
-//! Updates take effect in the order of their tickets, through the core's own `Update::apply`. A sync makes everything
-//! durable that had taken effect when it began. Later updates wait for the next sync, as in the committer of a real
-//! node. After a crash, the disk contains what the production journal finds in its [`Log`].
+//! Updates are applied in ticket order, by the core's own `Update::apply`. A sync makes durable everything that was applied before it started. Later updates wait for the next sync, as in the committer of a real node. After a crash, the disk contains whatever the production journal recovers from its [`Log`].
 
 mod amendments;
 mod batches;
@@ -28,72 +26,72 @@ use cartwheel_core::{Boot, Key};
 use cartwheel_journal::FileError;
 use cartwheel_journal::simulated_disk::Directory;
 
-use self::amendments::{amends, drop_amendments_without_base};
+use self::amendments::{has_delta_encoding, drop_deltas_without_base};
 use self::damage::{Gaps, Removals, is_removal};
 use self::log::{Log, LoggedUpdate};
 pub use self::requests::Limits;
 use crate::scenario::DiskSpec;
 use crate::simulator::streams::Draws;
 
-/// The record of a key that a disk does not hold.
+/// The empty record that stands in for a missing key.
 static MISSING: LazyLock<Record> = LazyLock::new(Record::default);
 
 #[derive(Clone, Debug)]
 pub struct Disk {
-    /// A new or wiped disk gets a new store id.
+    /// A new or wiped disk gets a new store ID.
     pub store: StoreId,
     pub boots: u64,
     records: BTreeMap<Key, Record>,
-    /// A hash tree for each partition that has, or had, records.
+    /// A Merkle tree for each partition that has, or had, records.
     trees: BTreeMap<Partition, Tree>,
-    /// All trees are right. The check of an idle disk then needs no time.
-    has_right_trees: Cell<bool>,
+    /// Whether all trees are known to be correct, which makes checking an idle disk free.
+    has_verified_trees: Cell<bool>,
     partitions: u32,
     /// The keys that have only tombstones and no hints.
     pub tombstones: BTreeSet<Key>,
     pub hint_index: BTreeMap<NodeId, BTreeSet<Key>>,
     /// The first boot since which every stop has been clean.
     pub continuous_since: u64,
-    /// The last stop was clean: all updates were synced. The next start resets this.
+    /// Whether the last stop was clean, with all updates synced. Reset by the next start.
     pub stopped_cleanly: bool,
-    /// These records fail their checksums, and their contents are unknown.
+    /// The keys whose records fail their checksums, so that their contents are unknown.
     damaged: BTreeSet<Key>,
     pub log: Log,
-    /// The process was killed, and has not started again. A power cut can still lose what it had not synced.
+    /// Whether the process was killed and has not restarted. A power cut can then still lose its unsynced writes.
     pub is_in_page_cache: bool,
-    /// The next start notices the loss of durable data, and has to give the store a new id.
+    /// Whether the next start will detect a loss of durable data, and must give the store a new ID.
     pub has_lost_data: bool,
     pub gaps: Option<Gaps>,
     removals: Removals,
-    /// No fault has ever been able to make the disk lose synced data.
+    /// Whether no fault so far could have made the disk lose synced data.
     pub is_sound: bool,
-    /// The disk has confirmed a sync that it did not carry out, or may do so.
+    /// Whether the disk has confirmed a sync that it did not perform, or may do so.
     pub has_lied: bool,
-    /// A fault has put this old copy in the place of the disk, and the node has not reported that.
+    /// Whether this is a stale copy that a fault swapped in, and that the node has not reported yet.
     pub is_unnoticed_copy: bool,
     pub limits: Limits,
-    /// The last saved state of the cluster. It is a small file of its own, which is written and synced in one step.
+    /// The last saved cluster state. It is a small separate file, written and synced atomically.
     pub cluster: Option<Arc<Cluster>>,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Tree {
     hashes: MerkleTree,
-    /// The hashes match the records: [`Disk::wrong_trees`] has checked this since the last change of the partition.
-    is_right: Cell<bool>,
+    /// Whether [`Disk::wrong_trees`] has verified the hashes against the records since the partition last changed.
+    is_verified: Cell<bool>,
 }
 
 /// The updates that a disk lost when its node stopped.
 #[derive(Debug, Default)]
 pub struct Loss {
     pub updates: usize,
-    /// The keys whose lost updates had been reported as synced. A key is left out if a later update of it survived.
+    /// The keys whose lost updates had been reported as synced, excluding those with a later update that survived.
     pub synced: BTreeSet<Key>,
-    /// Only a part of the last batch was in the journal.
+    /// Whether only part of the last batch was in the journal.
     pub is_torn: bool,
-    /// The journal has reported that synced batches are missing.
+    /// Whether the journal reported that synced batches are missing.
     pub has_damaged_journal: bool,
-    /// Whether the journal has returned what was written, and reported what was damaged. It need not if the disk has lied.
+    /// Whether the journal returned what was written and reported what was damaged. Not checked if the disk has lied.
     pub replay: Option<Result<(), String>>,
 }
 
@@ -106,7 +104,7 @@ impl Disk {
             stopped_cleanly: false,
             records: BTreeMap::new(),
             trees: BTreeMap::new(),
-            has_right_trees: Cell::new(false),
+            has_verified_trees: Cell::new(false),
             partitions,
             tombstones: BTreeSet::new(),
             hint_index: BTreeMap::new(),
@@ -129,12 +127,12 @@ impl Disk {
     }
 
     pub fn next_boot(&mut self, seed: [u8; 32]) -> Boot {
-        // After an error, the first write of the node fails too.
+        // If this fails, so does the node's first write.
         drop(self.log.begin());
         self.is_in_page_cache = false;
         self.boots += 1;
         let number = self.boots;
-        // After a power cut, the actors of earlier boots must not issue dots any more.
+        // After a power cut, the actors of earlier boots must not issue any more dots.
         if !std::mem::take(&mut self.stopped_cleanly) {
             self.continuous_since = number;
         }
@@ -154,12 +152,12 @@ impl Disk {
         self.records.get(key)
     }
 
-    /// Returns the siblings of `key`. There are none if the record is damaged.
+    /// Returns the siblings of `key`, which are empty if the record is damaged.
     pub fn read(&self, key: &Key) -> &Siblings {
         &self.records.get(key).unwrap_or(&MISSING).siblings
     }
 
-    /// Returns the siblings of `key` that are durable according to the disk: what a crash now would leave at least.
+    /// Returns the siblings of `key` that the disk considers durable: the least that would survive a crash now.
     pub fn durable(&self, key: &Key) -> &Siblings {
         match self.log.unsynced().find(|update| update.key == *key) {
             Some(entry) => &entry.before.as_ref().unwrap_or(&MISSING).siblings,
@@ -167,7 +165,7 @@ impl Disk {
         }
     }
 
-    /// Returns the keys that have a value, in order. Each comes with whether a crash now would also leave a value.
+    /// Returns the keys that have a value, in order, each with whether it would still have one after a crash now.
     pub fn found_keys(&self) -> impl Iterator<Item = (&Key, bool)> {
         let found = self.records.iter().filter(|(_, record)| record.siblings.is_found());
         found.map(|(key, _)| {
@@ -179,9 +177,9 @@ impl Disk {
         self.log.unsynced().map(|update| &update.key)
     }
 
-    /// A tree is wrong if it does not match the records of its partition.
+    /// Returns the partitions whose trees do not match their records.
     pub fn wrong_trees(&self) -> Vec<Partition> {
-        if self.has_right_trees.get() {
+        if self.has_verified_trees.get() {
             return Vec::new();
         }
         let mut wrong = Vec::new();
@@ -193,26 +191,26 @@ impl Disk {
             }
             let mut built = MerkleTree::default();
             while let Some((key, record)) = records.next_if(|(key, _)| partition_of(key) == *partition) {
-                if !tree.is_right.get() {
+                if !tree.is_verified.get() {
                     built.replace(key, &MISSING.siblings, &record.siblings, self.partitions);
                 }
             }
-            tree.is_right.set(tree.is_right.get() || built == tree.hashes);
-            wrong.extend((!tree.is_right.get()).then_some(*partition));
+            tree.is_verified.set(tree.is_verified.get() || built == tree.hashes);
+            wrong.extend((!tree.is_verified.get()).then_some(*partition));
         }
         wrong.extend(records.map(|(key, _)| partition_of(key)));
         wrong.dedup();
-        self.has_right_trees.set(wrong.is_empty());
+        self.has_verified_trees.set(wrong.is_empty());
         wrong
     }
 
-    /// Removes a stored key from its hash tree, to test whether `TreeTruth` notices the difference.
+    /// Removes a stored key from its Merkle tree, to test that `TreeTruth` detects the mismatch.
     #[cfg(test)]
     pub fn forget_in_trees(&mut self, key: &Key) {
-        self.has_right_trees.set(false);
+        self.has_verified_trees.set(false);
         let held = self.read(key).clone();
         if let Some(tree) = self.trees.get_mut(&key.token().partition(self.partitions)) {
-            tree.is_right.set(false);
+            tree.is_verified.set(false);
             tree.hashes.replace(key, &held, &Siblings::default(), self.partitions);
         }
     }
@@ -246,8 +244,8 @@ impl Disk {
         if is_removal(before.as_ref(), after.as_ref()) {
             self.removals.last.insert(key.clone(), self.log.next_number());
         }
-        let is_amendment =
-            before.as_ref().zip(after.as_ref()).is_some_and(|(before, after)| amends(before, after));
+        let is_delta =
+            before.as_ref().zip(after.as_ref()).is_some_and(|(before, after)| has_delta_encoding(before, after));
         self.log.add(LoggedUpdate {
             number: 0,
             ticket,
@@ -255,7 +253,7 @@ impl Disk {
             before,
             after,
             was_damaged,
-            is_amendment,
+            is_delta,
         });
     }
 
@@ -275,7 +273,7 @@ impl Disk {
         self.recover(self.log.after_power_cut(draws))
     }
 
-    /// `directory` is what a power cut has left.
+    /// Recovers from the `directory` that a power cut left behind.
     fn recover(&mut self, directory: Directory) -> Loss {
         self.is_in_page_cache = false;
         let loss = self.reopen(directory, u64::MAX);
@@ -283,7 +281,7 @@ impl Disk {
         loss
     }
 
-    /// Kills the process. Everything that was written survives, but a later power cut can still lose the unsynced part.
+    /// Kills the process. Everything written survives, but a later power cut can still lose the unsynced part.
     pub fn kill(&mut self) -> Loss {
         self.is_in_page_cache = true;
         self.reopen(self.log.directory(), self.log.synced())
@@ -308,11 +306,11 @@ impl Disk {
         loss
     }
 
-    /// Opens the journal in `directory`, as the next start will do, and undoes the updates that it does not contain.
+    /// Opens the journal in `directory`, as the next start will, and undoes the updates that it does not contain.
     fn reopen(&mut self, directory: Directory, synced_max: u64) -> Loss {
         let synced = self.log.synced();
         let (recent, mut contents) = self.log.open(directory, synced_max);
-        let has_lost_base = drop_amendments_without_base(&recent, &mut contents.updates);
+        let has_lost_base = drop_deltas_without_base(&recent, &mut contents.updates);
         let secured = self.removals.secured;
         if contents.damage.is_loss() || has_lost_base || (self.log.written() < secured && !self.has_lied) {
             self.note_gap(0..=u64::MAX, false);
@@ -326,7 +324,7 @@ impl Disk {
         };
         let is_in_journal = |update: &LoggedUpdate| contents.updates.contains(&update.number);
         let first_missing = recent.iter().position(|update| !is_in_journal(update)).unwrap_or(recent.len());
-        // Undo all updates since the first missing one. Then apply those that are in the journal again.
+        // Undo all updates from the first missing one on, then reapply those that are in the journal.
         recent.range(first_missing..).rev().for_each(|update| self.undo(update));
         for (index, update) in recent.into_iter().enumerate() {
             if is_in_journal(&update) {
@@ -358,14 +356,14 @@ impl Disk {
         let mut copy = Self {
             records: self.records.clone(),
             trees: self.trees.clone(),
-            has_right_trees: self.has_right_trees.clone(),
+            has_verified_trees: self.has_verified_trees.clone(),
             tombstones: self.tombstones.clone(),
             hint_index: self.hint_index.clone(),
             damaged: self.damaged.clone(),
             log: Log::new(self.log.synced()),
             cluster: self.cluster.clone(),
             gaps: self.gaps.clone(),
-            // The copy has no journal, and no earlier versions that damage could uncover.
+            // The copy has no journal, and no earlier versions that damage could expose.
             removals: Removals { uncovered: self.removals.uncovered.clone(), ..Removals::default() },
             ..*self
         };
@@ -380,7 +378,7 @@ impl Disk {
         }
     }
 
-    /// Deletes the record of `key` without informing the node. It returns whether there was one.
+    /// Deletes the record of `key` without informing the node. Returns whether there was one.
     pub fn wipe_key(&mut self, key: &Key) -> bool {
         let was_stored = self.records.contains_key(key);
         self.replace_record(key, None);
@@ -389,7 +387,7 @@ impl Disk {
         was_stored
     }
 
-    /// The record fails its checksum from now on. The function returns whether there was a record.
+    /// Makes the record of `key` fail its checksum. Returns whether there was one.
     pub fn damage_key(&mut self, key: &Key) -> bool {
         let was_stored = self.wipe_key(key);
         if was_stored {
@@ -398,7 +396,7 @@ impl Disk {
         was_stored
     }
 
-    /// Reads the siblings of `key` for the node. It fails if the record is damaged.
+    /// Reads the siblings of `key` on behalf of the node. Fails if the record is damaged.
     pub fn load(&self, key: &Key) -> Result<Siblings, StorageError> {
         if self.is_damaged(key) { Err(StorageError::Corrupt) } else { Ok(self.read(key).clone()) }
     }
@@ -411,9 +409,9 @@ impl Disk {
         self.damaged.contains(key)
     }
 
-    /// Updates the hash tree and the indexes too, and returns the old record.
+    /// Replaces a record, updates the Merkle tree and the indexes, and returns the old record.
     fn replace_record(&mut self, key: &Key, record: Option<&Record>) -> Option<Record> {
-        self.has_right_trees.set(false);
+        self.has_verified_trees.set(false);
         let before = match record {
             Some(record) => match self.records.get_mut(key) {
                 Some(stored) => Some(std::mem::replace(stored, record.clone())),
@@ -429,7 +427,7 @@ impl Disk {
         let old = before.as_ref().unwrap_or(&MISSING);
         let new = record.unwrap_or(&MISSING);
         let tree = self.trees.entry(key.token().partition(self.partitions)).or_default();
-        tree.is_right.set(false);
+        tree.is_verified.set(false);
         if !old.siblings.is_same_set(&new.siblings) {
             tree.hashes.replace(key, &old.siblings, &new.siblings, self.partitions);
         }

@@ -1,4 +1,4 @@
-//! Decides which operations of a disk fail or have to wait.
+//! Injected disk errors and stalls.
 
 use cartwheel_core::internal::StorageOp;
 
@@ -12,11 +12,11 @@ pub(crate) struct DiskErrors {
     pub syncs: ErrorRate,
     reads_stall_until_ns: u64,
     writes_stall_until_ns: u64,
-    /// Every stall includes the syncs.
+    /// Every kind of stall affects syncs.
     syncs_stall_until_ns: u64,
 }
 
-/// One in `one_in` operations fails, until the time `until_ns`.
+/// An error rate of one in `one_in` operations, which applies until `until_ns`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ErrorRate {
     pub until_ns: u64,
@@ -25,7 +25,7 @@ pub(crate) struct ErrorRate {
 }
 
 impl DiskErrors {
-    /// Returns the time since which reads and writes have neither failed nor stalled, or `None` if they can do so now.
+    /// Returns the time since which reads and writes have been free of errors and stalls, or `None` if they are not now.
     pub fn none_since(&self, now_ns: u64) -> Option<u64> {
         let until_ns = self.reads.until_ns.max(self.writes.until_ns).max(self.syncs_stall_until_ns);
         (until_ns <= now_ns).then_some(until_ns)
@@ -52,18 +52,18 @@ impl DiskErrors {
         self.reads_stall_until_ns
     }
 
-    /// Returns the end of the last stall of `op`. `None` stands for a sync.
+    /// Returns the end of the last stall that affects `op`, where `None` means a sync.
     pub fn stalled_until(&self, op: Option<&StorageOp>) -> u64 {
         match op {
             None | Some(StorageOp::SaveCluster { .. }) => self.syncs_stall_until_ns,
             Some(StorageOp::Apply { .. }) => self.writes_stall_until_ns,
-            // Hash trees are in memory, so reading them does not use the disk.
+            // Merkle trees are in memory, so reading them does not touch the disk.
             Some(StorageOp::TreeHashes { .. }) => 0,
             Some(_) => self.reads_stall_until_ns,
         }
     }
 
-    /// Returns how often `op` fails, and the counter for its errors.
+    /// Returns the error rate for `op`, and the counter for its errors.
     pub fn rate_of(&self, op: &StorageOp) -> (ErrorRate, Counter) {
         match op {
             StorageOp::Apply { .. } | StorageOp::SaveCluster { .. } => (self.writes, Counter::WriteErrors),

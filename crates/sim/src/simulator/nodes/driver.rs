@@ -1,4 +1,4 @@
-//! Drives the protocol core of each node: starts it, passes its inputs in, and executes its outputs.
+//! The driver of each node's protocol core: it starts the core, feeds it inputs, and executes its outputs.
 
 use std::mem;
 
@@ -22,7 +22,7 @@ use crate::simulator::streams::Component;
 
 impl Simulator<'_> {
     pub fn start(&mut self, node: NodeIndex) {
-        // Without a wait, the only founder would found another cluster on an empty disk.
+        // Without a founding wait, a sole founding member would bootstrap a second cluster on an empty disk.
         let may_found_again = node == NodeIndex::FIRST
             && self.scenario.cluster.nodes == 1
             && self.nodes[node].config.founding_wait.is_zero();
@@ -55,7 +55,7 @@ impl Simulator<'_> {
         let now = process.clock.read(self.agenda.now());
         let mut outbox = Outbox::new();
         let core = Node::start(process.config.clone(), boot.clone(), now, &mut outbox);
-        self.audience.pass_step_on(NodeStep {
+        self.audience.emit_step(NodeStep {
             node: node.index(),
             now,
             cause: StepCause::Start(&process.config, &boot),
@@ -82,7 +82,7 @@ impl Simulator<'_> {
 
     pub fn on_timer(&mut self, node: NodeIndex, start: u32) {
         let process = &mut self.nodes[node];
-        if process.starts != start || process.timer_at.is_none_or(|at| at > self.agenda.now()) {
+        if process.starts != start || process.timer_at.is_none_or(|due_ns| due_ns > self.agenda.now()) {
             return;
         }
         process.timer_at = None;
@@ -130,7 +130,7 @@ impl Simulator<'_> {
         core.handle(now, input, &mut outbox);
         core.check_invariants();
         if let Some(input) = &copy {
-            self.audience.pass_step_on(NodeStep {
+            self.audience.emit_step(NodeStep {
                 node: node.index(),
                 now,
                 cause: StepCause::Input(input),
@@ -149,7 +149,7 @@ impl Simulator<'_> {
 
     fn execute_outputs(&mut self, node: NodeIndex, outbox: &mut Outbox) {
         let mut starts_over = false;
-        // Outputs are large, so they are not moved. Only their contents are taken, and arbitrary values remain.
+        // Outputs are large, so instead of moving them, take their contents and leave placeholders.
         for output in outbox.outputs_mut() {
             self.inform(|oracle, snapshot| oracle.on_output(snapshot, node, output));
             self.record(|recorder, snapshot| recorder.record_output(snapshot, node, output));
@@ -192,7 +192,7 @@ impl Simulator<'_> {
                         self.oracle.ledger.on_reaped(key);
                         self.meter.features.note_key(key.clone(), Feature::Reaping.bit());
                     }
-                    // The siblings that the simulator's own gets find are no part of what clients saw.
+                    // Siblings found by the simulator's own gets were not seen by clients.
                     if !(matches!(event, CoreEvent::SiblingsRead { .. }) && self.rest.has_read_keys()) {
                         self.meter.count_event(self.agenda.now(), event);
                     }
@@ -206,7 +206,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// Takes `message`, and leaves an arbitrary one in its place. A call would copy it once more, so this is inlined.
+    /// Sends `message`, leaving a placeholder in its place. Inlined to avoid an extra copy.
     #[inline(always)]
     pub fn send(&mut self, from: NodeIndex, to: NodeId, message: &mut Message) {
         let to = NodeIndex::from_id(to);
@@ -239,7 +239,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// Records that `node` is in `state`. If that is rare, a fault may coincide with it.
+    /// Records that `node` is in `state`. If that state is rare, a fault may be injected to coincide with it.
     pub fn note_state(&mut self, node: NodeIndex, state: State, peer: Option<NodeId>) {
         let situation = situation_of(&self.nodes[node], self.agenda.now());
         let state = in_situation(state, situation);
@@ -248,7 +248,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// A suspicion is false if the suspect has run, and no fault has cut its links to `node`, for the whole time of a request or a probe.
+    /// Counts a suspicion as false if the suspect was running, and its links to `node` were not cut, for the full duration of a request or probe.
     fn note_suspicion(&mut self, node: NodeIndex, suspect: NodeIndex) {
         let now_ns = self.agenda.now();
         let cluster = &self.scenario.cluster;
@@ -273,10 +273,10 @@ impl Simulator<'_> {
             CoreEvent::Suspected { node: suspect } => {
                 self.meter.on_suspicion(self.agenda.now(), *suspect, &self.nodes);
                 self.note_suspicion(node, NodeIndex::from_id(*suspect));
-                self.tell_link_of_suspicion((node, NodeIndex::from_id(*suspect)), true);
+                self.notify_link_of_suspicion((node, NodeIndex::from_id(*suspect)), true);
             }
             CoreEvent::Alive { node: peer } => {
-                self.tell_link_of_suspicion((node, NodeIndex::from_id(*peer)), false);
+                self.notify_link_of_suspicion((node, NodeIndex::from_id(*peer)), false);
             }
             CoreEvent::MemberChanged { .. } => {
                 self.inform(|oracle, snapshot| oracle.on_members_changed(snapshot, node));

@@ -1,4 +1,4 @@
-//! Tells a read policy with state how busy a replica was when it replied. A real replica would put that into its reply.
+//! Load feedback for stateful read policies: how busy a replica was when it replied. A real replica would include this in its reply.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::node_index::NodeIndex;
 use crate::simulator::Simulator;
 use crate::simulator::network::PendingRequests;
 
-/// The loads that travel with the replies that are under way.
+/// The load reports attached to replies in flight.
 #[derive(Debug, Default)]
 pub(crate) struct Feedback(PendingRequests<Load>);
 
@@ -24,7 +24,7 @@ struct Load {
 }
 
 impl Feedback {
-    /// Returns `None` if the policy of the scenario has no use for feedback.
+    /// Returns `None` if the scenario's read policy does not use feedback.
     pub fn new(scenario: &Scenario) -> Option<Box<Self>> {
         matches!(scenario.read_policy(), ReadPolicy::Stateful(_)).then(Box::default)
     }

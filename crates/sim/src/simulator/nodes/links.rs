@@ -1,4 +1,4 @@
-//! Runs the [links](cartwheel_link) of real nodes over simulated TCP connections, if the scenario asks for that.
+//! The production [links](cartwheel_link), run over simulated TCP connections if the scenario enables them.
 
 mod pipe;
 
@@ -22,7 +22,7 @@ use crate::scenario::PlantedBug;
 use crate::simulator::Simulator;
 use crate::simulator::agenda::Event;
 
-/// A socket takes no further write while this many bytes have not been read by the peer.
+/// A socket blocks writes while this many bytes are unread by the peer.
 const SOCKET_BYTES_MAX: u64 = 4 << 20;
 
 type Ends = (NodeIndex, NodeIndex);
@@ -32,7 +32,7 @@ type Ends = (NodeIndex, NodeIndex);
 pub(crate) struct Links {
     limits: Limits,
     version: u32,
-    /// Whether the links promise that small messages overtake large ones.
+    /// Whether the links guarantee that small messages overtake large ones.
     has_chunks: bool,
     by_ends: BTreeMap<Ends, Link>,
 }
@@ -40,13 +40,13 @@ pub(crate) struct Links {
 #[derive(Debug)]
 struct Link {
     ends: Ends,
-    /// The start of the process that sends.
+    /// The start count of the sending process.
     start: u32,
     sender: Sender,
     queued: BTreeMap<MessageId, Tracked>,
-    /// The time at which the present attempt to connect ends, and whether the peer has answered by then.
+    /// When the current connection attempt ends, and whether the peer will have responded by then.
     attempt: Option<(u64, bool)>,
-    /// The time at which the last attempt to connect has failed.
+    /// When the last connection attempt failed.
     failed_ns: Option<u64>,
     connection: Option<Connection>,
     /// The time of the earliest scheduled event.
@@ -56,23 +56,23 @@ struct Link {
 
 #[derive(Debug, Default)]
 struct Connection {
-    /// The start of the process that receives.
+    /// The start count of the receiving process.
     start: u32,
     receiver: Receiver,
     forward: Pipe,
     backward: Pipe,
-    /// The messages that are completely in `forward`, in order.
+    /// The messages fully written to `forward`, in order.
     written: VecDeque<Tracked>,
 }
 
-/// A message between its sender's core and its receiver's.
+/// A message in flight from one core to another.
 #[derive(Debug)]
 struct Tracked {
     message: Message,
     traffic: Traffic,
     sent_ns: u64,
     turn: Option<Turn>,
-    /// The number in the recording, if there is one.
+    /// Its number in the recording, if there is one.
     recorded: Option<usize>,
 }
 
@@ -98,8 +98,7 @@ impl Links {
 }
 
 impl Link {
-    /// Returns the time until `now_ns` in which the link was down although its fault may have been over. That ends with the next attempt
-    /// to connect, which must not take longer than the longest pause and the handshake.
+    /// Returns the period up to `now_ns` in which the link was down, although its fault may have ended. It lasts until the next connection attempt, which must not take longer than the maximum backoff plus the handshake.
     fn time_without_connection(&self, now_ns: u64) -> Option<Range<u64>> {
         let failed_ns = self.failed_ns?;
         Some(failed_ns..now_ns.min((Instant(failed_ns) + BACKOFF_MAX + HANDSHAKE_TIMEOUT).0))
@@ -111,7 +110,7 @@ impl Link {
 }
 
 impl Simulator<'_> {
-    /// Gives the link a message that the core of its first node has sent.
+    /// Queues a message that the core of `ends.0` has sent.
     pub(super) fn send_on_link(&mut self, ends: Ends, traffic: Traffic, message: Message) {
         let now_ns = self.agenda.now();
         let Some(status) = self.nodes[ends.0].status() else { return };
@@ -130,8 +129,8 @@ impl Simulator<'_> {
         });
     }
 
-    /// Tells a link that the core of its first node has begun or ceased to suspect the second.
-    pub(super) fn tell_link_of_suspicion(&mut self, ends: Ends, is_suspected: bool) {
+    /// Tells a link that the core of `ends.0` has started or stopped suspecting `ends.1`.
+    pub(super) fn notify_link_of_suspicion(&mut self, ends: Ends, is_suspected: bool) {
         self.with_link(ends, |simulator, link| {
             if !is_suspected {
                 link.sender.on_peer_returned();
@@ -141,7 +140,7 @@ impl Simulator<'_> {
         });
     }
 
-    /// Does everything that is due on a link.
+    /// Runs everything that is due on a link.
     pub fn on_link_event(&mut self, ends: Ends) {
         let now_ns = self.agenda.now();
         let Some(mut link) = self.take_link(ends) else { return };
@@ -155,14 +154,14 @@ impl Simulator<'_> {
         self.put_link(link, None);
     }
 
-    /// Reports the messages that are late already, because the judges must know of them when a request fails.
+    /// Reports the messages that are already late, because the checkers must know about them when a request fails.
     pub fn note_late_messages(&mut self) {
         for link in self.nodes.links.iter().flat_map(|links| links.by_ends.values()) {
             if let Some(sent_ns) = link.tracked().map(|tracked| tracked.sent_ns).min() {
                 self.network.note_time_on_link(link.ends, sent_ns..self.agenda.now());
             }
             if let Some(period) = link.time_without_connection(self.agenda.now()) {
-                self.network.outages.on_mishap(link.ends, period);
+                self.network.outages.on_disruption(link.ends, period);
             }
         }
     }
@@ -173,7 +172,7 @@ impl Simulator<'_> {
         self.put_link(link, Some(self.agenda.now()));
     }
 
-    /// Returns the link of the running process, after it has dropped that of an earlier one.
+    /// Takes the link of the running process, dropping any link of an earlier process.
     fn take_link(&mut self, ends: Ends) -> Option<Link> {
         let start = self.nodes[ends.0].node.is_some().then_some(self.nodes[ends.0].starts);
         let links = self.nodes.links.as_mut()?;
@@ -197,7 +196,7 @@ impl Simulator<'_> {
         })
     }
 
-    /// Handles the sender's events, and schedules the link's next event, at `wake_ns` at the latest.
+    /// Puts a link back: handles the sender's events, and schedules the link's next event no later than `wake_ns`.
     fn put_link(&mut self, mut link: Link, wake_ns: Option<u64>) {
         let (from, to) = link.ends;
         let now_ns = self.agenda.now();
@@ -213,7 +212,7 @@ impl Simulator<'_> {
             link.sender.stalls_at().map(|at| at.0),
             link.attempt.map(|(at_ns, _)| at_ns),
             connection.and_then(|connection| connection.backward.next_arrival_ns()),
-            connection.filter(|it| self.has_room(it) && link.sender.can_transmit()).map(|_| now_ns),
+            connection.filter(|connection| self.has_room(connection) && link.sender.can_transmit()).map(|_| now_ns),
         ];
         let of_sender = sender_times
             .into_iter()
@@ -290,7 +289,7 @@ impl Simulator<'_> {
             return self.close(link);
         }
         if let Some(period) = link.time_without_connection(now_ns) {
-            self.network.outages.on_mishap(link.ends, period);
+            self.network.outages.on_disruption(link.ends, period);
         }
         link.failed_ns = None;
         link.sender

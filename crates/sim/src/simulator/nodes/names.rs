@@ -1,4 +1,4 @@
-//! Lets a new node take the name and the address of one that has gone. Reports go on calling each node by its number.
+//! Reuse of a departed node's name and address by a joining node. Reports still identify each node by its number.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use cartwheel_core::membership::{Callee, base_name, member_name, next_name};
 
 use crate::node_index::NodeIndex;
 
-/// The names of the nodes that have taken that of another one.
+/// The names of the nodes that have reused another node's name.
 #[derive(Debug, Default)]
 pub(crate) struct Names(BTreeMap<NodeIndex, String>);
 
@@ -20,12 +20,12 @@ impl Names {
         name == base_name(name) || self.0.values().any(|known| known == name)
     }
 
-    /// Returns the generation that an operator or a configuration means by `name`.
+    /// Returns the latest generation of `name`, which is what an operator or a configuration means by it.
     pub fn latest(&self, name: &str) -> String {
-        member_name(name, |it| self.is_known(it))
+        member_name(name, |candidate| self.is_known(candidate))
     }
 
-    /// Returns the node that now listens at the address of `node`, if that is another one.
+    /// Returns the node that now listens at the address of `node`, if it is a different one.
     pub fn heir(&self, node: NodeIndex) -> Option<NodeIndex> {
         if self.0.is_empty() {
             return None;
@@ -35,10 +35,10 @@ impl Names {
     }
 
     pub fn pass_on(&mut self, gone: NodeIndex, heir: NodeIndex) {
-        self.0.insert(heir, next_name(&self.of(gone), |it| self.is_known(it)));
+        self.0.insert(heir, next_name(&self.of(gone), |candidate| self.is_known(candidate)));
     }
 
-    /// Returns the node that gets a message of `from` for `called`. A real node refuses its own call.
+    /// Returns the node that receives a message that `from` addressed to `called`. A real node rejects a connection from itself.
     pub fn receiver(&self, from: NodeIndex, called: NodeIndex, message: &Message) -> NodeIndex {
         let takes = |heir: &NodeIndex| {
             Callee::of(&self.of(called), &self.of(*heir)).is_some_and(|callee| callee.accepts(message))

@@ -1,4 +1,4 @@
-//! Simulates the process of a node: the protocol core, its disk and its clocks.
+//! The simulated process of a node: its protocol core, disk and clocks.
 
 use std::collections::VecDeque;
 
@@ -28,11 +28,11 @@ const EXPIRY_INTERVAL: std::time::Duration = std::time::Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct Process {
     pub config: NodeConfig,
-    /// Events that were scheduled for an earlier start are ignored.
+    /// The start count. Events scheduled for an earlier start are ignored.
     pub starts: u32,
-    /// `None`: the node is down.
+    /// The core, or `None` while the node is down.
     pub node: Option<Node>,
-    /// Founders exist from the beginning, spare nodes from their first start, and dead nodes not any more.
+    /// Whether the node exists. Founding members exist from the beginning, spare nodes from their first start, and dead nodes do not.
     pub exists: bool,
     pub disk: Disk,
     pub clock: Clock,
@@ -41,27 +41,27 @@ pub(crate) struct Process {
     pub(super) store_ids: Stream,
     pub started_ns: u64,
     pub downtime: Downtime,
-    /// The time at which the updates that wait for a pause or a stall are due again.
+    /// When the updates held up by a pause or stall are due again.
     pub updates_resume_ns: u64,
     pub disk_errors: DiskErrors,
-    /// Earlier copies of the disk, each with its time. Some faults replace the disk by one of them.
+    /// Earlier copies of the disk, each with its time. Some faults replace the disk with one of them.
     pub copies: Vec<(u64, Disk)>,
-    /// The last copy of the disk that was made while the node was stopped, with its time.
+    /// The last copy of the disk made while the node was stopped, with its time.
     pub stopped_copy: Option<(u64, Disk)>,
     pub client_requests: u64,
-    /// The reads and updates of records while clients work.
+    /// The number of record reads and updates during the fault phase.
     pub disk_requests: u64,
-    /// The queue of the disk, if the scenario simulates it as one device.
+    /// The disk's queue, if the scenario simulates it as a single device.
     pub device: Device,
-    /// The time for which the disk works on its latest read of a record.
+    /// The service time of the latest record read.
     pub(super) read_took_ns: u64,
     /// The updates that the disk has yet to apply, in order.
     pub(super) queued_updates: VecDeque<Ticket>,
-    /// The time at which the disk has applied all updates that were submitted so far.
+    /// When the disk will have applied all updates submitted so far.
     pub(super) disk_free_at: u64,
     /// The time of the earliest scheduled timer event since the last start.
     pub(super) timer_at: Option<u64>,
-    /// The timeout of the node for which a timer event has been scheduled last.
+    /// The node's timeout for which a timer event was last scheduled.
     pub(super) timer_for: Option<Instant>,
 }
 
@@ -123,18 +123,18 @@ impl Process {
         !self.exists || own.is_some_and(MemberStatus::is_gone)
     }
 
-    /// Checks whether the node runs and takes part in the cluster: it is not starting, and its disk is not an old copy.
+    /// Returns whether the node is running and serving: it has finished starting, and its disk is not a stale copy.
     pub fn takes_part(&self, now_ns: u64) -> bool {
         let now = self.clock.read(now_ns).monotonic;
         self.status().is_some_and(|status| status.held_back(now).is_none())
     }
 
-    /// Returns the time since which the process has run without a pause and without errors or stalls of its disk.
+    /// Returns the time since which the process has run without pauses, disk errors or disk stalls.
     pub fn well_since(&self, now_ns: u64) -> Option<u64> {
         Some(self.up_since(now_ns)?.max(self.disk_errors.none_since(now_ns)?))
     }
 
-    /// Returns the disk and all copies of it that a fault can put back.
+    /// Returns the disk and all copies of it that a fault can restore.
     pub fn disks(&self) -> impl Iterator<Item = &Disk> {
         let copies = self.copies.iter().chain(&self.stopped_copy).map(|(_, copy)| copy);
         self.exists.then_some(&self.disk).into_iter().chain(copies)
@@ -149,7 +149,7 @@ impl Process {
         self.timer_at = None;
         self.timer_for = None;
         self.started_ns = now_ns;
-        // A stop may have cut a suspension short, and the monotonic clock must run from now on.
+        // A stop may have cut a suspension short, and the monotonic clock must advance from now on.
         self.clock.suspended_ns = self.clock.suspended_ns.min(now_ns);
         self.updates_resume_ns = 0;
         self.downtime.on_start();
@@ -159,24 +159,24 @@ impl Process {
         self.disk = self.new_disk();
     }
 
-    /// Removes an update from the queue, if at least `ahead` others are before it.
+    /// Removes an update from the queue, if at least `ahead` others precede it.
     pub(super) fn take_update(&mut self, ticket: Ticket, ahead: usize) -> Option<Ticket> {
-        let at = self.queued_updates.binary_search(&ticket).ok().filter(|at| *at >= ahead)?;
-        self.queued_updates.remove(at)
+        let index = self.queued_updates.binary_search(&ticket).ok().filter(|index| *index >= ahead)?;
+        self.queued_updates.remove(index)
     }
 
     pub fn new_disk(&mut self) -> Disk {
         Disk::new(StoreId(self.store_ids.bits()), self.config.ring.partitions()).with_limits(self.disk.limits)
     }
 
-    /// Returns the newest copy of the disk that was made at `at_ns` or earlier, or else the oldest copy.
+    /// Returns the newest copy of the disk made at or before `at_ns`, falling back to the oldest copy.
     pub fn copy_of(&self, at_ns: u64) -> Option<Disk> {
         let taken_before = self.copies.iter().rev().find(|(taken, _)| *taken <= at_ns);
         taken_before.or(self.copies.first()).map(|(_, copy)| copy.clone())
     }
 }
 
-/// Returns the settings of the first node. Those of the others differ only in the id.
+/// Returns the settings of the first node. The others differ only in their ID.
 pub(crate) fn config(scenario: &Scenario, ring: Ring) -> NodeConfig {
     let FurtherClusterKeys {
         fallbacks_fill_reads, storage_wait_max, tombstone_retention, founding_wait, ..
@@ -190,7 +190,7 @@ pub(crate) fn config(scenario: &Scenario, ring: Ring) -> NodeConfig {
         config.storage_wait_max = (!wait.is_zero()).then(|| wait.duration());
     }
     config.storage_wait_max.take_if(|_| scenario.further.bug == Some(PlantedBug::OverloadFeedsItself));
-    config.tombstone_retention = tombstone_retention.filter(|it| !it.is_zero()).map(Span::duration);
+    config.tombstone_retention = tombstone_retention.filter(|retention| !retention.is_zero()).map(Span::duration);
     config.set_reap_limits(scenario.further.cluster.reap_limits());
     if let Some(chance) = scenario.further.cluster.read_repair_chance {
         config.set_read_repair_chance((chance.value() * 1e6).round() as u32);

@@ -1,4 +1,4 @@
-//! Executes the storage requests of the nodes on their disks, with latencies, errors and syncs.
+//! Execution of the nodes' storage requests on their disks, with latencies, errors and syncs.
 
 use cartwheel_core::Key;
 use cartwheel_core::internal::{Change, Input, StorageCompletion, StorageOp, StorageRequest, Update};
@@ -18,11 +18,11 @@ use crate::simulator::agenda::{Agenda, Event};
 use crate::simulator::faults::target::FaultTarget;
 use crate::simulator::streams::Draws;
 
-/// The time for which a node is down after its disk has failed, and accepts no more updates.
+/// How long a node stays down after its disk has failed and stopped accepting updates.
 const DISK_FAILURE_DOWNTIME: Span = Span::from_ms(500);
 
 impl Simulator<'_> {
-    /// Schedules the execution of a storage request. Only updates wait for each other, unless the disk is one device.
+    /// Schedules a storage request. Only updates queue behind each other, unless the disk is simulated as a single device.
     #[inline(always)]
     pub fn submit(&mut self, node: NodeIndex, request: StorageRequest) {
         let is_counted = matches!(request.op, StorageOp::Read { .. } | StorageOp::Apply { .. })
@@ -75,7 +75,7 @@ impl Simulator<'_> {
                 ticket,
                 result: Ok(self.nodes[node].disk.scan(&scan, host.indexer)),
             },
-            // The values of an application may go on expiring for days, and their homes would never agree. Reads still hide them.
+            // An application's values may keep expiring for days, so their homes would never agree. Reads still hide them.
             StorageOp::ScanExpired { limit, .. } if self.host.is_some() && !self.agenda.is_fault_phase() => {
                 self.nodes[node].disk.execute(
                     ticket,
@@ -96,7 +96,7 @@ impl Simulator<'_> {
         self.handle(node, Input::Storage(completion));
     }
 
-    /// Lets an update fail at once, unless it is the one on which the disk hangs. The real store cannot take that one back either.
+    /// Fails an update immediately, unless it is the one that the disk is stuck on. The real store cannot cancel that one either.
     pub fn cancel_update(&mut self, node: NodeIndex, start: u32, ticket: Ticket) {
         let process = &mut self.nodes[node];
         if process.starts == start && process.take_update(ticket, 1).is_some() {
@@ -106,7 +106,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// Decides whether an operation of the disk fails, and counts it if so.
+    /// Decides whether a disk operation fails, and counts it if so.
     fn fails(&mut self, node: NodeIndex, (rate, counter): (ErrorRate, Counter), subject: Subject) -> bool {
         let fails = self.agenda.now() < rate.until_ns
             && self.agenda.disk_draws(node, DiskWork::Fail, subject).below(rate.one_in.into()) == 0;
@@ -132,7 +132,7 @@ impl Simulator<'_> {
             }
         })?;
         if let Ok(change) = &result {
-            if self.nodes[node].disk.log.ends_with_amendment() {
+            if self.nodes[node].disk.log.ends_with_delta() {
                 self.note_state(node, State::LargeValueChanged, None);
             }
             self.inform(|oracle, snapshot| oracle.on_update(snapshot, node, key, update, &before, change));
@@ -174,7 +174,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// Returns whether a sync of the batch has to be scheduled.
+    /// Writes a batch to the journal. Returns whether a sync must be scheduled.
     fn write_batch(&mut self, node: NodeIndex) -> bool {
         let written = self.nodes[node].disk.write_batch();
         written.unwrap_or_else(|_| {
@@ -262,7 +262,7 @@ fn storage_draws(agenda: &mut Agenda, node: NodeIndex, op: &StorageOp) -> Draws 
     agenda.disk_draws(node, work, subject)
 }
 
-/// Classifies `op` for its random numbers.
+/// Classifies `op`, for deriving its random numbers.
 fn classify(op: &StorageOp) -> (DiskWork, Subject) {
     match op {
         StorageOp::Read { key } => (DiskWork::Read, Subject::key(key)),

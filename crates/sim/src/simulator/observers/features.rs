@@ -1,4 +1,4 @@
-//! Notes the features that each key and each moment of a run has. A moment lasts from one inspection of the cluster to the next.
+//! Tracking of the features that each key and each moment of a run exercises. A moment is the period between two inspections of the cluster.
 
 use std::collections::BTreeMap;
 
@@ -12,17 +12,17 @@ use crate::internal::Fault;
 use crate::node_index::NodeIndex;
 use crate::simulator::nodes::Nodes;
 
-/// All sets of features consist of [bits](Feature::bit).
+/// The features seen so far. Each set of features is a mask of [bits](Feature::bit).
 #[derive(Debug, Default)]
 pub(crate) struct Features {
     pub pairs: FeaturePairs,
     of_keys: BTreeMap<Key, u64>,
-    /// A write counts only when it is acknowledged.
+    /// The writes in flight. A write counts only once it is acknowledged.
     of_writes: BTreeMap<CallId, (Key, u64)>,
     of_recent_keys: u64,
     of_moment: u64,
     ends_ns: BTreeMap<Feature, u64>,
-    /// These features last until their node has all its data again.
+    /// Features that last until their node has recovered all its data.
     of_disks: BTreeMap<NodeIndex, Feature>,
 }
 
@@ -67,7 +67,7 @@ impl Features {
             (Feature::OneValue, props.policy != Policy::KeepSiblings),
             (Feature::FewerHomes, props.n < status.cluster().homes_per_get()),
         ];
-        let features = further.iter().filter(|it| it.1).fold(kind.bit(), |all, it| all | it.0.bit());
+        let features = further.iter().filter(|(_, applies)| *applies).fold(kind.bit(), |all, (feature, _)| all | feature.bit());
         self.of_writes.insert(request.call, (request.key.clone(), features));
     }
 
@@ -77,7 +77,7 @@ impl Features {
         }
     }
 
-    /// Call this if `fault` has struck.
+    /// Records a fault that has taken effect.
     pub fn on_fault(&mut self, now_ns: u64, fault: &Fault) {
         match *fault {
             Fault::Pause { lasts, .. } | Fault::Suspend { lasts, .. } => {
@@ -115,15 +115,15 @@ impl Features {
                 Some(_) => {}
             }
         }
-        if self.of_disks.values().filter(|it| **it == Feature::OldCopy).count() > 1 {
+        if self.of_disks.values().filter(|feature| **feature == Feature::OldCopy).count() > 1 {
             self.note(Feature::SeveralOldCopies);
         }
         let lasting = self.of_disks.values().chain(self.ends_ns.keys());
-        let moment = lasting.fold(std::mem::take(&mut self.of_moment), |all, it| all | it.bit());
+        let moment = lasting.fold(std::mem::take(&mut self.of_moment), |all, feature| all | feature.bit());
         self.pairs.meet(moment, moment | std::mem::take(&mut self.of_recent_keys));
         self.ends_ns.retain(|_, end_ns| *end_ns > now_ns);
-        let is_whole = |status: Status<'_>| status.serves() && status.recovering() == 0;
+        let is_caught_up = |status: Status<'_>| status.serves() && status.recovering() == 0;
         self.of_disks
-            .retain(|node, _| !nodes[*node].is_gone() && !nodes[*node].status().is_some_and(is_whole));
+            .retain(|node, _| !nodes[*node].is_gone() && !nodes[*node].status().is_some_and(is_caught_up));
     }
 }

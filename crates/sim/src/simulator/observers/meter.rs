@@ -1,4 +1,4 @@
-//! Takes the [measurements](Measurements) of a run. The meter draws no random numbers and schedules no events.
+//! The [measurements](Measurements) of a run. The meter consumes no random numbers and schedules no events.
 
 use std::collections::BTreeMap;
 
@@ -32,13 +32,13 @@ pub(crate) struct Meter {
     pub timeline: Timeline,
     bytes_received: u64,
     bytes: [u64; Traffic::ALL.len()],
-    /// The requests to replicas that no client has caused.
+    /// The replica requests that no client caused.
     background_requests: PendingRequests<Traffic>,
-    /// The stopped nodes that some member does not suspect yet: since when they are down, and whether any member does.
+    /// The stopped nodes that not every member suspects yet, each with when it stopped and whether any member suspects it.
     undetected: BTreeMap<NodeIndex, (u64, bool)>,
     detect_first_ns: Mean,
     detect_all_ns: Mean,
-    /// The time of the first change of properties that some member does not know yet.
+    /// The time of the first property change that has not reached every member yet.
     spreading_since_ns: Option<u64>,
     spread_ns: Mean,
     pub converged_ns: Option<u64>,
@@ -96,7 +96,7 @@ impl Meter {
         *self.counters.entry(counter).or_default() += 1;
     }
 
-    /// Takes over the totals that other parts have counted themselves.
+    /// Adds the totals that other components have counted.
     pub fn set_counts(&mut self, counts: impl IntoIterator<Item = (Counter, u64)>) {
         self.counters.extend(counts);
     }
@@ -113,7 +113,7 @@ impl Meter {
         self.bytes_received
     }
 
-    /// Only the digest learns the size of a message, so the caller passes the total from before the delivery.
+    /// Attributes a delivered message's bytes to `traffic`. Only the digest computes the size of a message, so the caller passes the total from before the delivery.
     pub fn on_delivery(&mut self, traffic: Traffic, bytes_before: u64) {
         self.bytes[traffic as usize] += self.bytes_received - bytes_before;
     }
@@ -122,7 +122,7 @@ impl Meter {
         self.spreading_since_ns.get_or_insert(now_ns);
     }
 
-    /// Returns the staleness of a get of a plain value.
+    /// Measures a finished request. Returns its staleness if it is a get of a plain value.
     pub fn measure_request(
         &mut self,
         clients: &mut Clients,
@@ -173,7 +173,7 @@ impl Meter {
         self.count(counter);
     }
 
-    /// `from` has just sent `message`.
+    /// Classifies a `message` that `from` has just sent.
     #[inline(always)]
     pub fn traffic_of(
         &mut self,
@@ -215,7 +215,7 @@ impl Meter {
         traffic
     }
 
-    /// A node has handled a message with gossip.
+    /// Checks whether a property change has reached all members. Call this after a node has handled gossip.
     pub fn measure_spread(&mut self, now_ns: u64, nodes: &Nodes) {
         if let Some(since_ns) = self.spreading_since_ns.filter(|_| nodes.cluster_states_agree()) {
             self.spread_ns.add(now_ns - since_ns);
@@ -252,7 +252,7 @@ impl Meter {
             clock_entries_max: self.clock_entries_max,
             ..clients.measurements()
         }
-        .with_nodes(nodes.indexed().filter(|(it, _)| it.starts > 0).map(load).collect())
+        .with_nodes(nodes.indexed().filter(|(process, _)| process.starts > 0).map(load).collect())
     }
 
     pub fn trace_digest(&self) -> String {
@@ -263,7 +263,7 @@ impl Meter {
         std::mem::take(&mut self.counters)
     }
 
-    /// The other fields of the report have their defaults.
+    /// Returns a report with the meter's fields set, and the others at their defaults.
     pub fn into_report(self, now_ns: u64) -> Report {
         Report {
             trace_digest: self.trace_digest(),

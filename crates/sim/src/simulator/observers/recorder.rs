@@ -1,4 +1,4 @@
-//! Records a run. The recorder draws no random numbers and schedules no events, so it does not change the run.
+//! The recorder of a run. It consumes no random numbers and schedules no events, so it does not affect the run.
 
 mod disks;
 mod parts;
@@ -37,25 +37,25 @@ struct Call {
     response_message: Option<usize>,
     /// The index of the request in [`Recording::requests`].
     request: usize,
-    is_given_up: bool,
+    is_abandoned: bool,
     is_cut_off: bool,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Recorder {
     recording: Recording,
-    /// The messages between nodes that have not arrived yet, by sender, receiver and time of arrival, in order.
-    under_way: BTreeMap<(NodeIndex, NodeIndex, u64), VecDeque<usize>>,
-    /// The indexes of the messages that are on a link, by their numbers.
+    /// The messages in flight between nodes, in order, keyed by sender, receiver and arrival time.
+    in_flight: BTreeMap<(NodeIndex, NodeIndex, u64), VecDeque<usize>>,
+    /// The indexes of the messages that are on a link, keyed by message number.
     on_links: BTreeMap<usize, usize>,
     calls: BTreeMap<CallId, Call>,
     requests: BTreeMap<u128, usize>,
     ops: Operations,
     sampled_ns: Option<u64>,
-    /// The number of messages so far, including copies.
+    /// The number of messages so far, including duplicates.
     messages: usize,
     copies: KnownCopies,
-    /// A fault is being injected.
+    /// Whether a fault is being injected.
     is_in_fault: bool,
 }
 
@@ -115,7 +115,7 @@ impl Recorder {
         self.recording.steps.push_mut(Step { text, ..message.step(index, at_ns, lane, what) })
     }
 
-    /// `arrivals` has a time for each copy of the message: none if it is lost, two if it is duplicated.
+    /// Records a sent message. `arrivals` has one time per copy: none if it is lost, two if it is duplicated.
     pub fn record_send(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -137,13 +137,13 @@ impl Recorder {
         self.add_messages([MessageTrace { outcome: outcome(first), ..trace }].into_iter().chain(copy));
         for (index, due) in (original..).zip(arrivals) {
             if let Some(due) = due {
-                self.under_way.entry((from, to, due)).or_default().push_back(index);
+                self.in_flight.entry((from, to, due)).or_default().push_back(index);
             }
         }
         self.message_step(snapshot.at_ns, Lane::Node(from.index()), StepKind::Send, original);
     }
 
-    /// Records a message that a link takes, and returns its number. The reports of links are no part of a recording.
+    /// Records a message queued on a link, and returns its number. The links' own reports are not recorded.
     pub fn record_queued(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -163,7 +163,7 @@ impl Recorder {
         Some(number)
     }
 
-    /// Records that a message leaves its link. Without `due`, it is lost.
+    /// Records that a message leaves its link. It is lost if `due` is `None`.
     pub fn record_end_of_link(
         &mut self,
         number: Option<usize>,
@@ -174,7 +174,7 @@ impl Recorder {
         self.recording.messages[index].outcome =
             due.map_or(MessageOutcome::Lost, |_| MessageOutcome::UnderWay(due));
         if let Some(due) = due {
-            self.under_way.entry((from, to, due)).or_default().push_back(index);
+            self.in_flight.entry((from, to, due)).or_default().push_back(index);
         }
     }
 
@@ -200,7 +200,7 @@ impl Recorder {
         }
     }
 
-    /// A node that is down misses the input.
+    /// Records an input, which the node misses if it is down.
     pub fn record_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, input: &Input) {
         self.sample(snapshot);
         let at = snapshot.at_ns;
@@ -227,21 +227,21 @@ impl Recorder {
         }
     }
 
-    /// Records that a message that arrives now has to wait, because its receiver is paused until `until`.
+    /// Records that an arriving message must wait, because its receiver is paused until `until`.
     pub fn record_delay(&mut self, at: u64, from: NodeIndex, to: NodeIndex, until: u64) {
         if let Some(message) = self.take_arrived(at, from, to) {
             self.recording.messages[message].outcome = MessageOutcome::UnderWay(Some(until));
-            self.under_way.entry((from, to, until)).or_default().push_back(message);
+            self.in_flight.entry((from, to, until)).or_default().push_back(message);
         }
     }
 
-    /// Returns the index of the message.
+    /// Removes the next message that arrives at `at`, and returns its index.
     fn take_arrived(&mut self, at: u64, from: NodeIndex, to: NodeIndex) -> Option<usize> {
         let due = (from, to, at);
-        let waiting = self.under_way.get_mut(&due)?;
+        let waiting = self.in_flight.get_mut(&due)?;
         let message = waiting.pop_front();
         if waiting.is_empty() {
-            self.under_way.remove(&due);
+            self.in_flight.remove(&due);
         }
         message
     }
@@ -257,13 +257,13 @@ impl Recorder {
         self.message_step(at, Lane::Node(to.index()), what, message);
     }
 
-    /// Skips messages to peers, which [`Self::record_send`] records.
+    /// Records an output, except for messages to peers, which [`Self::record_send`] handles.
     pub fn record_output(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, output: &Output) {
         let at = snapshot.at_ns;
         let lane = Lane::Node(node.index());
         match output {
             Output::Reply(reply) => {
-                let waiting = self.calls.get(&reply.call).copied().filter(|call| !call.is_given_up);
+                let waiting = self.calls.get(&reply.call).copied().filter(|call| !call.is_abandoned);
                 let Some(call) = waiting else { return };
                 let lanes = (lane, Lane::Client(call.client));
                 let text = describe::response(&reply.result, snapshot.truth);
@@ -280,7 +280,7 @@ impl Recorder {
         }
     }
 
-    /// Records a message about the client request with this index. It returns the index of the message.
+    /// Records a message belonging to the client request with this index. Returns the index of the message.
     fn send_client_message(
         &mut self,
         at: u64,
@@ -313,19 +313,19 @@ impl Recorder {
         let text = describe::request(request, snapshot.truth);
         let request_message = self.send_client_message(at, lanes, text, index);
         let response_message = None;
-        let is_given_up = false;
+        let is_abandoned = false;
         let call = Call {
             client,
             request_message,
             response_message,
             request: index,
-            is_given_up,
+            is_abandoned,
             is_cut_off: false,
         };
         self.calls.insert(request.call, call);
     }
 
-    /// The node of `call` is down, so it misses a request that is under way.
+    /// Records that the node of `call` is down, and misses the request if it is still in flight.
     pub fn record_broken_connection(&mut self, snapshot: &ClusterSnapshot<'_>, call: CallId) {
         let Some(Call { request_message, .. }) = self.calls.get(&call).copied() else { return };
         let message = &mut self.recording.messages[request_message];
@@ -337,12 +337,12 @@ impl Recorder {
     }
 
     fn end_abandoned_call(&mut self, call: CallId) {
-        if self.calls.get(&call).is_some_and(|call| call.is_given_up) {
+        if self.calls.get(&call).is_some_and(|call| call.is_abandoned) {
             self.calls.remove(&call);
         }
     }
 
-    /// The request or the response of `call` is lost on its way, or the news that its connection has broken.
+    /// Records the loss of the request of `call`, of its response, or of the notice that its connection broke.
     pub fn record_lost_client_message(&mut self, call: CallId) {
         let Some(call) = self.calls.get_mut(&call) else { return };
         call.is_cut_off = true;
@@ -352,26 +352,26 @@ impl Recorder {
         }
     }
 
-    /// The client misses the response.
+    /// Records that a client crashes, and so misses the response.
     pub fn record_client_crash(&mut self, snapshot: &ClusterSnapshot<'_>, call: CallId) {
-        let text = "the client crashes; it will ask again";
-        self.give_up_call(snapshot.at_ns, call, "the client crashed", text);
+        let text = "the client crashes; it will retry";
+        self.abandon_call(snapshot.at_ns, call, "the client crashed", text);
     }
 
-    /// The client ignores the response from now on.
+    /// Records that a client times out, and so ignores any later response.
     pub fn record_client_timeout(&mut self, snapshot: &ClusterSnapshot<'_>, call: CallId) {
-        let text = "the client gives up, because no answer came in time";
-        self.give_up_call(snapshot.at_ns, call, "the client gave up waiting", text);
+        let text = "the client times out waiting for a response";
+        self.abandon_call(snapshot.at_ns, call, "the client timed out", text);
     }
 
-    fn give_up_call(&mut self, at: u64, call: CallId, outcome: &str, text: &str) {
+    fn abandon_call(&mut self, at: u64, call: CallId, outcome: &str, text: &str) {
         let Some(entry) = self.calls.get_mut(&call) else { return };
-        entry.is_given_up = true;
+        entry.is_abandoned = true;
         let Call { client, request_message, response_message, request, is_cut_off, .. } = *entry;
         if let Some(message) = response_message.filter(|_| !is_cut_off) {
             self.recording.messages[message].outcome = MessageOutcome::Unheard(at);
         }
-        // Only a request that is still under way has further steps.
+        // Only a request that is still in flight can have more steps.
         if !matches!(self.recording.messages[request_message].outcome, MessageOutcome::UnderWay(_)) {
             self.calls.remove(&call);
         }
@@ -389,14 +389,14 @@ impl Recorder {
         step.text = text.into();
     }
 
-    /// `None`: the connection broke.
+    /// Records a response. `result` is `None` if the connection broke.
     pub fn record_response(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
         call: CallId,
         result: Option<&Result<Answer, ClientError>>,
     ) {
-        let waiting = self.calls.remove(&call).filter(|call| !call.is_given_up);
+        let waiting = self.calls.remove(&call).filter(|call| !call.is_abandoned);
         let Some(Call { client, response_message, request, .. }) = waiting else { return };
         let at = snapshot.at_ns;
         let outcome = match result {
@@ -410,7 +410,7 @@ impl Recorder {
                 self.recording.messages[message].outcome = MessageOutcome::Heard(at);
                 self.message_step(at, Lane::Client(client), StepKind::Receive, message);
             }
-            _ => self.break_request(at, client, request, "the connection broke before an answer came"),
+            _ => self.break_request(at, client, request, "the connection broke before a response arrived"),
         }
     }
 
@@ -489,7 +489,7 @@ impl Recorder {
     }
 
     pub fn record_stop(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
-        // Any other stop has reported its loss before.
+        // Every other kind of stop has already reported its loss.
         self.record_disk(snapshot, node, |_| Occasion::StartOver);
         self.recording.downs.push(Downtime { node: node.index(), from_ns: snapshot.at_ns, until_ns: None });
         self.step(snapshot.at_ns, Lane::Node(node.index()), StepKind::Down).text = "is down".into();

@@ -1,4 +1,4 @@
-//! Describes the state of the simulation, at the end of a run or at a time before it.
+//! Snapshots of the simulation's state, during or at the end of a run.
 
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
@@ -27,10 +27,9 @@ use crate::simulator::nodes::clock::since_epoch;
 use crate::simulator::workload::Clients;
 
 impl Scenario {
-    /// Runs the scenario until the time in `question`. The function returns the state of its key and node, and the recording
-    /// so far.
+    /// Runs the scenario up to the time in `question`. Returns the state of the key and node in question, and the recording so far.
     pub fn replay(&self, seed: u64, question: &Question) -> Result<(Situation, Recording), ReplayError> {
-        // The situation needs the recording before the run is judged, so it is taken from the audience below.
+        // The situation needs the recording before the run is checked, so it is taken directly from the audience below.
         let observers =
             Observers { on_recording: Some(&mut drop), wants_whole_recording: true, ..Observers::default() };
         let mut simulator = Simulator::new(self, seed, observers);
@@ -105,7 +104,7 @@ impl StoppedRun<'_> {
             keys: if key.is_none() { self.key_copies(&ring) } else { Vec::new() },
             key: key_place,
             nodes,
-            under_way: messages_under_way(recording, key, node),
+            under_way: messages_in_flight(recording, key, node),
             verdict: None,
             findings: Vec::new(),
         }
@@ -197,13 +196,13 @@ impl StoppedRun<'_> {
         }
     }
 
-    /// Describes the storage requests about `key` that the disk of `node` has yet to complete, in their order.
+    /// Describes the pending storage requests for `key` on the disk of `node`, in order.
     fn pending_storage(&self, node: NodeIndex, key: &Key) -> Vec<String> {
         let process = &self.nodes[node];
         let mut begun: Vec<(u64, String)> = Vec::new();
         for (due, event) in self.agenda.iter() {
-            if let Event::Storage { node: at, start, request } = event
-                && (*at, *start) == (node, process.starts)
+            if let Event::Storage { node: target, start, request } = event
+                && (*target, *start) == (node, process.starts)
             {
                 begun.extend(describe_op(&request.op, key).map(|what| (due, what)));
             }
@@ -215,7 +214,7 @@ impl StoppedRun<'_> {
     }
 }
 
-/// Returns `None` unless `op` is a read or an update of `key`.
+/// Describes `op`, if it is a read or an update of `key`.
 fn describe_op(op: &StorageOp, key: &Key) -> Option<String> {
     match op {
         StorageOp::Read { key: read } if read == key => Some("to read it".into()),
@@ -227,8 +226,8 @@ fn describe_op(op: &StorageOp, key: &Key) -> Option<String> {
     }
 }
 
-/// Returns the messages that have not arrived yet: about `key`, or any key, and from or to `node`, if it is given.
-fn messages_under_way(
+/// Returns the messages in flight that concern `key` (any key if `None`), and are from or to `node` (any node if `None`).
+fn messages_in_flight(
     recording: &Recording,
     key: Option<&Key>,
     node: Option<NodeIndex>,

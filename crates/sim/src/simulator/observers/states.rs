@@ -1,4 +1,4 @@
-//! Recognizes the [states](State) of the protocol in the outputs of nodes, and notices when one begins.
+//! Detection of protocol [states](State) in the nodes' outputs, and of when each is entered.
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::{Event, LeaseMessage, Message, Output, StorageOp, Update};
@@ -12,7 +12,7 @@ use strum::VariantArray;
 use crate::explanation::report::states::{ReachedStates, Situation, State};
 use crate::simulator::nodes::process::Process;
 
-/// A state begins anew if no node has been in it for this long.
+/// A state counts as entered again if no node has been in it for this long.
 const PAUSE_NS: u64 = 300_000_000;
 
 #[derive(Debug)]
@@ -27,12 +27,12 @@ struct Occurrences {
     beginnings: u32,
 }
 
-/// A node has entered a state that no node has been in for a while.
+/// A node's entry into a state that no node has been in for a while.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Beginning {
     /// The sum of the rarities of the state and the situation.
     pub rarity: u32,
-    /// How often the state has begun in this situation, including this time.
+    /// How many times the state has been entered in this situation, including this time.
     pub count: u32,
 }
 
@@ -56,7 +56,7 @@ impl States {
     }
 }
 
-/// A node that is down counts as starting.
+/// Returns the situation of a node. One that is down counts as starting.
 pub(crate) fn situation_of(process: &Process, now_ns: u64) -> Situation {
     let Some(status) = process.status() else { return Situation::Starting };
     if !status.serves() {
@@ -77,7 +77,7 @@ pub(crate) fn situation_of(process: &Process, now_ns: u64) -> Situation {
     }
 }
 
-/// Returns the state that `output` shows, and the peer that it concerns. Gossip and failure detection show none.
+/// Returns the state that `output` indicates, and the peer involved. Gossip and failure detection indicate none.
 pub(crate) fn state_of(output: &Output, status: Status<'_>) -> Option<(State, Option<NodeId>)> {
     let state = match output {
         Output::Send { to, message } => return Some((of_message(message, status)?, Some(*to))),
@@ -96,7 +96,7 @@ pub(crate) fn state_of(output: &Output, status: Status<'_>) -> Option<(State, Op
     Some((state, None))
 }
 
-/// Some routine work means something else in a rare situation.
+/// Refines `state`, because some routine work has a different meaning in a rare situation.
 pub(crate) fn in_situation(state: State, situation: Situation) -> State {
     match (state, situation) {
         (State::WriteCoordinated, Situation::OnOldCopy) => State::WriteOnOldCopy,

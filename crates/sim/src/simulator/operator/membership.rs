@@ -1,4 +1,4 @@
-//! Simulates operators who change the cluster's members.
+//! Simulated operators who change the cluster's membership.
 
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::membership::{Change, Cluster, MemberStatus, Plan, PlanError};
@@ -23,9 +23,9 @@ pub(super) struct MembershipTask {
     /// The number of the next attempt. Scheduled events for earlier attempts are ignored.
     attempt: u32,
     origin: Origin,
-    /// The counter is taken when the cluster has made the change.
+    /// The counter to increment, taken once the cluster has made the change.
     counter: Option<Counter>,
-    /// A change that was never staged is the work of another task.
+    /// Whether this task has staged the change. If not, another task made it.
     was_staged: bool,
 }
 
@@ -33,9 +33,9 @@ pub(super) struct MembershipTask {
 enum Step {
     Stage,
     Commit,
-    /// The change is committed. The operator waits until all nodes know it, because a single one could lose its disk.
+    /// The change is committed. The operator waits until all nodes have it, because a single node could lose its disk.
     Verify,
-    /// The change does not fit the status of the node. The operator checks whether it is done or impossible.
+    /// The change conflicts with the node's status. The operator checks whether it is already made or impossible.
     CheckConflict,
     /// The staged changes cannot be committed together. The operator clears them, and stages the change again.
     Clear,
@@ -53,7 +53,7 @@ impl Operator {
         origin: Origin,
         counter: Counter,
     ) {
-        // Two operators with different shares for one node would undo each other's change for ever.
+        // Two operators with different shares for one node would undo each other's changes forever.
         if let Change::Reshare(_) = change {
             let is_earlier =
                 |task: &&mut MembershipTask| task.node == node && matches!(task.change, Change::Reshare(_));
@@ -72,13 +72,13 @@ impl Operator {
         self.schedule_attempt(agenda, self.tasks.len() - 1, 0);
     }
 
-    /// Checks whether `node` waits to become a member, but no operator has a task left that could make it one.
+    /// Returns whether `node` is waiting to become a member, but no remaining task could make it one.
     pub fn never_joins(&self, nodes: &Nodes, node: NodeIndex) -> bool {
         let status = nodes[node].status().map(|status| status.cluster().status(node.id()));
         status == Some(Some(MemberStatus::Joining)) && self.tasks.iter().all(MembershipTask::is_done)
     }
 
-    /// Refuses a change that no later attempt can make, before it destroys a node or an operator waits for ever.
+    /// Rejects a change that can never succeed, before it destroys a node or makes an operator wait forever.
     pub fn check_possible(
         &self,
         scenario: &Scenario,
@@ -88,20 +88,20 @@ impl Operator {
     ) -> Strike {
         let is_new = |node| is_unused_spare(scenario, nodes, node);
         match change {
-            Change::Join(_) if !is_new(node) => Err("the node is no unused spare node"),
+            Change::Join(_) if !is_new(node) => Err("the node is not an unused spare node"),
             Change::Join(_) => Ok(()),
             _ if is_new(node) && (change.is_forced() || !is_to_join(scenario, node)) => {
-                Err("the node was no member")
+                Err("the node was not a member")
             }
             Change::Replace { with, .. } if !is_new(NodeIndex::from_id(*with)) => {
-                Err("`with` is no unused spare node")
+                Err("`with` is not an unused spare node")
             }
             Change::Remove if !self.can_do_without(scenario, nodes, &[node.id()]) => Err(TOO_FEW_MEMBERS),
             _ => Ok(()),
         }
     }
 
-    /// Checks whether the cluster has N members in the end, if `leaving` go too.
+    /// Returns whether the cluster ends up with at least N members if `leaving` also leave.
     fn can_do_without(&self, scenario: &Scenario, nodes: &Nodes, leaving: &[NodeId]) -> bool {
         let departs = |node: NodeIndex| {
             let is_departure =
@@ -116,7 +116,7 @@ impl Operator {
         nodes.indexes().filter(stays).count() >= nodes.rings.n.into()
     }
 
-    /// Checks whether a dead member can only be removed if `newcomers` stay.
+    /// Returns whether a dead member can be removed only if `newcomers` stay.
     pub(super) fn removal_needs(&self, console: &Console<'_>, newcomers: &[NodeId]) -> bool {
         let is_pending = |task: &MembershipTask| {
             task.change.is_forced() && !task.is_done() && !newcomers.contains(&task.node.id())
@@ -130,7 +130,7 @@ impl Operator {
         agenda.schedule(after_ns, Event::MembershipTask { task, attempt });
     }
 
-    /// Addresses the request for the current step to the first serving node, except one that joins or departs by the task.
+    /// Returns the request for the task's current step, addressed to the first serving node that is not joining or leaving through this task.
     pub fn attempt_membership_task(
         &mut self,
         console: &mut Console<'_>,
@@ -154,12 +154,12 @@ impl Operator {
         self.schedule_attempt(console.agenda, task, RETRY_NS);
         let MembershipTask { node: subject, ref change, .. } = self.tasks[task];
         let is_last =
-            console.nodes[subject].status().is_some_and(|it| it.cluster().active().eq([subject.id()]));
+            console.nodes[subject].status().is_some_and(|status| status.cluster().active().eq([subject.id()]));
         let may_ask_subject = matches!(change, Change::Reshare(_)) || (is_last && *change == Change::Leave);
-        let at = console.nodes.serving().into_iter().find(|node| *node != subject || may_ask_subject);
-        let at = at?;
-        // A node that has crashed instead of answering the commit may have lost the staged change too.
-        let staged = console.nodes[at].status().and_then(|it| it.cluster().staged.value.get(&subject.id()));
+        let target = console.nodes.serving().into_iter().find(|node| *node != subject || may_ask_subject);
+        let target = target?;
+        // A node that crashed instead of answering the commit may have lost the staged change too.
+        let staged = console.nodes[target].status().and_then(|status| status.cluster().staged.value.get(&subject.id()));
         let is_staged = staged == Some(change);
         let entry = &mut self.tasks[task];
         if entry.step == Step::Commit && entry.call.is_some() && !is_staged {
@@ -168,11 +168,10 @@ impl Operator {
         let op = entry.op()?;
         let call = console.calls.next_id();
         self.tasks[task].call = Some(call);
-        Some((at, AdminRequest { call, op }))
+        Some((target, AdminRequest { call, op }))
     }
 
-    /// Ends a task if all nodes know the change. The function starts it again if none does, because the change was
-    /// lost.
+    /// Ends a task if all nodes have the change, and restarts it if none does, because the change was lost.
     fn check_change(&mut self, console: &mut Console<'_>, task: usize) {
         let entry = &self.tasks[task];
         let serving = console.nodes.iter().filter_map(Process::status).filter(|status| status.serves());
@@ -183,7 +182,7 @@ impl Operator {
         self.tasks[task].step = match (all, none) {
             _ if is_known.is_empty() => step,
             (true, _) => Step::Done,
-            // A crash has undone the commit, and the node is dead all the same.
+            // A crash has undone the commit, but the node is still dead.
             (_, true) if entry.was_staged && entry.change == Change::Remove => Step::Stage,
             // The change has become impossible.
             (_, true) if step == Step::CheckConflict => Step::Done,
@@ -225,10 +224,10 @@ fn is_to_join(scenario: &Scenario, node: NodeIndex) -> bool {
     })
 }
 
-/// Checks whether `node` will never run again, and no other node knows of it. While faults last, its announcement may be on its way.
+/// Returns whether `node` will never run again, and no other node has heard of it. During the fault phase, its announcement may still be in flight.
 fn is_lost_unheard(console: &Console<'_>, node: NodeIndex) -> bool {
     let is_unaware =
-        |other: &Process| other.status().is_some_and(|it| it.cluster().status(node.id()).is_none());
+        |other: &Process| other.status().is_some_and(|status| status.cluster().status(node.id()).is_none());
     !console.agenda.is_fault_phase()
         && !console.nodes[node].exists
         && console.nodes.iter().filter(|other| !other.is_gone()).all(is_unaware)
@@ -275,15 +274,14 @@ impl MembershipTask {
             (Step::Commit, Err(PlanError::Status { .. } | PlanError::TooFewMembers { .. })) => Step::Clear,
             // Another operator has committed or cleared the staged changes.
             (Step::Commit, Err(PlanError::NothingToDo)) => Step::Stage,
-            // A forced change never waits for an ownership change. So it is not staged any more: the node that committed
-            // it was lost before it could tell the others.
+            // A forced change never waits for an ownership change, so it must not be staged any more: the node that committed it was lost before it could tell the others.
             (Step::Commit, Err(PlanError::Moving)) if self.change.is_forced() => Step::Stage,
             (step, _) => step,
         };
     }
 
     fn is_done_in(&self, cluster: &Cluster) -> bool {
-        // A leave that was cancelled is done too, and the member's entry still shows it.
+        // A cancelled leave counts as done too, and still shows in the member's entry.
         let at_least = |node: NodeId, status: MemberStatus| {
             cluster.members.get(&node).is_some_and(|member| member.status >= status)
         };

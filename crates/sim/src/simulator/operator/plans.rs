@@ -1,4 +1,4 @@
-//! Simulates operators who raise N, or cancel a change.
+//! Simulated operators who raise N or cancel a change.
 
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::membership::{Cluster, PlanError};
@@ -12,12 +12,12 @@ use crate::simulator::agenda::{Agenda, Event};
 use crate::simulator::faults::fault_log::{Origin, Strike};
 use crate::simulator::nodes::process::Process;
 
-/// Copying can be over within a fraction of a second.
+/// Short, because the copying phase can be over in a fraction of a second.
 const CANCEL_RETRY_NS: u64 = 20_000_000;
 
 #[derive(Debug)]
 pub(crate) struct PlanTask {
-    /// The operator repeats this request. A higher N is then committed.
+    /// The request that the operator retries. For a higher N, a commit follows.
     op: AdminOp,
     is_staged: bool,
     call: Option<CallId>,
@@ -29,7 +29,7 @@ pub(crate) struct PlanTask {
 impl Operator {
     pub fn request_plan_change(&mut self, agenda: &mut Agenda, origin: Origin, fault: &Fault) -> Strike {
         let (op, reason) = match fault {
-            Fault::RaiseN { n, .. } => (AdminOp::StageN { n: *n }, "the cluster never took the higher N"),
+            Fault::RaiseN { n, .. } => (AdminOp::StageN { n: *n }, "the cluster never accepted the higher N"),
             _ => {
                 let dead = fault.nodes().into_iter().map(|node| NodeIndex::from_number(node).id()).collect();
                 (AdminOp::Cancel { dead }, "no change could be cancelled")
@@ -40,7 +40,7 @@ impl Operator {
         Err(reason)
     }
 
-    /// Each attempt goes to another node. The operator gives up when all faults end.
+    /// Makes the next attempt, each at a different node. The operator gives up when all faults end.
     pub fn attempt_plan_task(&mut self, console: &mut Console<'_>, index: usize) -> Option<Command> {
         let serving = console.nodes.serving();
         let is_late = !console.agenda.is_fault_phase();
@@ -48,8 +48,8 @@ impl Operator {
             .nodes
             .iter()
             .filter_map(Process::status)
-            .filter(|it| it.serves())
-            .map(|it| it.cluster().wanted_n());
+            .filter(|status| status.serves())
+            .map(|status| status.cluster().wanted_n());
         let task = &mut self.plans[index];
         let is_raised = matches!(task.op, AdminOp::StageN { n } if wanted.any(|wanted| wanted >= n));
         if task.is_done || is_raised || is_late {
@@ -83,7 +83,7 @@ impl Operator {
         Some((node, AdminRequest { call, op }))
     }
 
-    /// Returns the nodes that the operator has declared dead.
+    /// Handles a reply, and returns the nodes that the operator has declared dead.
     pub fn on_plan_reply(&mut self, console: &mut Console<'_>, reply: &AdminReply) -> Vec<NodeId> {
         let Some(task) = self.plans.iter_mut().find(|task| task.call == Some(reply.call)) else {
             return Vec::new();
@@ -106,7 +106,7 @@ impl Operator {
     }
 }
 
-/// Returns the members that go if `process` gets a cancel now.
+/// Returns the members that would be dismissed if `process` received a cancel now.
 fn dismissed_by_cancel(process: &Process, dead: &[NodeId]) -> Vec<NodeId> {
     let cluster = process.status().map(|status| status.cluster());
     let is_accepted = |cluster: &&Cluster| Cluster::clone(cluster).cancel(dead).is_ok();

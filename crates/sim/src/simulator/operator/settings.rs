@@ -1,4 +1,4 @@
-//! Simulates operators who change bucket properties and types, each at the node that the scenario names.
+//! Simulated operators who change bucket properties and types, each at the node that the scenario specifies.
 
 use cartwheel_core::bucket::{Bucket, Props, TypeError};
 use cartwheel_core::id::CallId;
@@ -18,7 +18,7 @@ use crate::simulator::nodes::process::Process;
 pub(crate) struct SettingTask {
     node: NodeIndex,
     op: AdminOp,
-    /// `None`: the setting is not a fault.
+    /// `None` if the setting does not come from a fault.
     origin: Option<Origin>,
     pub state: SettingState,
 }
@@ -43,7 +43,7 @@ impl Operator {
         self.attempt_setting_task(console, self.settings.len() - 1)
     }
 
-    /// Returns the request of a task. The task ends if its node has left, or will never become a member.
+    /// Returns the next request of a task. The task ends if its node has left, or will never become a member.
     pub fn attempt_setting_task(&mut self, console: &mut Console<'_>, index: usize) -> Option<Command> {
         let never_joins = self.never_joins(console.nodes, self.settings[index].node);
         let task = &mut self.settings[index];
@@ -93,7 +93,7 @@ impl Operator {
             Err(PlanError::Type(TypeError::AlreadyActive)) if is_saved => {
                 Err("another operator had activated the type")
             }
-            // No attempt would succeed.
+            // No retry could succeed.
             Err(PlanError::Type(TypeError::Undefined))
                 if !may_get_type && !console.agenda.is_fault_phase() =>
             {
@@ -115,7 +115,7 @@ impl Operator {
     }
 }
 
-/// Returns the node that `fault` names, and the request for it.
+/// Returns the node that `fault` specifies, and the request to send to it.
 pub fn setting_of(scenario: &Scenario, fault: &Fault) -> Option<(NodeIndex, AdminOp)> {
     let (node, op) = match *fault {
         Fault::SetBucketProps { node, bucket, node_confirms, allow_mult, last_write_wins, .. }

@@ -1,4 +1,4 @@
-//! Simulates `cartwheel cluster ok-to-stop`, which careful operators ask before they restart a node.
+//! A simulation of `cartwheel cluster ok-to-stop`, which careful operators run before restarting a node.
 
 use cartwheel_core::Status;
 use cartwheel_core::membership::{MemberCondition, StopCheck, base_name};
@@ -10,7 +10,7 @@ use crate::simulator::faults::fault_log::Strike;
 use crate::simulator::nodes::Nodes;
 
 impl Simulator<'_> {
-    /// The operator asks the node itself, and accepts that keys have few homes.
+    /// Checks whether `node` may stop. The operator asks the node itself, and accepts keys that have few replicas.
     pub fn check_stop(&mut self, node: NodeIndex) -> Strike {
         let is_asked = |status: &Status<'_>| self.operator.is_careful && status.serves();
         let Some(asked) = self.nodes[node].status().filter(is_asked) else { return Ok(()) };
@@ -21,7 +21,7 @@ impl Simulator<'_> {
             let status = self.nodes[member].up_since(self.agenda.now()).and(self.nodes[member].status());
             check.members.insert(
                 names.of(member),
-                status.map(|it| condition(&self.nodes, asked, it)).ok_or_else(String::new),
+                status.map(|status| condition(&self.nodes, asked, status)).ok_or_else(String::new),
             );
         }
         self.meter.features.note(Feature::OkToStop);
@@ -36,7 +36,7 @@ impl Simulator<'_> {
 fn condition(nodes: &Nodes, asked: Status<'_>, member: Status<'_>) -> MemberCondition {
     let mut condition = MemberCondition::default();
     condition.held_back = (!member.serves()).then(String::new);
-    let is_lost = asked.cluster().members.get(&member.node()).is_some_and(|it| it.lost.value);
+    let is_lost = asked.cluster().members.get(&member.node()).is_some_and(|entry| entry.lost.value);
     condition.is_fetching = is_lost || member.recovering() + member.fetches() > 0;
     condition.hints = member
         .hints()

@@ -1,4 +1,4 @@
-//! Draws durations. This uses only `libm` and basic IEEE 754, so it gives the same results on every platform.
+//! Sampling of durations. Uses only `libm` and basic IEEE 754 operations, so the results are the same on every platform.
 
 use std::f64::consts::TAU;
 
@@ -15,12 +15,12 @@ impl<R: Rng> Stream<R> {
 }
 
 impl Latency {
-    /// Draws a duration, and adds one of `more`.
+    /// Samples a duration, and adds a sample from `more`.
     pub(crate) fn sample_with<R: Rng>(&self, more: Option<&Self>, stream: &mut Stream<R>) -> u64 {
         self.sample(stream).saturating_add(more.map_or(0, |more| more.sample(stream)))
     }
 
-    /// Returns the part of each duration that is not left to chance, or the median if the distribution names that.
+    /// Returns the fixed part of each duration, or the median if the distribution is defined by one.
     pub(crate) fn usual_ns(&self) -> u64 {
         match self {
             Self::Fixed { value: usual }
@@ -33,7 +33,7 @@ impl Latency {
         }
     }
 
-    /// The result is in nanoseconds.
+    /// Samples a duration, in nanoseconds.
     pub fn sample<R: Rng>(&self, stream: &mut Stream<R>) -> u64 {
         match self {
             Self::Fixed { value } => value.ns(),
@@ -48,15 +48,15 @@ impl Latency {
             }
             Self::Mixture { of } => {
                 let drawn = stream.weighted(of.iter().map(|share| share.weight.into()));
-                drawn.map_or(0, |at| of[at].latency.sample(stream))
+                drawn.map_or(0, |index| of[index].latency.sample(stream))
             }
             Self::Histogram { buckets } => {
                 let end_of = |before: &[Bucket]| before.last().map_or(0, |bucket| bucket.up_to.ns());
-                let Some(at) = stream.weighted(buckets.iter().map(|bucket| bucket.count)) else {
+                let Some(index) = stream.weighted(buckets.iter().map(|bucket| bucket.count)) else {
                     return end_of(buckets);
                 };
-                let up_to = buckets[at].up_to.ns();
-                stream.between((end_of(&buckets[..at]) + 1).min(up_to), up_to)
+                let up_to = buckets[index].up_to.ns();
+                stream.between((end_of(&buckets[..index]) + 1).min(up_to), up_to)
             }
         }
     }
@@ -83,15 +83,15 @@ mod tests {
     #[test]
     fn samples_have_the_expected_quantiles() {
         assert_eq!(quantiles(&Latency::Fixed { value: ms(3) }), (3_000, 3_000));
-        // The median is ln 2 means, and the 99th percentile is ln 100 means.
+        // The median is ln 2 times the mean, and the 99th percentile ln 100 times.
         let (p50, p99) = quantiles(&Latency::Exponential { min: ms(0), mean: ms(10) });
         assert!((6_700..7_200).contains(&p50) && (43_500..49_000).contains(&p99), "{p50} {p99}");
-        // The 99th percentile is exp(0.5 * 2.326) = 3.2 medians.
+        // The 99th percentile is exp(0.5 * 2.326) = 3.2 times the median.
         let (p50, p99) = quantiles(&Latency::LogNormal { median: ms(10), sigma: 0.5 });
         assert!((9_800..10_200).contains(&p50) && (30_500..33_500).contains(&p99), "{p50} {p99}");
         let (p50, p99) = quantiles(&Latency::Uniform { min: ms(0), max: ms(10) });
         assert!((4_850..5_150).contains(&p50) && (9_850..9_950).contains(&p99), "{p50} {p99}");
-        // The median is 2^(1/2) minima, and the 99th percentile is 100^(1/2) minima.
+        // The median is 2^(1/2) times the minimum, and the 99th percentile 100^(1/2) times.
         let pareto = Latency::Pareto { min: ms(10), alpha: 2.0, max: ms(1_000) };
         let (p50, p99) = quantiles(&pareto);
         assert!((14_000..14_300).contains(&p50) && (95_000..106_000).contains(&p99), "{p50} {p99}");

@@ -1,7 +1,6 @@
-//! Turns the requests of an application into the ground truth and the records that the judges need.
+//! Conversion of an application's requests into the ground truth and the records that the checkers need.
 //!
-//! The values of an application carry no ids, so each write is known by its request. What a writer had seen follows from the context
-//! that it sends. The changes of a data type have a history of their own, beside that of the puts and deletes of their key.
+//! An application's values carry no IDs, so each write is identified by its request. What a writer had seen is inferred from the context that it sends. The changes to a data type have their own history, separate from the puts and deletes of their key.
 
 mod change_history;
 
@@ -25,20 +24,20 @@ pub(super) struct AppWrites {
     indexes: BTreeMap<Key, usize>,
     keys: Vec<AppKey>,
     writes: Vec<AppWrite>,
-    /// The writes that the application has sent under each id.
+    /// The writes that the application sent under each ID.
     by_sent_id: Lookup<RequestId, Vec<usize>>,
-    /// Nodes know a write by each of these ids.
+    /// The IDs under which the nodes know a write.
     used_ids: Lookup<RequestId, ()>,
-    /// The state that came with each context of a key, and the last time at which it came.
+    /// For each key and context, the state that was returned with it, and when it was last returned.
     shown: Lookup<(usize, Context), (Siblings, u64)>,
 }
 
 #[derive(Debug, Default)]
 struct AppKey {
-    /// Responses have shown these versions.
+    /// The versions that responses have returned.
     versions: BTreeMap<Dot, WriteId>,
     changes: Option<ChangeHistory>,
-    /// A write was repeated with another context, and no client knows which of the two the nodes have used.
+    /// Whether a write was retried with a different context, so that no client knows which of the two the nodes used.
     is_ambiguous: bool,
     final_state: Option<Siblings>,
 }
@@ -48,11 +47,11 @@ struct AppWrite {
     key: usize,
     request: RequestId,
     op: ClientOp,
-    /// The entries in the history of its key. A change of a set has one for each element.
+    /// Its entries in the key's history. A change to a set has one per element.
     entries: std::ops::Range<usize>,
     attempts: usize,
     running: usize,
-    /// Only a put or a delete has this.
+    /// Set only for a put or a delete.
     operation: Option<Operation>,
     may_be_done: bool,
     is_acked: bool,
@@ -60,18 +59,18 @@ struct AppWrite {
 
 #[derive(Debug)]
 pub(crate) struct AppAttempt {
-    /// Its id can differ from the one that the application has sent.
+    /// The request, whose ID can differ from the one that the application sent.
     pub request: OutgoingRequest,
     pub began_ns: u64,
     client: usize,
     key: usize,
-    /// The index of the write, and that of this attempt in it.
+    /// The index of the write, and of this attempt within it.
     write: Option<(usize, usize)>,
 }
 
 impl AppWrite {
-    /// Nodes recognize a change of a data type by its id alone, and a put by its id and its value.
-    fn is_repeated_by(&self, key: usize, op: &ClientOp) -> bool {
+    /// Returns whether `op` is a retry of this write. Nodes recognize a change to a data type by its ID alone, and a put by its ID and value.
+    fn is_retried_by(&self, key: usize, op: &ClientOp) -> bool {
         self.key == key
             && match (&self.op, op) {
                 (ClientOp::Update { .. }, ClientOp::Update { .. }) => true,
@@ -87,7 +86,7 @@ impl AppWrite {
         }
     }
 
-    fn note_repetition(&self, key: &mut AppKey, again: &ClientOp) {
+    fn note_retry(&self, key: &mut AppKey, again: &ClientOp) {
         match (&self.op, again, &mut key.changes) {
             (ClientOp::Put { context, .. }, ClientOp::Put { context: other, .. }, _) => {
                 key.is_ambiguous |= context != other;
@@ -121,12 +120,12 @@ impl Clients {
         self.log.is_written(key) || self.app.keys.get(key).is_some_and(|key| key.changes.is_some())
     }
 
-    /// Returns what the final reads of an application's keys have found.
+    /// Returns the results of the final reads of an application's keys.
     pub(crate) fn final_states(&self) -> impl Iterator<Item = (&Key, &Siblings)> {
-        self.keys().iter().zip(&self.app.keys).filter_map(|(key, it)| Some((key, it.final_state.as_ref()?)))
+        self.keys().iter().zip(&self.app.keys).filter_map(|(key, app_key)| Some((key, app_key.final_state.as_ref()?)))
     }
 
-    /// The keys of the workload go, and those of the application appear as it uses them.
+    /// Switches to an application: drops the workload's keys, and adds the application's as it uses them.
     pub(crate) fn serve_application(&mut self) {
         self.keyspace.clear();
         self.playback = None;
@@ -149,16 +148,16 @@ impl Clients {
             request.request = self.unused_id(client);
             return AppAttempt { request, began_ns: now_ns, client, key, write: None };
         }
-        // The attempts of one write differ in their numbers.
+        // The attempts of one write differ in their attempt numbers.
         let numbered = request.op.clone();
         if let ClientOp::Put { context, .. } = &mut request.op {
             *context = context.without_attempt(request.request);
         }
         let mut earlier = self.app.by_sent_id.get(&request.request).into_iter().flatten().copied();
-        let repeated = earlier.find(|index| self.app.writes[*index].is_repeated_by(key, &request.op));
+        let repeated = earlier.find(|index| self.app.writes[*index].is_retried_by(key, &request.op));
         let index = repeated.unwrap_or_else(|| self.begin_application_write(client, key, now_ns, &request));
         let write = &mut self.app.writes[index];
-        write.note_repetition(&mut self.app.keys[key], &request.op);
+        write.note_retry(&mut self.app.keys[key], &request.op);
         if request.request == write.request {
             request.op = numbered;
         }
@@ -203,8 +202,7 @@ impl Clients {
         }
     }
 
-    /// If another write has had the same id, this one gets a new id. Real nodes treat it as another write too, unless they remember
-    /// the first one with the same key and value.
+    /// Starts a write, giving it a new ID if another write has used the same one. Real nodes also treat it as a different write, unless they remember the first one with the same key and value.
     fn begin_application_write(
         &mut self,
         client: usize,
@@ -264,7 +262,7 @@ impl Clients {
     ) -> Operation {
         let seen: BTreeSet<WriteId> = match self.app.shown.get(&(key, context.clone())) {
             Some((state, _)) => self.truth.of_siblings(state).collect(),
-            // The context is made of several responses, or has come by way of another key.
+            // The context combines several responses, or came from another key.
             None => {
                 let up_to =
                     |last: &Dot| self.app.keys[key].versions.range(Dot { counter: 0, ..*last }..=*last);
@@ -303,7 +301,7 @@ impl Clients {
         }
     }
 
-    /// `failure` is what a failed write would have needed.
+    /// Ends an attempt. `failure` describes what a failed write would have needed.
     pub(crate) fn end_application_attempt(
         &mut self,
         AppAttempt { request, began_ns: start_ns, client, key, write }: AppAttempt,
@@ -316,7 +314,7 @@ impl Clients {
                 let versions = answer.siblings.versions().iter();
                 self.app.keys[key]
                     .versions
-                    .extend(versions.filter_map(|it| Some((it.dot, self.truth.of_version(it)?))));
+                    .extend(versions.filter_map(|version| Some((version.dot, self.truth.of_version(version)?))));
             }
             self.log.add_read(&self.truth, key, request.node, now_ns, &answer.siblings);
         }
@@ -369,7 +367,7 @@ impl Clients {
             attempt.failure = failure.take().map(Box::new);
         }
         let Some(answer) = result.ok().filter(|_| !std::mem::replace(&mut write.is_acked, true)) else {
-            return write.operation.as_ref().map(|it| it.id);
+            return write.operation.as_ref().map(|operation| operation.id);
         };
         if let ClientOp::Update { op, context, .. } = write.op.clone() {
             let change = Change { key: write.key, request: write.request, op, context, is_acked: true };
@@ -386,8 +384,7 @@ impl Clients {
         Some(id)
     }
 
-    /// Call this at the end of the run, because an application can repeat a write at any time. `destroyed` are the changes whose last
-    /// copy a fault has destroyed.
+    /// Completes the histories. Call this only at the end of the run, because an application can retry a write at any time. `destroyed` holds the changes whose last copy a fault destroyed.
     pub(crate) fn complete_application_writes(
         &mut self,
         destroyed: &BTreeSet<RequestId>,
@@ -397,7 +394,7 @@ impl Clients {
         for write in writes {
             let key = &mut keys[write.key];
             if let Some(changes) = key.changes.as_mut().filter(|_| write.may_be_done || write.running > 0) {
-                changes.note_maybe_done(write.request);
+                changes.note_maybe_applied(write.request);
                 if write.operation.is_some() || destroyed.contains(&write.request) && write.entries.len() > 1
                 {
                     changes.history.kind = KeyKind::Opaque;

@@ -1,4 +1,4 @@
-//! Determines when a client makes its next visit.
+//! The arrival times of a client's visits.
 
 use std::sync::Arc;
 
@@ -8,14 +8,13 @@ use crate::simulator::streams::Stream;
 /// The schedule of one client's visits.
 #[derive(Clone, Debug)]
 pub enum Arrivals {
-    /// In a closed loop, the client pauses after each visit.
+    /// A closed loop: the client pauses after each visit.
     Closed { think: Latency },
-    /// An open loop: visits arrive at random times, even if the client is still busy. The gap between two arrivals is
-    /// exponentially distributed, as if many independent people made the visits.
+    /// An open loop: visits arrive at random times, even if the client is still busy. Inter-arrival times are exponentially distributed, as if many independent users made the visits.
     Open { periods: Arc<[Period]>, last_arrival_ns: Option<u64> },
 }
 
-/// During this time, the rate of all clients together changes evenly from the first of `rates` to the second.
+/// A period during which the combined rate of all clients changes linearly from `rates[0]` to `rates[1]`.
 #[derive(Clone, Copy, Debug)]
 pub struct Period {
     from_ns: u64,
@@ -25,7 +24,7 @@ pub struct Period {
 }
 
 impl Arrivals {
-    /// In an open loop, `clients` clients share the rate.
+    /// Creates the schedule of one client. In an open loop, the rate is split among `clients` clients.
     pub fn new(spec: &ArrivalSpec, changes: &[RateChange], clients: u32) -> Self {
         let mut rate = match spec {
             ArrivalSpec::Closed { think } => return Self::Closed { think: think.clone() },
@@ -46,14 +45,13 @@ impl Arrivals {
         Self::Open { periods: periods.into(), last_arrival_ns: None }
     }
 
-    /// Returns the arrival time of the next visit of a client that is free at `now_ns`, unless none will come. In an open loop, the
-    /// visit may have arrived before `now_ns`.
+    /// Returns the arrival time of the next visit for a client that is free at `now_ns`, or `None` if there is none. In an open loop, the visit may have arrived before `now_ns`.
     pub fn next(&mut self, now_ns: u64, stream: &mut Stream) -> Option<u64> {
         match self {
             Self::Closed { think } => Some(now_ns.saturating_add(think.sample(stream))),
             Self::Open { periods, last_arrival_ns } => {
                 let after_ns = last_arrival_ns.unwrap_or(now_ns);
-                let mut later = periods[periods.partition_point(|it| it.until_ns <= after_ns)..].iter();
+                let mut later = periods[periods.partition_point(|period| period.until_ns <= after_ns)..].iter();
                 let next = later.find_map(|period| period.first_arrival(after_ns, stream));
                 *last_arrival_ns = Some(next.unwrap_or(u64::MAX));
                 next
@@ -63,7 +61,7 @@ impl Arrivals {
 }
 
 impl Period {
-    /// Draws arrivals at the higher rate, and keeps each with the share that the rate of its moment has of that.
+    /// Samples the next arrival by thinning: generates arrivals at the higher rate, and keeps each with probability current rate / higher rate.
     fn first_arrival(&self, after_ns: u64, stream: &mut Stream) -> Option<u64> {
         let [first, last] = self.rates;
         let highest = Some(first.max(last)).filter(|rate| *rate > 0.0)?;
@@ -85,7 +83,7 @@ mod tests {
     use super::*;
     use crate::simulator::streams::{Component, Streams};
 
-    /// Returns the arrivals of one of five clients in each of the first `N` periods of 100 seconds.
+    /// Counts the arrivals of one of five clients in each of the first `N` periods of 100 seconds.
     fn counts<const N: usize>(changes: &[RateChange]) -> [u32; N] {
         let mut stream = Streams::new(1).stream(Component::Client { client: 0 });
         let mut arrivals = Arrivals::new(&ArrivalSpec::Open { rate: 100.0 }, changes, 5);

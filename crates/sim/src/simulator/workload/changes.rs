@@ -1,4 +1,4 @@
-//! Chooses the changes that clients make to data types. They depend only on the request ids, so they survive shrinking.
+//! The changes that clients make to data types. They depend only on the request IDs, so they survive shrinking.
 
 use bytes::Bytes;
 use cartwheel_check::KeyKind;
@@ -11,25 +11,24 @@ use cartwheel_core::version::{Context, Dot, Siblings, Value};
 
 use crate::scenario::TypeSpec;
 
-/// The number of different elements. It is small, so that clients add and remove the same elements.
+/// The number of common elements. It is small, so that clients add and remove the same ones.
 const ELEMENTS: u64 = 8;
-/// One add in four takes one of this many rare elements. Most of them are added once, so that a client knows which add
-/// it removes.
+/// The number of rare elements, which one add in four uses. Most are added only once, so a client knows which add it is removing.
 const RARE_ELEMENTS: u64 = 256;
-/// Increments are drawn from a range so large that different sets of a few increments have different sums.
+/// The range of increments, large enough that different small sets of increments have different sums.
 const AMOUNTS: u64 = 1_000_000_007;
 
-/// A change that a client has requested, and its outcome.
+/// A change that a client requested, and its outcome.
 #[derive(Clone, Debug)]
 pub struct Change {
     /// The index of its key.
     pub key: usize,
-    /// The id is the same for all attempts.
+    /// The ID, which is the same for all attempts.
     pub request: RequestId,
     pub op: Op,
     /// The context that the client sent, if the change needs one.
     pub context: Option<Context>,
-    /// False means that the change was refused, or that its outcome is unknown.
+    /// `false` if the change was rejected or its outcome is unknown.
     pub is_acked: bool,
 }
 
@@ -38,13 +37,12 @@ pub struct Change {
 pub enum Effect {
     Count(Path, i64),
     Add(Path, Bytes),
-    /// The removal of an element from a set, or of all elements if none is given. It affects only what the client had
-    /// seen.
+    /// The removal of an element from a set, or of all elements if none is given. It affects only what the client had seen.
     Remove(Path, Option<Bytes>),
     Assign(Path, Bytes),
 }
 
-/// The names of the fields that lead to a value.
+/// The field names that lead to a value.
 pub type Path = Vec<&'static str>;
 
 /// The names of the fields in maps.
@@ -87,7 +85,7 @@ pub(super) fn blind_change(of: TypeSpec, request: RequestId) -> Op {
     }
 }
 
-/// Zeros pad each shorter element and assigned value to `size` bytes.
+/// Pads each element and assigned value with zeros to at least `size` bytes.
 pub(super) fn padded(op: Op, size: Option<u32>) -> Op {
     let Some(size) = size else { return op };
     op.with_values(&|value| {
@@ -102,8 +100,7 @@ pub(super) fn with_amount(op: &Op, amount: i64) -> Op {
     if let Op::Counter(_) = op { Op::Counter(amount) } else { update(COUNTER, FieldOp::Counter(amount)) }
 }
 
-/// Returns the change that `request` makes after reading: it removes a part of the value, if there is any, or
-/// replaces the value of a register.
+/// Returns the change that `request` makes after reading: it removes part of the value, if there is any, or replaces the value of a register.
 pub(super) fn removal(of: TypeSpec, request: RequestId, read: &Answer) -> Option<(Op, Context)> {
     let value = MergedValue::of_any(&read.siblings)?;
     let drawn = random_bits(request);
@@ -129,7 +126,7 @@ pub(super) fn removal(of: TypeSpec, request: RequestId, read: &Answer) -> Option
     Some((op, read.context()))
 }
 
-/// The changes in this file have one effect each.
+/// Returns the effect of `op`. Each change generated in this file has exactly one.
 pub fn effect(op: &Op) -> Option<Effect> {
     match op {
         Op::Counter(amount) => Some(Effect::Count(Path::new(), *amount)),
@@ -160,7 +157,7 @@ fn set_effect(path: Path, op: &SetOp) -> Option<Effect> {
     adds.or_else(|| op.removes.first().map(|element| Effect::Remove(path, Some(element.clone()))))
 }
 
-/// Returns whether `held` contains `dot` or a version that has seen it. The clock of a data type is never pruned.
+/// Returns whether `held` contains `dot` or a version that has seen it. A data type's clock is never pruned.
 pub fn has_seen(held: &Siblings, dot: Dot) -> bool {
     held.versions().iter().any(|version| {
         let has_merged = || matches!(&version.value, Value::DataType(value) if value.clock().contains(dot));
@@ -185,7 +182,7 @@ pub fn elements<'a>(value: &'a DataType, path: &Path) -> impl Iterator<Item = &'
     set.into_iter().flat_map(|set| set.elements())
 }
 
-/// Returns the value that clients get.
+/// Returns the register value that clients see.
 pub fn register_value(value: &DataType, path: &Path) -> Option<Bytes> {
     register(value, path)?.value().cloned()
 }
@@ -200,7 +197,7 @@ fn register<'a>(value: &'a DataType, path: &Path) -> Option<&'a Register> {
     Some(register)
 }
 
-/// Returns the field of a map, or of a map within it, that `path` leads to.
+/// Returns the possibly nested map field at `path`.
 fn field_at<'a>(value: &'a DataType, path: &[&'static str], kind: FieldKind) -> Option<&'a FieldValue> {
     let (last, outer) = path.split_last()?;
     let map = match (value.state(), field_at(value, outer, FieldKind::Map)) {
@@ -213,8 +210,8 @@ fn field_at<'a>(value: &'a DataType, path: &[&'static str], kind: FieldKind) -> 
 
 fn nth<'a>(elements: impl Iterator<Item = &'a Bytes>, drawn: u64) -> Option<Bytes> {
     let elements: Vec<&Bytes> = elements.collect();
-    let at = drawn.checked_rem(elements.len() as u64)?;
-    Some(elements[at as usize].clone())
+    let index = drawn.checked_rem(elements.len() as u64)?;
+    Some(elements[index as usize].clone())
 }
 
 fn update(text: &'static str, op: FieldOp) -> Op {
@@ -234,7 +231,7 @@ fn element(drawn: u64) -> Bytes {
     Bytes::from(format!("e{number}"))
 }
 
-/// The bits are always the same for one request.
+/// Returns pseudo-random bits that depend only on `request`.
 fn random_bits(request: RequestId) -> u64 {
     xxhash_rust::xxh3::xxh3_64(&request.0.to_le_bytes())
 }

@@ -1,4 +1,4 @@
-//! Defines the state of one client, and of the request that it is waiting for.
+//! The state of one client, and of its pending request.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -12,17 +12,17 @@ use super::arrivals::Arrivals;
 use crate::scenario::{CrashSpec, RequestKind, Span, UnusualVisit, VisitSpec};
 use crate::simulator::streams::{Component, Stream, Streams};
 
-/// One attempt of a request. A retry has the same `request` id.
+/// One attempt of a request. A retry has the same `request` ID.
 #[derive(Clone, Debug)]
 pub struct OutgoingRequest {
-    /// The number of the node, counted from 0.
+    /// The zero-based index of the node.
     pub node: usize,
     pub request: RequestId,
     pub key: Key,
     pub op: ClientOp,
-    /// The client crashes after this time, unless it has received the response before.
+    /// The delay after which the client crashes, unless it has received the response by then.
     pub crash_after: Option<Span>,
-    /// `None` stands for the `request_timeout` of the node.
+    /// The timeout, or `None` for the node's `request_timeout`.
     pub timeout: Option<Span>,
 }
 
@@ -30,7 +30,7 @@ pub struct OutgoingRequest {
 #[expect(clippy::large_enum_variant, reason = "programs match on `Ask`, and a step is not stored")]
 pub enum NextStep {
     Ask(OutgoingRequest),
-    /// The client begins a visit in this many nanoseconds.
+    /// The client starts a visit after this many nanoseconds.
     Think(u64),
     /// The client has no more visits to make.
     Rest,
@@ -42,27 +42,27 @@ pub struct Client {
     /// The random numbers that determine when the client crashes.
     pub outages: Stream,
     pub arrivals: Arrivals,
-    /// An open loop draws its arrivals from this, so that they do not depend on any response.
+    /// The stream for open-loop arrivals, separate so that they do not depend on any response.
     pub arrival_stream: Option<Box<Stream>>,
-    /// The client is free, and waits for this visit.
+    /// The visit that the idle client is waiting for.
     pub arrival: Option<Arrival>,
-    /// A file of requests gives the current visit a value of this size.
+    /// The value size that a request file specifies for the current visit.
     pub size: Option<u32>,
-    /// This node has answered the client last.
+    /// The node that last responded to the client.
     pub last_node: Option<usize>,
-    /// The client waits this long before it sends the retry of its request.
+    /// The delay before the client sends its retry.
     pub backoff_ns: u64,
-    /// The keys that the client has to fill before its first visit.
+    /// The keys that the client must preload before its first visit.
     pub to_load: VecDeque<u32>,
-    /// The current visit fills a key. Its request does not count in the statistics.
+    /// Whether the current visit preloads a key, in which case its request is excluded from the statistics.
     pub is_loading: bool,
     pub requests: u64,
     pub pending: Option<PendingRequest>,
     /// The remaining visits, if the scenario lists them.
     pub script: VecDeque<VisitSpec>,
-    /// The current visit: as the scenario lists it, or as far as it has been drawn.
+    /// The current visit, as listed in the scenario or as far as it has been generated.
     pub plan: Option<VisitSpec>,
-    /// What is unusual about the current visit.
+    /// How the current visit deviates from a normal one.
     pub unusual: UnusualVisit,
     /// The latest state that the client has seen of each key, for workloads that update without reading first.
     pub memory: BTreeMap<usize, KeyView>,
@@ -98,9 +98,9 @@ impl Client {
 #[derive(Clone, Copy, Debug)]
 pub struct Arrival {
     pub at_ns: u64,
-    /// The visit has arrived within `duration`, while its client was busy.
+    /// Whether the visit arrived within `duration`, while its client was busy.
     pub is_waiting: bool,
-    /// The visit is a row of a file, with this key, kind and size.
+    /// The key, kind and size, if the visit is a row of a request file.
     pub row: Option<(u32, RequestKind, Option<u32>)>,
 }
 
@@ -120,42 +120,41 @@ impl KeyView {
     }
 }
 
-/// The state of a request over all its attempts.
+/// The state of a request across all its attempts.
 #[derive(Debug)]
 pub struct PendingRequest {
     pub key: usize,
     /// The arrival time of the visit, which may be earlier than the first attempt.
     pub began_ns: u64,
     pub first_sent_ns: u64,
-    /// The time for which the client was down during the request.
+    /// How long the client was down during the request.
     pub down_ns: u64,
-    /// No other request has this id. The nodes get `sent_id`, which other writes may have too.
+    /// The unique ID of the request. The nodes receive `sent_id`, which other writes may share.
     pub request: RequestId,
     pub sent_id: RequestId,
-    /// The read is the second one of a delete without a context, for which one node with the key is enough.
+    /// Whether this is the second read of a delete without a context, for which one node with the key is enough.
     pub is_lenient: bool,
     pub attempts: u32,
-    /// The attempts after a crash or for a lenient read. They do not use up the retries.
+    /// The attempts after a crash or for a lenient read, which do not count against the retry limit.
     pub repetitions: u32,
-    /// The time at which the last attempt began.
+    /// When the last attempt started.
     pub sent_ns: u64,
     pub timeout: Option<Span>,
     pub node: usize,
-    /// The node of the first attempt since the client's start, and the number of retries since.
+    /// The node of the first attempt since the client started, and the number of retries since.
     pub route: (usize, usize),
-    /// A node may have carried out a failed attempt.
+    /// Whether a failed attempt may have been applied.
     pub maybe_done: bool,
-    /// The number of such attempts, which the client sends along like the libraries. `None`: it does not number them, because it has
-    /// crashed, or because its id is not unique.
+    /// The number of such attempts, which the client sends along as the client libraries do. `None` if it does not number them, because it has crashed or its ID is not unique.
     pub attempt_number: Option<u32>,
     pub action: Action,
     pub sloppy: bool,
     pub primary: Option<Quorum>,
-    /// The crash that is planned for this request and has not happened yet.
+    /// The crash planned for this request, if it has not happened yet.
     pub crash: Option<CrashSpec>,
 }
 
-/// A request that counts in the statistics has ended. Clients and nodes are counted from 0.
+/// A finished request that counts in the statistics. Clients and nodes are numbered from 0.
 #[derive(Debug)]
 pub struct FinishedRequest {
     pub client: usize,
@@ -164,7 +163,7 @@ pub struct FinishedRequest {
     pub kind: &'static str,
     pub request: RequestId,
     pub start_ns: u64,
-    /// The first attempt began at this time.
+    /// When the first attempt started.
     pub sent_ns: u64,
     pub latency_us: u64,
     pub attempts: u32,
@@ -174,7 +173,7 @@ pub struct FinishedRequest {
 }
 
 impl FinishedRequest {
-    /// Describes the first request of a visit that has waited in vain. No node has seen it, so it has no id.
+    /// Describes the first request of a visit that never got to start. No node has seen it, so it has no ID.
     pub fn missed(
         (client, node): (usize, usize),
         key: usize,
@@ -215,13 +214,13 @@ pub struct PendingWrite {
     pub what: String,
 }
 
-/// What a write does to the items that its client has read. The item of a write is its own number.
+/// What a write does to the items that its client has read. A write's own item is its number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Edit {
     Add,
     Remove(u64),
     Clear,
-    /// The item replaces all others.
+    /// Replaces all items with the write's own.
     Assign,
     Delete,
 }

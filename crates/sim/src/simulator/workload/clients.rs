@@ -1,4 +1,4 @@
-//! Runs the loop of all clients: each begins a visit, sends requests, retries them, and records the outcome.
+//! The client loop: each client starts a visit, sends and retries requests, and records the outcome.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
@@ -32,8 +32,7 @@ use crate::scenario::{
 };
 use crate::simulator::streams::{Component, Streams};
 
-/// If a visit that only reads finds this many versions, it replaces them by one. Otherwise the versions of blind puts
-/// would accumulate.
+/// A read-only visit that finds this many versions replaces them with one. Otherwise the versions of blind puts would accumulate.
 const VERSIONS_MAX: usize = 32;
 
 #[derive(Debug)]
@@ -47,7 +46,7 @@ pub struct Clients {
     pub(super) seed: u64,
     /// Only visits that arrive before this time count.
     pub(super) end_ns: u64,
-    /// Afterwards, a visit begins only if it has waited at most this long.
+    /// After `end_ns`, a visit starts only if it has waited at most this long.
     pub(super) late_ns_max: u64,
     pub(super) nodes: usize,
     pub(super) n: u8,
@@ -60,17 +59,17 @@ pub struct Clients {
     expiry: ExpirySpec,
     pub(crate) conditional_every: u32,
     pub(super) sessions: Sessions,
-    /// The scenario lists the visits.
+    /// Whether the scenario lists the visits.
     pub(super) scripted: bool,
     pub(super) finished_visits: Vec<VisitSpec>,
-    /// Nobody will ask for the finished visits.
+    /// Whether finished visits are discarded, because nobody will ask for them.
     pub(crate) forgets_visits: bool,
-    /// The unusual visits that the scenario lists or that have ended, by their time and client.
+    /// The listed or finished unusual visits, by time and client.
     pub(super) unusual_visits: BTreeMap<(Span, u32), UnusualVisit>,
     pub(super) truth: Truth,
-    /// The puts that clients made without reading the key in the same visit, each with the time at which it began.
+    /// The puts made without reading the key in the same visit, each with its start time.
     pub(super) overwrites: BTreeMap<WriteId, u64>,
-    /// For each key, the latest time at which one of those puts began that was acknowledged.
+    /// For each key, the latest start time of such a put that was acknowledged.
     pub(super) last_overwrite_ns: BTreeMap<usize, u64>,
     pub(super) history: History,
     pub(super) removals: Removals,
@@ -80,19 +79,18 @@ pub struct Clients {
     pub(super) conflicts: u64,
     gaps: Gaps,
     pub(crate) log: RequestLog,
-    /// The id under which the latest write was sent.
+    /// The ID under which the latest write was sent.
     last_write_id: Option<RequestId>,
     pub(super) gets: Tally,
     pub(super) puts: Tally,
     pub(super) app: AppWrites,
     counters: BTreeMap<Counter, u64>,
-    /// A copy for [`Self::counters`], which returns a reference. Each change of `counters` clears it.
+    /// A cached copy for [`Self::counters`], which returns a reference. Cleared whenever `counters` changes.
     pub(crate) released_counters: OnceLock<BTreeMap<crate::report::Counter, u64>>,
 }
 
 impl Clients {
-    /// Creates the clients of `scenario`, in their zones. They send no conditions, and [list](Self::visits) only
-    /// the visits that are under way, so that their memory does not grow.
+    /// Creates the clients of `scenario`, in their zones. They send no conditional requests, and [list](Self::visits) only the visits in progress, so that their memory use does not grow.
     #[doc(hidden)]
     pub fn for_scenario(scenario: &Scenario, streams: Streams) -> Self {
         Self { forgets_visits: true, ..Self::with_visits(scenario, streams) }
@@ -114,7 +112,7 @@ impl Clients {
         }
     }
 
-    /// If `script` is empty, the clients make random visits.
+    /// Creates clients that make the visits in `script`, or random visits if it is empty.
     pub fn new(spec: &WorkloadSpec, script: &[VisitSpec], nodes: usize, streams: Streams) -> Self {
         Self::without_cluster(spec, &FurtherWorkloadKeys::default(), script, nodes, streams)
     }
@@ -204,33 +202,32 @@ impl Clients {
         self.keyspace.name(key)
     }
 
-    /// The other methods identify a client by an index below this number.
+    /// Returns the number of clients. The other methods identify a client by its zero-based index.
     pub fn clients(&self) -> usize {
         self.clients.len()
     }
 
-    /// Returns whether no client is waiting for a response, and no visit for its client.
+    /// Returns `true` if no client is waiting for a response, and no visit is waiting for its client.
     pub fn is_quiet(&self) -> bool {
-        self.clients.iter().all(|it| it.pending.is_none() && !it.arrival.is_some_and(|it| it.is_waiting))
+        self.clients.iter().all(|client| client.pending.is_none() && !client.arrival.is_some_and(|arrival| arrival.is_waiting))
     }
 
-    /// Returns why the clients could not play all requests of their file, if that is so.
+    /// Returns the error, if any, that kept the clients from replaying all requests in their file.
     pub fn file_error(&self) -> Option<&str> {
         self.playback.as_ref()?.error.as_deref()
     }
 
-    /// Returns the writes as their clients know them.
+    /// Returns the writes as their clients observed them.
     pub fn history(&self) -> &History {
         &self.history
     }
 
-    /// Returns everything that the clients have sent and got, for the judges. Call this once, at the end of the run.
+    /// Returns everything that the clients sent and received, for the checkers. Call this once, at the end of the run.
     pub fn take_key_histories(&mut self) -> Vec<KeyHistory> {
         self.log.take_histories()
     }
 
-    /// Returns the writes that overlap one of the periods which an operator has undone. Changes of data types among them no
-    /// longer count as acknowledged in the ground truth.
+    /// Returns the writes that overlap one of the periods that an operator rolled back. The data type changes among them stop counting as acknowledged in the ground truth.
     pub(crate) fn undo(&mut self, periods: &[RangeInclusive<u64>]) -> BTreeSet<WriteId> {
         let undone: BTreeSet<WriteId> =
             periods.iter().flat_map(|period| self.log.writes_during(period)).collect();
@@ -238,7 +235,7 @@ impl Clients {
         undone
     }
 
-    /// Records a read after the cluster has healed. `key` is an index into [`Self::keys`], and `node` is counted from 0.
+    /// Records a read made after the cluster has healed. `key` is an index into [`Self::keys`], and `node` is zero-based.
     pub fn add_final_read(&mut self, key: usize, node: usize, now_ns: u64, answer: &Answer) {
         self.log.add_final_read(&self.truth, key, node, now_ns, &answer.siblings);
         self.app.add_final_read(key, &answer.siblings);
@@ -246,22 +243,22 @@ impl Clients {
         self.note_undone_removals(answer);
     }
 
-    /// Records what the current attempt of a write would have needed. Call this before the client gets the error.
+    /// Records what the current attempt of a write would have needed. Call this before the client receives the error.
     pub fn explain_failure(&mut self, client: usize, failure: Failure) {
         self.log.explain_attempt(client, failure);
     }
 
-    /// Returns the ground truth, which records the writes that the client of each write had seen.
+    /// Returns the ground truth, which records for each write which other writes its client had seen.
     pub fn truth(&self) -> &Truth {
         &self.truth
     }
 
-    /// Returns the statistics of gets, then those of puts.
+    /// Returns the statistics for gets and for puts.
     pub fn requests(&self) -> (Requests, Requests) {
         (self.gets.requests(), self.puts.requests())
     }
 
-    /// Returns the clients' share of the measurements.
+    /// Returns the measurements that the clients contribute.
     pub fn measurements(&self) -> Measurements {
         let Sessions { gets, read_your_writes, monotonic_reads } = self.sessions;
         let playback = self.playback.as_ref().filter(|_| !self.scripted);
@@ -269,7 +266,7 @@ impl Clients {
             read_your_writes_violations: (gets > 0).then_some(read_your_writes),
             monotonic_reads_violations: (gets > 0).then_some(monotonic_reads),
             requests_after_duration: playback
-                .and_then(|it| Some(it.file.as_ref()?.rows().saturating_sub(it.played))),
+                .and_then(|playback| Some(playback.file.as_ref()?.rows().saturating_sub(playback.played))),
             conflicts: self.conflicts,
             gap_us: self.gaps.longest_ns.map(|ns| ns / 1_000),
             visits: self.visits_ended,
@@ -280,7 +277,7 @@ impl Clients {
         }
     }
 
-    /// Returns the clients' share of the report's counters, such as missed visits.
+    /// Returns the report counters that the clients contribute, such as missed visits.
     #[doc(hidden)]
     pub fn counts(&self) -> &BTreeMap<Counter, u64> {
         &self.counters
@@ -307,7 +304,7 @@ impl Clients {
         self.clients[client].pending.as_ref().map(|pending| pending.began_ns + pending.down_ns)
     }
 
-    /// Returns the first request of the visit.
+    /// Starts a visit, and returns its first request.
     pub fn begin(&mut self, client: usize, now_ns: u64) -> OutgoingRequest {
         let VisitSpec { at, cart, does, reads, .. } = self.take_visit(client, now_ns);
         let key = cart as usize;
@@ -361,8 +358,9 @@ impl Clients {
         self.think(client, now_ns)
     }
 
-    /// Passes `result` to `client`, and returns the client's next step. If `result` is `None`, `reached` tells why:
-    /// either the connection broke after the request had reached a node, or the client could not connect.
+    /// Passes `result` to `client`, and returns the client's next step.
+    ///
+    /// If `result` is `None`, `reached` is `true` if the connection broke after the request reached a node, and `false` if the client could not connect.
     pub fn on_response(
         &mut self,
         client: usize,
@@ -395,7 +393,7 @@ impl Clients {
         if let Action::Writing(write) = &action {
             self.truth.set_request(write.id, request);
             self.truth.set_times(write.id, sent_ns, None);
-            // Only a value tells the oracles which write it belongs to, so a tombstone keeps an id of its own.
+            // The oracles identify a write by its value. A tombstone has none, so it always gets a unique ID.
             sent_id =
                 self.last_write_id.filter(|_| reuse_id && write.value != Value::Tombstone).unwrap_or(request);
             self.last_write_id = Some(sent_id);
@@ -439,8 +437,7 @@ impl Clients {
         RequestId((client as u128) << 64 | u128::from(self.clients[client].requests + 1))
     }
 
-    /// `client` crashes, and forgets everything except its request. The function returns the nanoseconds until it
-    /// restarts.
+    /// Crashes `client`, which forgets everything except its request. Returns the time until it restarts, in nanoseconds.
     pub fn on_crash(&mut self, client: usize) -> u64 {
         let state = &mut self.clients[client];
         state.memory.clear();
@@ -449,7 +446,7 @@ impl Clients {
         pending.maybe_done = true;
         pending.attempt_number = None;
         pending.repetitions += 1;
-        // The request does not last longer because its client is down.
+        // The client's downtime does not count towards the request's latency.
         pending.down_ns += crash.lasts.ns();
         pending.node = NodeIndex::from_number(crash.node).position();
         pending.route = (pending.node, 0);
@@ -461,7 +458,7 @@ impl Clients {
         crash.lasts.ns()
     }
 
-    /// Returns the request that `client` sends now, for the first attempt or for a retry.
+    /// Returns the request that `client` sends now, whether a first attempt or a retry.
     pub fn ask(&self, client: usize) -> OutgoingRequest {
         let pending = self.clients[client].pending.as_ref().expect("the client has a pending request");
         let PendingRequest { node, sent_id: request, sloppy, primary, timeout, is_lenient, .. } = *pending;
@@ -506,7 +503,7 @@ impl Clients {
         OutgoingRequest { node, request, key, op, crash_after: None, timeout }
     }
 
-    /// Records the result of the last attempt of a request, and continues or ends the visit.
+    /// Records the result of a request's last attempt, and continues or ends the visit.
     fn end_request(
         &mut self,
         client: usize,
@@ -671,7 +668,7 @@ impl Clients {
             now_ns,
             if failure.is_maybe_done() { Outcome::Unknown } else { Outcome::Refused },
         );
-        // The run does not wait for a client that pauses far beyond `duration`.
+        // The run does not wait for a client that backs off far beyond `duration`.
         let is_too_late = backoff_ns > 0
             && now_ns.saturating_add(backoff_ns) > self.end_ns.saturating_add(self.late_ns_max);
         if pending.attempts > self.spec.retries

@@ -1,4 +1,4 @@
-//! Lets the clients use a store without siblings. There, a put after a read is a compare-and-set, which is repeated after a conflict.
+//! Client support for a store without siblings, where a put after a read is a compare-and-set that is retried on conflict.
 
 use cartwheel_check::{Outcome, WriteId};
 use cartwheel_core::Answer;
@@ -9,7 +9,7 @@ use super::clients::Clients;
 use crate::node_index::NodeIndex;
 use crate::scenario::{KindSpec, RequestSpec};
 
-/// The ground truth of a write names at most this many earlier writes of its key. Otherwise its memory would grow with their square.
+/// The maximum number of earlier writes to its key that a write's ground truth lists. Memory use would otherwise be quadratic.
 const KNOWN_WRITES_MAX: usize = 1_024;
 
 #[derive(Debug)]
@@ -36,14 +36,14 @@ impl PutCondition {
 }
 
 impl Clients {
-    /// A put without a read then overwrites the value, except that of a cart or a counter, which would lose its items.
+    /// Switches to compare-and-set. A put without a read then overwrites the value, except for a cart or a counter, which would lose its items.
     pub(crate) fn expect_no_siblings(&mut self) {
         self.keeps_one_value = !matches!(self.spec.kind, KindSpec::Cart { .. } | KindSpec::Counters { .. });
         self.has_compare_and_set = true;
         self.truth.horizon = Some(KNOWN_WRITES_MAX);
     }
 
-    /// Describes the pending request of `client`. A get has no put.
+    /// Returns the key of the pending request of `client`, and its put unless it is a get.
     pub(crate) fn key_and_put(&self, client: usize) -> (usize, Option<Put>) {
         let pending = self.clients[client].pending.as_ref().expect("the client has a pending request");
         let Action::Writing(write) = &pending.action else { return (pending.key, None) };
@@ -60,14 +60,14 @@ impl Clients {
         }
     }
 
-    /// Replaces the put of `client` by one that makes its change to `present`. In the figures, both are attempts of one request.
+    /// Replaces the put of `client` with one that applies its change to `present`. The metrics count both as attempts of one request.
     pub(crate) fn on_conflict(&mut self, client: usize, now_ns: u64, present: &Answer) {
         let refused = self.clients[client].pending.take().expect("the client has a pending request");
         self.conflicts += 1;
         self.transcribe_response(client, now_ns, Outcome::Refused, Some(&present.siblings));
         self.log.end_attempt(client, now_ns, Outcome::Refused);
         self.log.end_write(client);
-        // The client follows its plan and uses up no random numbers, so that its later visits are those of a run without conflicts.
+        // Follow the plan without consuming random numbers, so that later visits are the same as in a run without conflicts.
         let stream = self.clients[client].stream.clone();
         let was_scripted = std::mem::replace(&mut self.scripted, true);
         let action = Action::Writing(self.decide(client, refused.key, present));

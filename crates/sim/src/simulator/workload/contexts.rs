@@ -1,4 +1,4 @@
-//! Chooses the read whose context a write carries: the one of its visit, an earlier one, or one of another key.
+//! The choice of the read whose context a write carries: that of its own visit, an earlier one, or one of another key.
 
 use cartwheel_core::Answer;
 use cartwheel_core::version::Siblings;
@@ -8,7 +8,7 @@ use crate::scenario::{ContextSpec, Probability};
 use crate::simulator::streams::Stream;
 
 impl Clients {
-    /// Returns the read that `client` uses instead of `read`, and the time of that read, if the visit has such a context.
+    /// Returns the read that `client` uses instead of `read`, with its time, if the visit has a stale or foreign context.
     pub(super) fn choose_other_read(
         &mut self,
         client: usize,
@@ -28,8 +28,7 @@ impl Clients {
         let other = match visit.context {
             ContextSpec::Read | ContextSpec::None => None,
             ContextSpec::Stale => state.earlier_reads.remove(&key),
-            // Contexts only pass to keys with higher numbers. If one came back to its own key inside another context, it
-            // would rightly replace versions that its client never saw.
+            // Contexts pass only to keys with higher numbers. If one came back to its own key inside another context, it would legitimately supersede versions that its client never saw.
             ContextSpec::Foreign => {
                 state.earlier_reads.extract_if(..key, |_, _| true).next().map(|(_, (other, at_ns))| {
                     (Answer { siblings: Siblings::default(), seen: Some(other.context()), ..other }, at_ns)
@@ -43,7 +42,7 @@ impl Clients {
     }
 }
 
-/// Draws no number for a probability of 0, so that a setting which is off leaves the run of a seed as it is.
+/// Consumes no random number if the probability is 0, so that a disabled setting does not change the run of a seed.
 pub(super) fn happens(stream: &mut Stream, probability: Probability) -> bool {
     probability.value() > 0.0 && stream.happens(probability.chance())
 }

@@ -1,4 +1,4 @@
-//! Lets the clients forget old writes. `judging/checkpoints.rs` decides which.
+//! Discarding of old writes from the clients' records. `judging/checkpoints.rs` decides which.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,10 +12,10 @@ use super::client::{Action, PendingWrite};
 /// The writes and changes that a run is about to forget.
 #[derive(Debug, Default)]
 pub(crate) struct Obsolete {
-    /// For some keys, the place of the first write that remains.
+    /// For some keys, the position of the first write that remains.
     pub floors: BTreeMap<usize, usize>,
     pub changes: BTreeSet<RequestId>,
-    /// Increments that stand for the forgotten ones of their counter from now on, each with its new amount.
+    /// The increments that absorb the forgotten ones of their counter, each with its new amount.
     pub sums: BTreeMap<RequestId, i64>,
 }
 
@@ -24,12 +24,12 @@ impl Clients {
         self.visits_ended
     }
 
-    /// Returns the number of requests that each client has begun.
+    /// Returns the number of requests that each client has started.
     pub(crate) fn requests_begun(&self) -> Vec<u64> {
         self.clients.iter().map(|client| client.requests).collect()
     }
 
-    /// Returns whether a client still waits for one of the requests that it had `begun`.
+    /// Returns whether any client is still waiting for one of the requests counted in `begun`.
     pub(crate) fn waits_for_any(&self, begun: &[u64]) -> bool {
         self.clients
             .iter()
@@ -43,7 +43,7 @@ impl Clients {
         reads.map(|(key, (answer, _))| (*key, &answer.siblings))
     }
 
-    /// Returns the writes that are under way, as if their clients had given up now.
+    /// Returns the writes in flight, as if their clients had given up now.
     pub(crate) fn pending_writes(&self) -> impl Iterator<Item = Operation> {
         self.clients.iter().enumerate().filter_map(|(client, state)| {
             let pending = state.pending.as_ref()?;

@@ -1,16 +1,15 @@
-//! Measures the longest time for which the requests of one key found no service.
+//! Measurement of the longest time for which one key was unavailable.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 
 use crate::simulator::lookup::Lookup;
 
-/// A gap begins when a request is sent, and ends when any request of its key succeeds. If no request is under way after a failure, the
-/// gap ends with that failure, unless the next request fails too.
+/// The gaps in service. A gap starts when a request is sent, and ends when any request for its key succeeds. If no request is in flight after a failure, the gap ends with that failure, unless the next request fails too.
 #[derive(Debug, Default)]
 pub(super) struct Gaps {
     keys: Lookup<usize, KeyService>,
-    /// The key, the time and the client of each request that is under way.
+    /// The key, start time and client of each request in flight.
     waiting: BTreeSet<(usize, u64, usize)>,
     of_client: Lookup<usize, (usize, u64)>,
     pub longest_ns: Option<u64>,
@@ -19,12 +18,12 @@ pub(super) struct Gaps {
 #[derive(Debug, Default)]
 struct KeyService {
     succeeded_ns: u64,
-    /// The requests that have failed since then span this time.
+    /// The period spanned by the requests that have failed since then.
     failed_ns: Option<Range<u64>>,
 }
 
 impl Gaps {
-    /// This replaces the earlier request of `client`. After its crash, `sent_ns` is the time of its restart.
+    /// Registers a request, replacing any earlier one of `client`. After a crash, `sent_ns` is the time of the client's restart.
     pub fn begin(&mut self, client: usize, key: usize, sent_ns: u64) {
         if let Some((key, sent_ns)) = self.of_client.insert(client, (key, sent_ns)) {
             self.waiting.remove(&(key, sent_ns, client));
@@ -52,7 +51,7 @@ impl Gaps {
 mod tests {
     use super::*;
 
-    /// Each request has a client of its own.
+    /// Returns the longest gap, using a separate client for each request.
     fn longest(requests: &[(usize, Range<u64>, Result<(), ()>)]) -> Option<u64> {
         let mut gaps = Gaps::default();
         for now_ns in 0..100 {

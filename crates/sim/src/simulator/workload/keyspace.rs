@@ -1,4 +1,4 @@
-//! Creates the keys of a workload, and chooses a key for each visit.
+//! The keys of a workload, and the choice of a key for each visit.
 
 use cartwheel_core::Key;
 
@@ -6,7 +6,7 @@ use super::popularity::Ranks;
 use crate::scenario::{KindSpec, Mix, PopularitySpec, Probability, WorkloadSpec};
 use crate::simulator::streams::{Component, Stream, Streams};
 
-/// Workloads that insert keys begin with half of the keys.
+/// The keys of a workload. One that inserts keys starts with half of them.
 #[derive(Debug)]
 pub struct Keyspace {
     keys: Vec<Key>,
@@ -21,7 +21,7 @@ pub struct Keyspace {
 #[derive(Debug)]
 enum Chooser {
     Uniform,
-    /// The vector contains the key of each rank.
+    /// The vector maps each rank to its key.
     Zipfian(Ranks, Vec<u32>),
     Hotspot(Probability, Probability),
     Latest(Ranks),
@@ -56,7 +56,7 @@ impl Keyspace {
         &self.names[key]
     }
 
-    /// The key stays in its bucket. A number without a key is ignored.
+    /// Renames a key within its bucket. Does nothing if there is no such key.
     pub fn rename(&mut self, number: u32, name: &str) {
         if let Some(key) = self.keys.get_mut(number as usize) {
             *key = Key::new(key.bucket(), name.as_bytes());
@@ -68,7 +68,7 @@ impl Keyspace {
         (self.keys, self.names) = Default::default();
     }
 
-    /// Returns the index of the new key.
+    /// Adds a key, and returns its index.
     pub fn push(&mut self, key: Key) -> usize {
         self.names.push(key.to_string());
         self.keys.push(key);
@@ -83,7 +83,7 @@ impl Keyspace {
         let existing = self.existing;
         match &self.chooser {
             Chooser::Uniform => stream.index(existing),
-            // While some keys do not exist yet, their ranks go to keys that exist.
+            // Ranks of keys that do not exist yet are mapped to existing keys.
             Chooser::Zipfian(ranks, order) => order[ranks.draw(existing, stream)] as usize % existing,
             Chooser::Hotspot(keys, operations) => {
                 let hot = ((keys.value() * existing as f64) as usize).clamp(1, existing);
@@ -97,8 +97,7 @@ impl Keyspace {
         }
     }
 
-    /// Returns the next key to insert. If all keys exist, the function returns the oldest one, which is then written
-    /// again.
+    /// Returns the next key to insert. Once all keys exist, wraps around to the oldest, which is then overwritten.
     pub fn insert(&mut self) -> usize {
         self.newest = (self.newest + 1) % self.keys.len();
         self.existing = self.existing.max(self.newest + 1);
@@ -106,7 +105,7 @@ impl Keyspace {
     }
 }
 
-/// The order depends on the seed. It keeps neighbouring keys from having similar ranks.
+/// Returns a seed-dependent order of the keys, so that adjacent keys do not have similar ranks.
 fn shuffled(count: u32, streams: Streams) -> Vec<u32> {
     let mut order: Vec<u32> = (0..count).collect();
     let mut stream = streams.stream(Component::Keys);
@@ -142,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn each_key_has_a_rank_of_its_own() {
+    fn each_key_has_a_distinct_rank() {
         let mut times = count_choices(&keyspace("ycsb = { clients = 1, keys = 50, rate = 1, mix = 'a' }"));
         assert!(times[0] < 3_000 && times.iter().all(|times| *times > 0), "{times:?}");
         times.sort_unstable();

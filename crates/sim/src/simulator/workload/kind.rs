@@ -1,4 +1,4 @@
-//! Defines what a visit does in each kind of workload.
+//! What a visit does in each kind of workload.
 
 use cartwheel_check::WriteId;
 
@@ -7,7 +7,7 @@ use super::value::Items;
 use crate::scenario::{KindSpec, Mix, Probability, VisitAction};
 use crate::simulator::streams::Stream;
 
-/// After this many increments a counter starts again, so that its values stay small.
+/// A counter is reset after this many increments, so that its values stay small.
 const INCREMENTS_MAX: usize = 256;
 
 /// The randomly chosen purpose of a visit.
@@ -15,7 +15,7 @@ const INCREMENTS_MAX: usize = 256;
 pub struct Intent {
     pub does: VisitAction,
     pub reads: u32,
-    /// The visit goes to a key that does not exist yet.
+    /// Whether the visit targets a key that does not exist yet.
     pub inserts: bool,
 }
 
@@ -26,7 +26,7 @@ impl Intent {
 }
 
 impl KindSpec {
-    /// Chooses what a visit does. For carts, some of this is chosen only after the cart was read.
+    /// Chooses what a visit does. For carts, part of the choice is made only after the cart has been read.
     pub(super) fn intent(&self, delete: Probability, stream: &mut Stream) -> Intent {
         let either = |stream: &mut Stream, chance: &Probability, this, otherwise| {
             if stream.happens(chance.chance()) { this } else { otherwise }
@@ -44,13 +44,13 @@ impl KindSpec {
         })
     }
 
-    /// Applies the write `id` to the items that were read, except for carts. It returns a description for the report.
+    /// Applies a write to the items that were read, for any workload but carts. Returns the edit, and a description for the report.
     pub(super) fn change(&self, items: &mut Items, WriteId(number): WriteId) -> (Edit, String) {
         let (edit, what) = match self {
             Self::Counters { .. } if items.len() < INCREMENTS_MAX => {
                 (Edit::Add, format!("adds increment {number}"))
             }
-            Self::Counters { .. } => (Edit::Assign, format!("adds increment {number}, and begins anew")),
+            Self::Counters { .. } => (Edit::Assign, format!("adds increment {number}, and starts over")),
             _ => (Edit::Assign, format!("writes value {number}")),
         };
         if edit == Edit::Assign {

@@ -1,4 +1,4 @@
-//! Records what clients send and get, in the form that the judges of the guarantees read.
+//! The log of what clients send and receive, in the form that the checkers read.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -19,12 +19,12 @@ use crate::scenario::KindSpec;
 
 #[derive(Debug)]
 pub(crate) struct RequestLog {
-    /// Each key has one history for each of `fields`, or a single one for plain values.
+    /// One history per key and entry of `fields`, or one per key for plain values.
     pub(super) histories: Vec<KeyHistory>,
     fields: Vec<(Path, KeyKind)>,
-    /// The history and the id of the write that each client waits for.
+    /// The history index and ID of each client's pending write.
     pending: BTreeMap<usize, (usize, WriteId)>,
-    /// The ground truth has no ids for the changes of data types.
+    /// The IDs of data type changes, for which the ground truth has none.
     pub(super) changes: BTreeMap<RequestId, WriteId>,
     changes_begun: u64,
     assignments: BTreeMap<Bytes, WriteId>,
@@ -89,7 +89,7 @@ impl RequestLog {
         writes.push(Write { id, client: client as u32 + 1, change, seen, attempts: Vec::with_capacity(1) });
     }
 
-    /// `read` is the value whose context the change carries, and the time at which the client got it.
+    /// Logs a change. `read` is the value whose context it carries, and when the client received that.
     pub fn begin_change(
         &mut self,
         client: usize,
@@ -109,7 +109,7 @@ impl RequestLog {
             Effect::Add(path, element) => (path, Change::Add(text(&element))),
             Effect::Remove(path, element) => {
                 let shown = value.iter().flat_map(|value| changes::elements(value, &path));
-                let elements = shown.filter(|it| element.as_ref().is_none_or(|element| element == *it));
+                let elements = shown.filter(|shown| element.as_ref().is_none_or(|element| element == *shown));
                 let elements = elements.map(text).collect();
                 let read_ns = read.map_or(0, |(_, at_ns)| at_ns);
                 (path, Change::Remove { elements, read_ns })
@@ -125,12 +125,12 @@ impl RequestLog {
         self.begin_write(client, key * self.fields.len() + field, id, change, seen);
     }
 
-    /// No write has the id 0, which stands for a value that nobody has assigned.
+    /// Returns the write that assigned the register's value. ID 0, which no write has, stands for a value that nobody assigned.
     fn assignment(&self, value: &DataType, path: &Path) -> Option<WriteId> {
         Some(self.assignments.get(&changes::register_value(value, path)?).copied().unwrap_or(WriteId(0)))
     }
 
-    /// Returns the write that `client` waits for, after the index of its history.
+    /// Returns the history index and the pending write of `client`.
     pub fn pending_write(&self, client: usize) -> Option<(usize, &Write)> {
         let (history, id) = *self.pending.get(&client)?;
         Some((history, self.histories[history].writes.iter().rfind(|write| write.id == id)?))
@@ -141,7 +141,7 @@ impl RequestLog {
         Some(&mut self.histories[history].writes.iter_mut().rfind(|write| write.id == id)?.attempts)
     }
 
-    /// This function and the next three do nothing while `client` reads. `node` is counted from 0.
+    /// Logs the start of an attempt at the zero-based `node`. This and the next three methods do nothing while `client` is reading.
     pub fn begin_attempt(&mut self, client: usize, node: usize, began_ns: u64) {
         let node = NodeIndex::from_position(node).number();
         let outcome = Outcome::Unknown;
@@ -167,7 +167,7 @@ impl RequestLog {
         self.pending.remove(&client);
     }
 
-    /// Only plain values are recorded, because a stale value of a data type proves nothing.
+    /// Logs a read. Only plain values are recorded, because a stale value of a data type proves nothing.
     pub fn add_read(&mut self, truth: &Truth, key: usize, node: usize, ended_ns: u64, state: &Siblings) {
         if self.is_plain(key) && !state.is_empty() {
             let reads = &mut self.histories[key].reads;
@@ -211,7 +211,7 @@ impl RequestLog {
         histories.map(ending_with).collect()
     }
 
-    /// Returns what `state` shows for each history of its key.
+    /// Returns the reading of `state` for each history of its key.
     pub fn readings(&self, truth: &Truth, key: usize, state: &Siblings) -> Vec<Reading> {
         if self.is_plain(key) {
             return vec![versions(truth, state)];
@@ -222,23 +222,23 @@ impl RequestLog {
                 Reading::Sum(value.map(|value| changes::counter_value(value, path)).sum())
             }
             (KeyKind::Set, value) => {
-                Reading::Elements(value.flat_map(|it| changes::elements(it, path)).map(text).collect())
+                Reading::Elements(value.flat_map(|merged| changes::elements(merged, path)).map(text).collect())
             }
             (_, value) => {
-                Reading::Versions(value.filter_map(|it| Some((self.assignment(it, path)?, 0))).collect())
+                Reading::Versions(value.filter_map(|merged| Some((self.assignment(merged, path)?, 0))).collect())
             }
         };
         self.fields.iter().map(reading).collect()
     }
 
-    /// Returns when the oldest attempt began that the judge of `Writable` has to look at.
+    /// Returns the start time of the oldest attempt that the `Writable` checker needs to examine.
     pub fn first_failure_ns(&self) -> Option<u64> {
-        let attempts = self.histories.iter().flat_map(|it| &it.writes).flat_map(|write| &write.attempts);
+        let attempts = self.histories.iter().flat_map(|history| &history.writes).flat_map(|write| &write.attempts);
         let is_open = |attempt: &&Attempt| attempt.failure.is_some() || attempt.ended_ns == u64::MAX;
         attempts.filter(is_open).map(|attempt| attempt.began_ns).min()
     }
 
-    /// `truth` has already forgotten what is obsolete.
+    /// Discards obsolete entries, which `truth` must already have forgotten.
     pub fn forget(&mut self, truth: &Truth, obsolete: &Obsolete) {
         for key in obsolete.floors.keys() {
             let KeyHistory { writes, reads, .. } = &mut self.histories[*key];
@@ -256,7 +256,7 @@ impl RequestLog {
 
     fn forget_changes(&mut self, obsolete: &Obsolete) {
         let ids: BTreeSet<WriteId> =
-            obsolete.changes.iter().filter_map(|it| self.changes.remove(it)).collect();
+            obsolete.changes.iter().filter_map(|request| self.changes.remove(request)).collect();
         let sums: BTreeMap<WriteId, i64> = obsolete
             .sums
             .iter()
@@ -265,7 +265,7 @@ impl RequestLog {
         self.assignments.retain(|_, id| !ids.contains(id));
         let remembered: BTreeSet<WriteId> = self.changes.values().copied().collect();
         for KeyHistory { writes, .. } in &mut self.histories {
-            // The judge takes an add for unseen if it began after the last read of a remove, so that remove must stay.
+            // The checker treats an add as unobserved if it started after the last read of a remove, so that remove must be kept.
             let mut last_reads: BTreeMap<&str, (u64, WriteId)> = BTreeMap::new();
             for write in writes.iter().filter(|write| write.outcome() == Outcome::Acked) {
                 let Change::Remove { elements, read_ns } = &write.change else { continue };
@@ -286,17 +286,17 @@ impl RequestLog {
 }
 
 fn versions(truth: &Truth, state: &Siblings) -> Reading {
-    let tagged = state.versions().iter().filter_map(|it| Some((truth.of_version(it)?, tag(it.dot))));
+    let tagged = state.versions().iter().filter_map(|version| Some((truth.of_version(version)?, tag(version.dot))));
     Reading::Versions(tagged.collect())
 }
 
-/// Like the `ETag` of a real node, the tag tells versions apart, and reveals nothing else.
+/// Returns a tag that, like the `ETag` of a real node, distinguishes versions and reveals nothing else.
 fn tag(dot: Dot) -> u64 {
     let words = [dot.actor.node.0, dot.actor.store.0, dot.actor.boot, dot.actor.sequence, dot.counter];
     xxhash_rust::xxh3::xxh3_64(words.map(u64::to_le_bytes).as_flattened())
 }
 
-/// Different elements have different texts. Of a long padding, the text has only the length.
+/// Returns a unique text for an element. Long padding is abbreviated to its length.
 pub(crate) fn text(element: &Bytes) -> String {
     const PADDING_MIN: usize = 64;
     let content = element.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);

@@ -1,10 +1,8 @@
-//! Accounts for puts without a read. In buckets that keep a single value, such a put replaces all earlier values.
+//! Accounting for puts without a read. In buckets that keep a single value, such a put replaces all earlier values.
 //!
-//! The checker reports every write as lost that no later client had seen. In these buckets that is too strict: a write
-//! that was acknowledged before such a put began is overwritten, as both clients expect, even if the nodes had already
-//! dropped it for a concurrent write.
+//! The checker reports a missing write as lost unless a later client had seen it. In these buckets that is too strict: a write acknowledged before such a put started is overwritten, as both clients expect, even if the nodes had already dropped it in favour of a concurrent write.
 //!
-//! A client that reads before it writes replaces only what it has read. Its writes overwrite nothing else.
+//! A client that reads before it writes replaces only what it has read.
 
 use cartwheel_check::{LostWrite, WriteId};
 use cartwheel_core::Key;
@@ -12,8 +10,7 @@ use cartwheel_core::Key;
 use super::Clients;
 
 impl Clients {
-    /// Removes the writes from `lost` that later puts have overwritten. `replacement` returns the write for which the
-    /// nodes dropped a lost one, and `one_value_since` the time since which a key keeps one value.
+    /// Removes from `lost` the writes that later puts have overwritten. `replacement` returns the write in favour of which the nodes dropped a lost one, and `one_value_since` the time since which a key has kept a single value.
     pub(crate) fn remove_overwritten(
         &self,
         lost: &mut Vec<LostWrite>,
@@ -23,7 +20,7 @@ impl Clients {
         lost.retain(|LostWrite { write, .. }| {
             let Some((by, dropped_ns)) = replacement(write.id) else { return true };
             let Some(key) = self.truth.key_of(write.id) else { return true };
-            // A put without an acknowledgement has taken effect too if it has replaced the write.
+            // An unacknowledged put has also taken effect if it replaced the write.
             let began_ns = self.overwrites.get(&by).max(self.last_overwrite_ns.get(&key));
             let is_overwritten = began_ns.is_some_and(|began_ns| *began_ns >= write.ended_ns);
             !(is_overwritten && one_value_since(&self.keys()[key]).is_some_and(|ns| ns <= dropped_ns))
@@ -37,7 +34,7 @@ impl Clients {
         }
     }
 
-    /// Returns the writes that the next put without a read will overwrite, on keys that get such puts. Their fate is still open.
+    /// Returns the writes that the next put without a read will overwrite, on keys that receive such puts. Their fate is still undecided.
     pub(crate) fn not_yet_overwritten(&self) -> impl Iterator<Item = (&Key, WriteId)> {
         self.history.acked().filter_map(|write| {
             let key = self.truth.key_of(write.id)?;

@@ -1,4 +1,4 @@
-//! Determines what each visit does, at random or by the scenario. Choices are recorded, to write out the run.
+//! The plan of each visit, chosen at random or listed in the scenario. Choices are recorded, so that the run can be expanded into explicit steps.
 
 use super::clients::Clients;
 use super::contexts::happens;
@@ -7,11 +7,11 @@ use crate::scenario::{
     ContextSpec, CrashSpec, Latency, RequestSpec, Span, UnusualVisit, VisitAction, VisitSpec,
 };
 
-/// The time between a request and the crash of its client, if the client crashes.
+/// The delay between a request and the crash of its client, if it crashes.
 const CRASH_AFTER: Latency = Latency::Exponential { min: Span::from_ns(0), mean: Span::from_ms(2) };
 
 impl Clients {
-    /// Chooses the key and the action of a visit. Choices that depend on the value are made after it was read.
+    /// Chooses the key and action of a visit. Choices that depend on the value are made after reading it.
     pub(super) fn draw_visit(&mut self, client: usize, now_ns: u64) -> VisitSpec {
         let stream = &mut self.clients[client].stream;
         let mut key = self.keyspace.choose(stream);
@@ -27,14 +27,14 @@ impl Clients {
         VisitSpec { reads, ..plain_visit(client, now_ns, key as u32, intent.does) }
     }
 
-    /// Returns a visit that fills a key, if `client` still has keys to fill before the workload begins.
+    /// Returns a visit that preloads a key, if `client` has any left to load before the workload starts.
     pub(super) fn load(&mut self, client: usize, now_ns: u64) -> Option<VisitSpec> {
         let key = self.clients[client].to_load.pop_front();
         self.clients[client].is_loading = key.is_some();
         Some(plain_visit(client, now_ns, key?, VisitAction::AddBlindly))
     }
 
-    /// Returns what the visit of `client` does: what the scenario lists, or else `drawn`.
+    /// Returns the action of the visit of `client`: the one that the scenario lists, or else `drawn`.
     pub(super) fn choose_action(&mut self, client: usize, drawn: VisitAction) -> VisitAction {
         let is_blind_delete = self.is_blind_delete(client);
         let Some(plan) = &mut self.clients[client].plan else { return drawn };
@@ -63,9 +63,9 @@ impl Clients {
         {
             return listed;
         }
-        // A scenario can list a delete only with a `read`, which its write then follows.
-        let (key, is_listed_as_read) = plan.map_or((0, is_read), |it| {
-            (it.cart as usize, is_read || (it.does.reads_first() && it.read.is_none()))
+        // A scenario may list a delete with only a `read`, whose settings then also apply to its write.
+        let (key, is_listed_as_read) = plan.map_or((0, is_read), |visit| {
+            (visit.cart as usize, is_read || (visit.does.reads_first() && visit.read.is_none()))
         });
         let bits = self.clients[client].stream.bits();
         let node = NodeIndex::from_position(self.first_node(client, key, bits)).number();
@@ -97,19 +97,19 @@ impl Clients {
         drawn
     }
 
-    /// Returns all visits that the clients have begun, in the form in which a scenario lists them.
+    /// Returns all visits that the clients have started, in the form in which a scenario lists them.
     pub fn visits(&self) -> Vec<VisitSpec> {
-        let under_way = self.clients.iter().filter_map(|client| client.plan.clone());
-        let mut visits: Vec<VisitSpec> = self.finished_visits.iter().cloned().chain(under_way).collect();
+        let in_progress = self.clients.iter().filter_map(|client| client.plan.clone());
+        let mut visits: Vec<VisitSpec> = self.finished_visits.iter().cloned().chain(in_progress).collect();
         visits.sort_by_key(|visit| (visit.at, visit.client));
         visits
     }
 
     /// Returns what was unusual about [these visits](Self::visits).
     pub(crate) fn unusual_visits(&self) -> Vec<UnusualVisit> {
-        let under_way =
+        let in_progress =
             self.clients.iter().filter(|client| client.plan.is_some()).map(|client| &client.unusual);
-        self.unusual_visits.values().chain(under_way).filter(|visit| !visit.is_usual()).copied().collect()
+        self.unusual_visits.values().chain(in_progress).filter(|visit| !visit.is_usual()).copied().collect()
     }
 
     pub(super) fn begin_visit(&mut self, client: usize, visit: VisitSpec) {

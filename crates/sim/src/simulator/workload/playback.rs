@@ -1,4 +1,4 @@
-//! Hands the rows of a file of requests to the clients. Whichever client is free takes the next row.
+//! Playback of a request file. Whichever client is free takes the next row.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,11 +10,11 @@ type Rows = Box<dyn Iterator<Item = Result<(u32, ListedRequest), String>> + Send
 
 pub(super) struct Playback {
     pub file: Option<RequestFile>,
-    /// The lock is never taken. It keeps the clients shareable between threads.
+    /// Never locked. The mutex only keeps the clients `Sync`.
     rows: std::sync::Mutex<Option<Rows>>,
-    /// The requests that have arrived within the run.
+    /// The number of requests that arrived within the run.
     pub played: u64,
-    /// The rest of the file cannot be read, for this reason.
+    /// Why the rest of the file cannot be read.
     pub error: Option<String>,
     /// The latest response for each key. All clients write with its context.
     pub views: BTreeMap<usize, KeyView>,

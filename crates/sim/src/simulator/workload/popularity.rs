@@ -1,7 +1,6 @@
-//! Chooses ranks of popularity that follow Zipf's law exactly.
+//! Popularity ranks that follow Zipf's law exactly.
 //!
-//! YCSB's generator approximates the law with floating-point numbers. This table of cumulative integer weights is
-//! exact, and the same on every platform. Its first m ranks follow the law for m keys, so keys can be added later.
+//! YCSB's generator approximates the law with floating-point numbers. This table of cumulative integer weights is exact, and the same on every platform. Its first m ranks follow the law for m keys, so keys can be added later.
 
 use crate::simulator::streams::Stream;
 
@@ -24,7 +23,7 @@ impl Ranks {
         Self { cumulative: cumulative.collect() }
     }
 
-    /// Chooses one of the first `count` ranks, counted from 0.
+    /// Picks one of the first `count` ranks, numbered from 0.
     pub fn draw(&self, count: usize, stream: &mut Stream) -> usize {
         let among = &self.cumulative[..count];
         let drawn = stream.below(among.last().copied().unwrap_or(0));

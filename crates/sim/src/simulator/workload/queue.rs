@@ -1,4 +1,4 @@
-//! Follows each visit from its arrival to its beginning. It waits while its client is busy, and is missed if that lasts too long.
+//! Queueing of visits between their arrival and their start. A visit waits while its client is busy, and is missed if that takes too long.
 
 use super::client::{Arrival, FinishedRequest, NextStep};
 use super::clients::Clients;
@@ -9,10 +9,10 @@ use crate::node_index::NodeIndex;
 use crate::scenario::{KindSpec, RequestKind, VisitAction, VisitSpec};
 
 impl Clients {
-    /// Returns the time until the next visit of `client`, which is free now.
+    /// Returns the next step of `client`, which is now idle.
     pub fn think(&mut self, client: usize, now_ns: u64) -> NextStep {
         let arrival = self.next_arrival(client, now_ns);
-        let step = arrival.map_or(NextStep::Rest, |it| NextStep::Think(it.at_ns.saturating_sub(now_ns)));
+        let step = arrival.map_or(NextStep::Rest, |next| NextStep::Think(next.at_ns.saturating_sub(now_ns)));
         self.clients[client].arrival = arrival;
         step
     }
@@ -43,8 +43,7 @@ impl Clients {
         Some(Arrival { at_ns, is_waiting: at_ns < now_ns.min(self.end_ns), row })
     }
 
-    /// Returns whether the next visit of `client` begins although `duration` is over. It does if it had arrived before, and has
-    /// waited at most one `request_timeout`. Otherwise, a healthy run would miss the visits of its last moment.
+    /// Returns whether the next visit of `client` starts although `duration` is over. It does if it arrived before the end and has waited at most one `request_timeout`. Otherwise even a healthy run would miss its last few visits.
     pub fn has_late_visit(&self, client: usize, now_ns: u64) -> bool {
         let is_in_time = |arrival: Arrival| now_ns <= arrival.at_ns.saturating_add(self.late_ns_max);
         self.has_arrived(client) && self.clients[client].arrival.is_some_and(is_in_time)
@@ -54,8 +53,7 @@ impl Clients {
         self.clients[client].arrival.is_some_and(|arrival| arrival.at_ns < self.end_ns)
     }
 
-    /// Ends the visits of `client`, which is free. Those that had arrived within `duration` are missed, and count as failed.
-    /// `on_row` gets the row of each.
+    /// Ends the visits of the idle `client`. Those that arrived within `duration` are missed and count as failed. `on_row` is called with the row of each.
     pub fn end_visits(&mut self, client: usize, now_ns: u64, on_row: &mut dyn FnMut(&OperationRow<'_>)) {
         while self.has_arrived(client) {
             let VisitSpec { at, cart, does, .. } = self.take_visit(client, now_ns);
@@ -78,11 +76,11 @@ impl Clients {
         }
     }
 
-    /// Makes the next visit of `client` its current one. The time of the visit is that of its arrival.
+    /// Makes the next visit of `client` its current one. The visit's time is its arrival time.
     pub(super) fn take_visit(&mut self, client: usize, now_ns: u64) -> VisitSpec {
         let arrival = self.clients[client].arrival.take();
-        let (at_ns, row) = arrival.map_or((now_ns, None), |it| (it.at_ns.min(now_ns), it.row));
-        // A seed then gives the same visits whatever the cluster does, so that runs can be compared in pairs.
+        let (at_ns, row) = arrival.map_or((now_ns, None), |next| (next.at_ns.min(now_ns), next.row));
+        // A seed then produces the same visits regardless of what the cluster does, which allows paired comparisons of runs.
         if !self.scripted && row.is_none() && self.clients[client].arrival_stream.is_some() {
             self.clients[client].stream = self.streams.of_arrival(client as u32, at_ns);
         }
@@ -101,14 +99,14 @@ impl Clients {
         self.clients[client].size = match (row, &self.playback) {
             (Some((.., size)), _) => size,
             (None, playback) => {
-                playback.as_ref().and_then(|it| it.file.as_ref()?.first_size(visit.cart as usize))
+                playback.as_ref().and_then(|playback| playback.file.as_ref()?.first_size(visit.cart as usize))
             }
         };
         self.begin_visit(client, visit.clone());
         visit
     }
 
-    /// Each row of a file is a single request, so its deletes do not read.
+    /// Returns whether `does` starts with a read. Each row of a request file is a single request, so its deletes do not.
     pub(super) fn reads_first(&self, does: VisitAction) -> bool {
         does.reads_first() && !(does == VisitAction::Delete && self.playback.is_some())
     }

@@ -1,4 +1,4 @@
-//! Chooses the node for each attempt of a request, and the pause before a retry.
+//! The choice of node for each attempt of a request, and the backoff before a retry.
 
 use cartwheel_core::ring::Ring;
 
@@ -7,19 +7,19 @@ use crate::node_index::NodeIndex;
 use crate::scenario::{Routing, Span};
 use crate::simulator::streams::{Draws, mix};
 
-/// Clients that know the ring fetch it this often, as in section 6.4 of the Dynamo paper.
+/// How often ring-aware clients fetch the ring, as in section 6.4 of the Dynamo paper.
 const RING_AGE_NS_MAX: u64 = 10_000_000_000;
 
-/// By default, the limit of a client's pause doubles five times.
+/// By default, the backoff limit doubles five times.
 const BACKOFF_GROWTH_MAX: u64 = 32;
 
 impl Clients {
-    /// Clients with `routing = "ring"` use this ring from now on. Until the first call, they ask any node.
+    /// Sets the ring for clients with `routing = "ring"`. Until the first call, they use any node.
     pub fn learn_ring(&mut self, ring: &Ring) {
         self.ring = Some(ring.clone());
     }
 
-    /// Returns whether the clients fetch the ring now.
+    /// Returns whether the clients are due to fetch the ring.
     pub(crate) fn is_ring_due(&mut self, now_ns: u64) -> bool {
         let is_due = self.keys.routing == Some(Routing::Ring) && now_ns >= self.ring_due_ns;
         if is_due {
@@ -28,7 +28,7 @@ impl Clients {
         is_due
     }
 
-    /// Returns the homes of `key` among the founders, as far as the clients know the ring.
+    /// Returns the homes of `key` among the founding members, according to the clients' ring.
     fn known_homes(&self, key: usize) -> Vec<usize> {
         let Some(ring) = self.ring.as_ref().filter(|_| self.keys.routing == Some(Routing::Ring)) else {
             return Vec::new();
@@ -37,7 +37,7 @@ impl Clients {
         homes.map(|home| NodeIndex::from_id(*home).position()).filter(|home| *home < self.nodes).collect()
     }
 
-    /// `bits` are random. Every routing uses one such number, so that runs which differ only in it have the same visits.
+    /// Picks the node for a first attempt from the random `bits`. Every routing policy uses exactly one random number, so that runs that differ only in routing have the same visits.
     pub(super) fn first_node(&self, client: usize, key: usize, bits: u64) -> usize {
         let pick = |count: usize| ((u128::from(bits) * count as u128) >> 64) as usize;
         let near = self.sites.near_nodes(client);
@@ -56,8 +56,7 @@ impl Clients {
         }
     }
 
-    /// Returns the node for the next attempt of a request that `client` has first sent to `first`. The client goes through the nodes
-    /// in their order: known homes before other nodes, and those of its own zone before the others.
+    /// Returns the node for a retry of a request that `client` first sent to `first`. The client tries the nodes in order, preferring known homes, and then nodes in its own zone.
     pub(super) fn node_of_retry(&self, client: usize, key: usize, first: usize, retry: usize) -> usize {
         let near = self.sites.near_nodes(client);
         let homes = self.known_homes(key);
@@ -66,7 +65,7 @@ impl Clients {
         nodes[retry % self.nodes]
     }
 
-    /// Draws the pause before a retry, counted from 1: exponential backoff with full jitter.
+    /// Samples the delay before retry number `retry` (from 1), using exponential backoff with full jitter.
     pub(super) fn draw_backoff_ns(&self, client: usize, retry: u32) -> u64 {
         let Some(first_ns) = self.keys.backoff.map(Span::ns) else { return 0 };
         let max_ns = self.keys.backoff_max.map_or(first_ns.saturating_mul(BACKOFF_GROWTH_MAX), Span::ns);
@@ -74,12 +73,12 @@ impl Clients {
         self.draws_of_visit(client, retry.into()).between(0, limit_ns)
     }
 
-    /// Returns the nanoseconds for which `client` waits before it sends the request that [`Self::on_response`] has just returned.
+    /// Returns how many nanoseconds `client` waits before sending the request that [`Self::on_response`] has just returned.
     pub fn take_backoff_ns(&mut self, client: usize) -> u64 {
         std::mem::take(&mut self.clients[client].backoff_ns)
     }
 
-    /// These numbers depend on the current visit alone, so a scenario that lists it gets the same ones.
+    /// Returns random numbers that depend only on the current visit, so that a scenario that lists it gets the same ones.
     pub(super) fn draws_of_visit(&self, client: usize, purpose: u64) -> Draws {
         let at_ns = self.clients[client].plan.as_ref().map_or(0, |visit| visit.at.ns());
         Draws::from([client as u64, at_ns, purpose].into_iter().fold(self.seed, mix))

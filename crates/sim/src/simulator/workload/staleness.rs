@@ -1,4 +1,4 @@
-//! Measures each finished request as its client feels it: how far behind a get is, and which guarantees of its session it breaks.
+//! Client-side measurements of each finished request: how stale a get is, and which session guarantees it violates.
 
 use cartwheel_core::version::Siblings;
 
@@ -8,7 +8,7 @@ use crate::explanation::operations::{OperationRow, Staleness};
 use crate::internal::Counter;
 use crate::node_index::NodeIndex;
 
-/// The gets that have broken a guarantee of their sessions (Terry and others, 1994).
+/// Counts of the gets that violated a session guarantee (Terry et al., 1994).
 #[derive(Debug, Default)]
 pub(super) struct Sessions {
     pub gets: u64,
@@ -17,9 +17,9 @@ pub(super) struct Sessions {
 }
 
 impl Clients {
-    /// Measures the request that [`Self::on_response`] has just ended, if it has ended one, and returns its row.
+    /// Measures the request that [`Self::on_response`] has just ended, if any, and returns its row.
     ///
-    /// From outside, nobody sees a tombstone being reaped. So a get shows a delete if it returns nothing that was deleted.
+    /// Reaping is not visible from the outside, so a get counts as reflecting a delete if it returns nothing that was deleted.
     pub fn take_row(&mut self, now_ns: u64) -> Option<OperationRow<'_>> {
         let request = self.finished.take()?;
         let staleness = self.plain_read(&request).map(|returned| {
@@ -36,8 +36,7 @@ impl Clients {
         answer.map(|answer| &answer.siblings)
     }
 
-    /// The get accounts for the writes in `shown`. If the key keeps one value, it misses only writes that began after the returned one
-    /// was acknowledged.
+    /// Measures the staleness of a get that reflects the writes in `shown`. If the key keeps a single value, only writes that started after the returned one was acknowledged count as missed.
     pub(crate) fn measure_get(
         &mut self,
         request: &FinishedRequest,
@@ -47,7 +46,7 @@ impl Clients {
     ) -> Staleness {
         let FinishedRequest { client, key, sent_ns, .. } = *request;
         let mut newer_from_ns = 0;
-        // A get that finds nothing stands for the tombstone that was reaped.
+        // A get that finds nothing counts as returning the reaped tombstone.
         let reaped = (keeps_one_value && returned.is_empty())
             .then(|| self.truth.latest_delete_in(key, &shown))
             .flatten();
@@ -56,7 +55,7 @@ impl Clients {
             newer_from_ns = newer_from_ns.max(self.truth.acknowledged_ns(write).unwrap_or(u64::MAX));
         }
         let mut staleness = Staleness::default();
-        for write in self.truth.unseen_writes(key, client, &shown).filter(|it| it.began_ns >= newer_from_ns) {
+        for write in self.truth.unseen_writes(key, client, &shown).filter(|write| write.began_ns >= newer_from_ns) {
             staleness.own_reads += u64::from(write.is_read);
             let Some(acked_ns) = write.acknowledged_ns.filter(|ns| *ns <= sent_ns) else { continue };
             staleness.versions += 1;
@@ -106,7 +105,7 @@ impl Clients {
             write,
             versions: shown.map(|shown| shown.versions().len() as u32),
             returned: shown.iter().flat_map(|shown| self.truth.of_siblings(shown)).collect(),
-            missed_write: staleness.and_then(|it| it.oldest),
+            missed_write: staleness.and_then(|staleness| staleness.oldest),
             staleness,
         }
     }

@@ -1,4 +1,4 @@
-//! Collects the statistics of one kind of requests.
+//! Statistics for one kind of request.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +9,7 @@ use crate::explanation::report::{Failures, Quantiles, Requests};
 #[derive(Debug, Default)]
 pub struct Tally {
     failed: Failures,
-    /// The number of successful requests for each latency. A histogram would round, and its percentiles would differ from those of the
-    /// rows of the operations.
+    /// The number of successful requests for each exact latency. A histogram would round, so its percentiles would differ from those of the operation rows.
     latencies_us: BTreeMap<u64, u64>,
     pub first_attempt: u64,
 }
@@ -23,7 +22,7 @@ pub enum AttemptFailure {
 }
 
 impl AttemptFailure {
-    /// If `result` is `None`, the connection broke after the request had `reached` a node, or the client could not connect.
+    /// Classifies a result. If it is `None`, the connection broke after the request `reached` a node, or else the client could not connect.
     pub(crate) fn of<T>(result: Option<Result<T, ClientError>>, reached: bool) -> Result<T, Self> {
         result.ok_or(if reached { Self::Disconnected } else { Self::Unreachable })?.map_err(Self::Error)
     }
@@ -40,7 +39,7 @@ impl AttemptFailure {
 }
 
 impl Tally {
-    /// `result` is that of the last attempt of a request. The function returns its name.
+    /// Records the `result` of a request's last attempt, and returns the name of its outcome.
     pub fn record(
         &mut self,
         result: Result<(), &AttemptFailure>,
@@ -83,7 +82,7 @@ impl Tally {
 
     pub fn requests(&self) -> Requests {
         let succeeded: u64 = self.latencies_us.values().sum();
-        let at = |per_mille: u64| {
+        let quantile = |per_mille: u64| {
             let rank = (succeeded * per_mille).div_ceil(1_000);
             let mut seen = 0;
             let reached = self.latencies_us.iter().find(|(_, count)| {
@@ -92,7 +91,7 @@ impl Tally {
             });
             reached.map_or(0, |(us, _)| *us)
         };
-        let [p50_us, p95_us, p99_us, p999_us, max_us] = [500, 950, 990, 999, 1_000].map(at);
+        let [p50_us, p95_us, p99_us, p999_us, max_us] = [500, 950, 990, 999, 1_000].map(quantile);
         let latency = Quantiles { p50_us, p95_us, p99_us, p999_us, max_us };
         Requests { attempted: self.failed.total() + succeeded, succeeded, latency, failed: self.failed }
     }

@@ -1,6 +1,6 @@
-//! Keeps every request of the clients with its response, in order. Its memory grows with the run, so a run has one only on demand.
+//! The transcript: every client request with its response, in order. It grows with the run, so it is kept only on demand.
 //!
-//! Both designs and the runs on real nodes write it in the same way. It is checked for linearizability, and exported for Jepsen.
+//! Both designs, and runs on real nodes, write it in the same way. It is checked for linearizability, and exported for Jepsen.
 
 mod jepsen;
 mod registers;
@@ -20,30 +20,30 @@ use crate::scenario::KindSpec;
 #[derive(Clone, Debug, Default)]
 pub struct Transcript {
     entries: Vec<Entry>,
-    /// The index of the entry for which each client waits.
+    /// The index of each client's pending entry.
     pending: BTreeMap<usize, usize>,
     deletes: BTreeSet<WriteId>,
     latest: Moment,
     clients: usize,
-    /// A map has a name for each of its fields, and any other key has one.
+    /// One name per field of a map, and one for any other key.
     names: Vec<String>,
     names_per_key: usize,
-    /// The values of carts and counters are sets of items.
+    /// Whether values are sets of items, as for carts and counters.
     has_items: bool,
-    /// The contents of values are kept too. The check for linearizability needs only their writes.
+    /// Whether the contents of values are kept too. The linearizability check needs only their writes.
     has_contents: bool,
 }
 
 #[derive(Clone, Debug)]
 struct Entry {
-    /// A final read has none.
+    /// `None` for a final read.
     client: Option<usize>,
     request: RequestId,
     key: usize,
     operation: Operation,
     began: Moment,
     end: Option<(Moment, Outcome)>,
-    /// The value that a get has returned, or with which a compare-and-set has met a conflict.
+    /// The value that a get returned, or that a compare-and-set conflicted with.
     found: Option<Found>,
 }
 
@@ -58,14 +58,14 @@ enum Operation {
 struct Found {
     /// The write of each version, and whether it is a delete.
     versions: Vec<(WriteId, bool)>,
-    /// Some version comes from a write that the run has forgotten.
+    /// Whether some version comes from a write that the run has forgotten.
     is_incomplete: bool,
     items: Items,
     /// The value of each field of a data type.
     fields: Vec<Reading>,
 }
 
-/// Several moments can have the same time, but not the same number.
+/// A point in the transcript. Several can have the same time, but not the same number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Moment {
     number: u64,
@@ -73,7 +73,7 @@ struct Moment {
 }
 
 impl Transcript {
-    /// Returns the key, the id and the outcome of each plain write.
+    /// Returns the key, ID and outcome of each plain write.
     pub(crate) fn writes(&self) -> impl Iterator<Item = (usize, WriteId, Outcome)> {
         self.entries.iter().filter_map(|entry| match entry.operation {
             Operation::Write { id, .. } => Some((entry.key, id, entry.outcome())),
@@ -81,7 +81,7 @@ impl Transcript {
         })
     }
 
-    /// A real client can be late for a visit, which then counts from the time at which it was due.
+    /// Returns the next moment, never going back in time. A real client can be late for a visit, which then counts from when it was due.
     fn next_moment(&mut self, now_ns: u64) -> Moment {
         self.latest = Moment { number: self.latest.number + 1, ns: self.latest.ns.max(now_ns) };
         self.latest
@@ -95,7 +95,7 @@ impl Entry {
 }
 
 impl Clients {
-    /// Starts a transcript. Only one that `has_contents` can be exported.
+    /// Starts a transcript. It can be exported only if `has_contents` is set.
     #[doc(hidden)]
     pub fn keep_transcript(&mut self, has_contents: bool) {
         let names: Vec<String> = self.log.histories.iter().map(|history| history.name.clone()).collect();
@@ -189,7 +189,7 @@ impl Clients {
         }
         let versions = state.versions().iter();
         let versions: Vec<_> = versions
-            .filter_map(|it| Some((self.truth.of_version(it)?, it.value == Value::Tombstone)))
+            .filter_map(|version| Some((self.truth.of_version(version)?, version.value == Value::Tombstone)))
             .collect();
         Found {
             is_incomplete: versions.len() < state.versions().len(),

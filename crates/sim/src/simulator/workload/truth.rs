@@ -1,4 +1,4 @@
-//! Records the ground truth: the writes that each writer had seen, whatever the clocks and versions of servers say.
+//! The ground truth: which writes each writer had seen, regardless of what the servers' clocks and versions say.
 
 mod measures;
 
@@ -15,31 +15,31 @@ use super::changes::{Change, with_amount};
 use super::{Obsolete, WriteSet, write_id};
 use crate::simulator::lookup::Lookup;
 
-/// The writes that clients have begun, unless the run has forgotten them.
+/// The writes that clients have started, except those that the run has forgotten.
 #[derive(Debug, Default)]
 pub struct Truth {
     writes: Lookup<WriteId, WriteRecord>,
-    /// The ids count from 1.
+    /// IDs start at 1.
     last_id: u64,
     by_request: Lookup<RequestId, WriteId>,
     writes_by_key: BTreeMap<usize, KeyWrites>,
-    /// The values come from real clients, so they contain no ids of writes.
+    /// Whether the values come from real clients, and so contain no write IDs.
     is_unknown: bool,
-    /// The changes of data types, in the order in which they ended.
+    /// The changes to data types, in order of completion.
     changes: Vec<(Change, Key)>,
     repeated: BTreeSet<RequestId>,
-    /// If this is set, a write counts as having seen all but this many of the latest writes before it.
+    /// If set, a write counts as having seen all earlier writes except this many of the latest.
     pub(super) horizon: Option<usize>,
 }
 
 #[derive(Debug, Default)]
 struct KeyWrites {
-    /// The place of the first id.
+    /// The position of the first ID among the key's writes.
     first: usize,
     ids: VecDeque<WriteId>,
     acknowledged: WriteSet,
     acknowledgements: usize,
-    /// A client has got the acknowledgement of each of these writes, or has read it.
+    /// The writes that a client has read, or has received an acknowledgement for.
     public: WriteSet,
 }
 
@@ -48,23 +48,23 @@ struct WriteRecord {
     key: usize,
     /// The index of the write among the writes of its key.
     place: usize,
-    /// The write itself, and everything that its client had seen, directly or through other writes.
+    /// The write itself, and everything that its client had seen, directly or transitively.
     known_writes: WriteSet,
     deletes: bool,
     request: Option<RequestId>,
     client: usize,
-    /// The number of acknowledged writes of the same key when this write began.
+    /// The number of acknowledged writes to the same key when this write started.
     follows: usize,
-    /// The index of this write among the acknowledged ones of its key. It is `None` until the acknowledgement.
+    /// The index of this write among the acknowledged writes of its key, or `None` until it is acknowledged.
     acknowledged: Option<usize>,
     began_ns: u64,
     acknowledged_ns: Option<u64>,
-    /// These clients have read the write, sorted by their numbers.
+    /// The clients that have read the write, sorted.
     readers: Vec<u32>,
 }
 
 impl Truth {
-    /// Creates a truth without any writes, for real clients, whose values may be anything.
+    /// Creates an empty ground truth for real clients, whose values can be anything.
     pub fn unknown() -> Self {
         Self { is_unknown: true, ..Self::default() }
     }
@@ -81,7 +81,7 @@ impl Truth {
         &self.changes
     }
 
-    /// Records a new write to `key`, whose client had seen `seen`. It returns the id of the write.
+    /// Records a new write to `key` by a client that had seen `seen`. Returns the ID of the write.
     pub fn begin(&mut self, key: usize, seen: &BTreeSet<WriteId>, deletes: bool) -> WriteId {
         self.last_id += 1;
         let id = WriteId(self.last_id);
@@ -89,13 +89,13 @@ impl Truth {
         let of_key = self.writes_by_key.entry(key).or_default();
         let place = of_key.first + of_key.ids.len();
         of_key.ids.push_back(id);
-        known_writes.forget_before(of_key.first.max(self.horizon.map_or(0, |it| place.saturating_sub(it))));
+        known_writes.forget_before(of_key.first.max(self.horizon.map_or(0, |horizon| place.saturating_sub(horizon))));
         known_writes.insert(place);
         self.writes.insert(id, WriteRecord { key, place, known_writes, deletes, ..WriteRecord::default() });
         id
     }
 
-    /// Returns an id for a change of a data type, which no plain write gets.
+    /// Reserves an ID for a data type change, which no plain write will get.
     pub(super) fn reserve_id(&mut self) -> WriteId {
         self.last_id += 1;
         WriteId(self.last_id)
@@ -118,7 +118,7 @@ impl Truth {
         }
     }
 
-    /// Returns whether one client made both writes, and `write` was acknowledged to it before it began `by`.
+    /// Returns whether one client made both writes, and received the acknowledgement of `write` before it started `by`.
     pub fn follows(&self, by: WriteId, write: WriteId) -> bool {
         let Some(by) = self.get(by) else { return false };
         let Some(write) = self.get(write) else { return false };
@@ -134,7 +134,7 @@ impl Truth {
         self.repeated.contains(&request)
     }
 
-    /// `request` carries the write `id` in all its attempts.
+    /// Records that all attempts of `request` carry the write `id`.
     pub fn set_request(&mut self, id: WriteId, request: RequestId) {
         self.by_request.insert(request, id);
         if let Some(record) = self.writes.get_mut(&id) {
@@ -142,12 +142,12 @@ impl Truth {
         }
     }
 
-    /// Returns whether the client of `write` has sent it again after an attempt that may have been done.
+    /// Returns whether the client retried `write` after an attempt that may have been applied.
     pub fn is_write_repeated(&self, write: WriteId) -> bool {
         self.get(write).and_then(|write| write.request).is_some_and(|request| self.is_repeated(request))
     }
 
-    /// Returns the id that only the write of `value` has. Its client may have sent it under the id of another write.
+    /// Returns the unique request ID of the write of `value`. Its client may have sent it under another write's ID.
     pub(crate) fn own_request(&self, sent: RequestId, value: &Value) -> RequestId {
         let Value::Data(bytes) = value else { return sent };
         self.of_value(bytes).and_then(|write| self.get(write)?.request).unwrap_or(sent)
@@ -161,7 +161,7 @@ impl Truth {
         self.by_request.get(&request).copied()
     }
 
-    /// Returns the write that made `version`: by the id in a plain value, or else by the request.
+    /// Returns the write that created `version`, identified by the ID in a plain value, or else by the request.
     pub fn of_version(&self, version: &Version) -> Option<WriteId> {
         match &version.value {
             Value::Data(bytes) if !self.is_unknown => self.of_value(bytes),
@@ -173,7 +173,7 @@ impl Truth {
         siblings.versions().iter().filter_map(|version| self.of_version(version))
     }
 
-    /// This also counts what the client of `by` had seen through other writes.
+    /// Returns whether the client of `by` had seen `write`, directly or transitively.
     pub fn has_seen(&self, by: WriteId, write: WriteId) -> bool {
         let Some(by) = self.get(by) else { return false };
         let Some(write) = self.get(write) else { return false };
@@ -185,7 +185,7 @@ impl Truth {
         self.get(write).map(|write| write.key)
     }
 
-    /// The changes for which `is_undone` is true no longer count as acknowledged.
+    /// Marks the changes for which `is_undone` returns `true` as unacknowledged.
     pub(super) fn undo_changes(&mut self, is_undone: impl Fn(RequestId) -> bool) {
         self.changes.iter_mut().for_each(|(change, _)| change.is_acked &= !is_undone(change.request));
     }
@@ -199,7 +199,7 @@ impl Truth {
         self.get(write).map(|write| write.place)
     }
 
-    /// Returns the write with the index `place` among the writes of the key of `other`.
+    /// Returns the write at index `place` among the writes to the key of `other`.
     pub fn write_at(&self, other: WriteId, place: usize) -> Option<WriteId> {
         self.writes_by_key.get(&self.get(other)?.key)?.at(place)
     }
@@ -213,12 +213,12 @@ impl Truth {
         known
     }
 
-    /// Returns the writes that made `state`, and everything that their clients had seen.
+    /// Returns the writes that created `state`, and everything that their clients had seen.
     pub(crate) fn known_in(&self, state: &Siblings) -> WriteSet {
         self.known_to(self.of_siblings(state))
     }
 
-    /// `write` and `writes` must have the same key.
+    /// Returns whether `write` is in `writes`, which must belong to the same key.
     pub(crate) fn is_among(&self, write: WriteId, writes: &WriteSet) -> bool {
         self.place(write).is_some_and(|place| writes.contains(place))
     }
@@ -232,10 +232,10 @@ impl Truth {
     }
 
     pub(crate) fn is_obsolete(&self, write: WriteId, obsolete: &Obsolete) -> bool {
-        self.get(write).is_some_and(|it| obsolete.floors.get(&it.key).is_some_and(|floor| it.place < *floor))
+        self.get(write).is_some_and(|record| obsolete.floors.get(&record.key).is_some_and(|floor| record.place < *floor))
     }
 
-    /// `is_old` returns whether all nodes are done with a request.
+    /// Discards the obsolete writes. `is_old` returns whether all nodes have finished with a request.
     pub(super) fn forget(&mut self, obsolete: &Obsolete, is_old: impl Fn(RequestId) -> bool) {
         for (key, floor) in &obsolete.floors {
             let of_key = self.writes_by_key.entry(*key).or_default();

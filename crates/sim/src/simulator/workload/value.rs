@@ -1,17 +1,16 @@
-//! Encodes the values that workloads write. Each contains the id of the write, and a set of numbers, such as cart
-//! items.
+//! The encoding of the values that workloads write. Each holds the ID of its write and a set of numbers, such as cart items.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use cartwheel_check::WriteId;
 use cartwheel_core::version::{Siblings, Value};
 
-/// Every value that a workload writes begins with the id of its write.
+/// Returns the write ID with which every workload value starts.
 pub fn write_id(value: &Bytes) -> Option<WriteId> {
     let bytes = value.first_chunk::<8>()?;
     Some(WriteId(u64::from_le_bytes(*bytes)))
 }
 
-/// The set of numbers in a value, such as the items of a cart. The numbers are sorted.
+/// The sorted set of numbers in a value, such as the items of a cart.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Items(Vec<u64>);
 
@@ -29,7 +28,7 @@ impl Items {
         });
         let number = |word: &[u8]| u64::from_le_bytes(word.try_into().expect("chunks of eight bytes"));
         let numbers =
-            values.flat_map(|bytes| bytes.chunks_exact(8).skip(1).map(number).take_while(|it| *it > 0));
+            values.flat_map(|bytes| bytes.chunks_exact(8).skip(1).map(number).take_while(|item| *item > 0));
         Self::new(numbers.collect())
     }
 
@@ -60,7 +59,7 @@ impl Items {
     }
 }
 
-/// Zeros pad a shorter value to `size` bytes. No item has the number 0.
+/// Encodes a value, padded with zeros to at least `size` bytes. No item has the number 0.
 pub(super) fn encode(id: WriteId, items: &Items, size: u32) -> Value {
     let size = (8 * (1 + items.len())).max(size as usize);
     let mut value = BytesMut::with_capacity(size);

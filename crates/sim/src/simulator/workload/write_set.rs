@@ -1,11 +1,11 @@
-//! Represents sets of writes of one key as bits.
+//! Bit sets of the writes of one key.
 
 /// A set of writes of one key. Each write is represented by its index among the writes of the key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WriteSet {
-    /// The run has forgotten the writes before this index. The set says nothing about them, and has no words for them.
+    /// The index before which the run has forgotten all writes. The set says nothing about those, and stores no words for them.
     floor: usize,
-    /// The first words of the bit set. Most keys have so few writes that their sets need no allocation.
+    /// The first words of the bit set, stored inline. Most keys have so few writes that their sets never allocate.
     first: [u64; WriteSet::FIRST_WORDS],
     rest: Vec<u64>,
 }
@@ -13,7 +13,7 @@ pub struct WriteSet {
 impl WriteSet {
     const FIRST_WORDS: usize = 4;
 
-    /// `place` comes from [`Truth::place`](super::Truth::place).
+    /// Adds the write at `place`, which comes from [`Truth::place`](super::Truth::place).
     pub fn insert(&mut self, place: usize) {
         self.add_word(place / 64, 1 << (place % 64));
     }
@@ -22,11 +22,11 @@ impl WriteSet {
         self.word(place / 64) >> (place % 64) & 1 == 1
     }
 
-    /// `other` must belong to the same key.
+    /// Adds all writes of `other`, which must belong to the same key.
     pub fn join(&mut self, other: &Self) {
         self.forget_before(other.floor);
         if self.floor != other.floor {
-            return other.words().for_each(|(at, word)| self.add_word(at, word));
+            return other.words().for_each(|(word_index, word)| self.add_word(word_index, word));
         }
         if self.rest.len() < other.rest.len() {
             self.rest.resize(other.rest.len(), 0);
@@ -40,8 +40,8 @@ impl WriteSet {
     }
 
     pub fn without(&self, other: &Self) -> impl Iterator<Item = usize> {
-        self.words_without(other).flat_map(|(at, word)| {
-            (0..64).filter(move |bit| word >> bit & 1 == 1).map(move |bit| at * 64 + bit)
+        self.words_without(other).flat_map(|(word_index, word)| {
+            (0..64).filter(move |bit| word >> bit & 1 == 1).map(move |bit| word_index * 64 + bit)
         })
     }
 
@@ -58,25 +58,25 @@ impl WriteSet {
     pub(crate) fn forget_before(&mut self, floor: usize) {
         if floor > self.floor {
             let old = std::mem::replace(self, Self { floor, ..Self::default() });
-            old.words().for_each(|(at, word)| self.add_word(at, word));
+            old.words().for_each(|(word_index, word)| self.add_word(word_index, word));
         }
     }
 
     fn words_without(&self, other: &Self) -> impl Iterator<Item = (usize, u64)> {
-        let left = self.words().map(|(at, word)| (at, word & !other.word(at) & other.remembered(at)));
+        let left = self.words().map(|(word_index, word)| (word_index, word & !other.word(word_index) & other.remembered(word_index)));
         left.filter(|(_, word)| *word != 0)
     }
 
-    /// Returns the bits of a word that stand for remembered writes.
-    fn remembered(&self, at: usize) -> u64 {
-        let forgotten = self.floor.saturating_sub(at * 64).min(64);
+    /// Returns the mask of the bits in a word that represent remembered writes.
+    fn remembered(&self, word_index: usize) -> u64 {
+        let forgotten = self.floor.saturating_sub(word_index * 64).min(64);
         u64::MAX.unbounded_shl(forgotten as u32)
     }
 
-    fn add_word(&mut self, at: usize, word: u64) {
-        let word = word & self.remembered(at);
+    fn add_word(&mut self, word_index: usize, word: u64) {
+        let word = word & self.remembered(word_index);
         if word != 0 {
-            *self.word_mut(at - self.floor / 64) |= word;
+            *self.word_mut(word_index - self.floor / 64) |= word;
         }
     }
 
@@ -88,8 +88,8 @@ impl WriteSet {
         &mut self.rest[index]
     }
 
-    fn word(&self, at: usize) -> u64 {
-        let Some(index) = at.checked_sub(self.floor / 64) else { return 0 };
+    fn word(&self, word_index: usize) -> u64 {
+        let Some(index) = word_index.checked_sub(self.floor / 64) else { return 0 };
         self.first.get(index).or_else(|| self.rest.get(index - Self::FIRST_WORDS)).copied().unwrap_or(0)
     }
 
@@ -123,7 +123,7 @@ mod tests {
                 both.join(&theirs);
                 let left: Vec<usize> = a.difference(&b).copied().filter(|place| *place >= floor).collect();
                 (0..700).all(|place| ours.contains(place) == a.contains(&place))
-                    && (0..700).all(|at| both.contains(at) == (at >= floor && (a.contains(&at) || b.contains(&at))))
+                    && (0..700).all(|place| both.contains(place) == (place >= floor && (a.contains(&place) || b.contains(&place))))
                     && ours.without(&theirs).eq(left.iter().copied())
                     && (ours.is_within(&theirs), ours.is_within(&both)) == (left.is_empty(), true)
             }

@@ -1,4 +1,4 @@
-//! Determines what a client writes after it has read a key.
+//! What a client writes after reading a key.
 
 use cartwheel_check::WriteId;
 use cartwheel_core::Answer;
@@ -9,7 +9,7 @@ use super::clients::Clients;
 use super::value::{Items, encode};
 use crate::scenario::{KindSpec, Probability, VALUE_BYTES_MAX, VisitAction};
 
-/// A client checks out a cart with this many items, and thereby removes all of them.
+/// The number of items at which a client checks out its cart, which removes them all.
 const ITEMS_MAX: usize = 32;
 
 impl Clients {
@@ -19,13 +19,13 @@ impl Clients {
             let seen = self.view(shown);
             self.playback
                 .as_mut()
-                .map_or(&mut self.clients[client].memory, |it| &mut it.views)
+                .map_or(&mut self.clients[client].memory, |playback| &mut playback.views)
                 .insert(key, seen);
         }
     }
 
     pub(super) fn recall(&self, client: usize, key: usize) -> KeyView {
-        let views = self.playback.as_ref().map_or(&self.clients[client].memory, |it| &it.views);
+        let views = self.playback.as_ref().map_or(&self.clients[client].memory, |playback| &playback.views);
         views.get(&key).cloned().unwrap_or_default()
     }
 
@@ -33,12 +33,12 @@ impl Clients {
         KeyView { context: shown.context(), writes: self.truth.of_siblings(&shown.siblings).collect() }
     }
 
-    /// Deletes the key, or merges the versions that were read and changes the result.
+    /// Deletes the key, or merges the versions that were read and modifies the result.
     pub(super) fn decide(&mut self, client: usize, key: usize, read: &Answer) -> PendingWrite {
         let seen = self.view(read);
         let planned = self.clients[client].plan.as_ref().map_or(VisitAction::Add, |plan| plan.does);
         let drawn = match self.spec.kind {
-            // This is drawn even if the scenario lists the action.
+            // Sample this even if the scenario lists the action.
             KindSpec::Cart { .. } if self.clients[client].stream.happens(self.spec.delete.chance()) => {
                 VisitAction::Delete
             }
@@ -83,7 +83,7 @@ impl Clients {
         PendingWrite { id, value: encode(id, &items, self.choose_size(client)), seen, edit, what }
     }
 
-    /// Adds the item `new` to the cart, or removes an item. It returns a description for the report.
+    /// Adds the item `new` to the cart, or removes an item. Returns the edit, and a description for the report.
     fn change_cart(
         &mut self,
         client: usize,

@@ -1,10 +1,10 @@
-//! Remembers what was written to a journal, to check what the journal returns and reports when it is opened.
+//! A record of what was written to a journal, for checking what the journal returns and reports when it is opened.
 
 use std::collections::VecDeque;
 
 use cartwheel_journal::DamageReport;
 
-/// A batch of the journal.
+/// A journal batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Batch {
     pub sequence: u64,
@@ -15,11 +15,11 @@ pub struct Batch {
 /// The batches that are not in tables yet.
 #[derive(Clone, Debug, Default)]
 pub struct WrittenBatches {
-    /// Each batch has a flag that is set if an earlier start has not found it.
+    /// Each batch, with whether an earlier start failed to find it.
     batches: VecDeque<(Batch, bool)>,
     /// The sequence number of the last durable batch.
     pub synced: u64,
-    /// A fault has damaged the journal, and the store has not acknowledged the loss.
+    /// Whether a fault has damaged the journal, and the store has not yet acknowledged the loss.
     pub is_damaged: bool,
 }
 
@@ -32,7 +32,7 @@ impl WrittenBatches {
         self.batches.retain(|(batch, _)| batch.sequence > sequence);
     }
 
-    /// Compares the batches that a start has found, and its report, with what was written. The error says what is wrong.
+    /// Checks the batches that a start replayed, and its damage report, against what was written.
     pub fn check_replay(&mut self, replayed: &[Batch], report: &DamageReport) -> Result<(), String> {
         let result = self.find_error(replayed, report);
         for (batch, is_missing) in &mut self.batches {
@@ -57,7 +57,7 @@ impl WrittenBatches {
         if report.is_loss() && !self.is_damaged {
             return Some(format!("reported a loss although nothing was damaged: {report}"));
         }
-        // Damage to the very last batch looks like a write that the power cut has torn.
+        // Damage to the very last batch is indistinguishable from a write torn by the power cut.
         let must_be_accounted_for = |(batch, was_missing): &&(Batch, bool)| {
             !was_missing && batch.sequence + u64::from(self.is_damaged) <= self.synced
         };
@@ -76,7 +76,7 @@ mod tests {
         Batch { sequence, hash: sequence }
     }
 
-    /// Three batches were synced, and a fourth one was written.
+    /// Checks a replay after three batches were synced and a fourth was written.
     fn check(is_damaged: bool, replayed: &[Batch], damaged: &[(u64, u64)]) -> Result<(), String> {
         let mut written = WrittenBatches { synced: 3, is_damaged, ..WrittenBatches::default() };
         (1..=4).for_each(|sequence| written.push(batch(sequence)));

@@ -1,4 +1,4 @@
-//! Sends the same requests to the real store and to a simulated disk, and requires the same completions.
+//! Contract tests: the real store and the simulated disk must return the same completions for the same requests.
 
 use std::sync::{Arc, mpsc};
 
@@ -47,7 +47,7 @@ impl Stores {
         }
     }
 
-    /// Returns the completions, after it has compared them.
+    /// Executes `ops` on both stores, asserts that the completions are equal, and returns them.
     fn execute_all(&mut self, ops: impl IntoIterator<Item = StorageOp>) -> Vec<StorageCompletion> {
         let mut simulated = Vec::new();
         for op in ops {
@@ -61,7 +61,7 @@ impl Stores {
         real.retain(|done| {
             !matches!(done, StorageCompletion::Holds { .. } | StorageCompletion::Synced { .. })
         });
-        // The values can have megabytes, so the message shows only the beginnings.
+        // Values can be megabytes long, so truncate the message.
         let brief = |all: &[StorageCompletion]| format!("{all:?}").chars().take(2_000).collect::<String>();
         assert!(real == simulated, "real: {}\nsimulated: {}", brief(&real), brief(&simulated));
         real
@@ -85,7 +85,7 @@ fn key(number: u64) -> Key {
     Key::new(b"carts", format!("{number:06}").as_bytes())
 }
 
-/// Zeros need no memory until somebody writes them.
+/// Returns a value of zeros, which uses no memory until it is written to.
 fn data(bytes: usize) -> Value {
     Value::Data(vec![0; bytes].into())
 }

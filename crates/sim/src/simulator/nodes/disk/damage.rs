@@ -1,4 +1,4 @@
-//! Damages what a disk had synced, and does what the repair of a real store does at the next start.
+//! Damage to synced data, and a model of the repair that a real store performs at the next start.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -14,18 +14,18 @@ use super::{Disk, Loss};
 use crate::internal::DiskDamage;
 use crate::simulator::streams::Draws;
 
-/// Stands for the log in which a real store notes each record that it has removed, or replaced by a tombstone.
+/// A model of the log in which a real store notes each record that it removes or replaces with a tombstone.
 #[derive(Clone, Debug, Default)]
 pub struct Removals {
-    /// The number of the last update that has removed each key.
+    /// For each key, the number of the last update that removed it.
     pub last: BTreeMap<Key, u64>,
-    /// The log has the removals up to this update. Later ones are only in the journal.
+    /// The last update whose removals are in the log. Later ones are only in the journal.
     pub secured: u64,
-    /// The keys of which damage has uncovered a version from before a removal in the log.
+    /// The keys for which damage has exposed a version older than a logged removal.
     pub uncovered: BTreeSet<Key>,
 }
 
-/// The store reports these gaps to its node at each start, until the node has saved that it must fetch them.
+/// Gaps in the data, which the store reports at each start until the node has persisted that it must fetch them.
 #[derive(Clone, Debug, Default)]
 pub struct Gaps {
     pub partitions: BTreeSet<Partition>,
@@ -75,7 +75,7 @@ impl Disk {
         self.restart()
     }
 
-    /// Takes the latest versions of the keys within `tokens`. Older tables hold what an `earlier` copy of this store held.
+    /// Destroys the latest versions of the keys within `tokens`, exposing older tables that hold the contents of an `earlier` copy of this store.
     pub fn damage_tables(&mut self, tokens: RangeInclusive<u64>, earlier: Option<&Self>) -> Loss {
         self.is_sound = false;
         let mut loss = self.restart();
@@ -101,12 +101,12 @@ impl Disk {
             [tokens.start(), tokens.end()].map(|token| Token(*token).partition(self.partitions).0);
         let gaps = self.gaps.get_or_insert_default();
         gaps.partitions.extend((first..=last).map(Partition));
-        // A disk that lies about its syncs can lose the end of the log unnoticed.
+        // A disk that lies about its syncs can silently lose the end of the log.
         gaps.may_hold_reaped |= may_hold_reaped || self.has_lied;
         self.has_lost_data = true;
     }
 
-    /// Gives the store a new id after a loss of data, and removes the deleted values that were uncovered. It returns their keys.
+    /// Gives the store a new ID after data loss, and removes the deleted values that were exposed. Returns their keys.
     pub fn repair(&mut self, store: StoreId, flaw: Option<Flaw>) -> BTreeSet<Key> {
         self.store = store;
         self.has_lost_data = false;

@@ -1,7 +1,6 @@
-//! Stores the recent updates of a simulated disk in the journal that real nodes write. Its directory can lose power.
+//! The recent updates of a simulated disk, stored in the production journal on a directory that can lose power.
 //!
-//! A batch of the journal contains only the numbers of its updates. This module keeps the updates themselves, each with
-//! the record that it replaced, to undo those that a restart does not find. Old ones are in tables.
+//! A journal batch contains only the numbers of its updates. This module keeps the updates themselves, each with the record that it replaced, so that it can undo those that a restart does not find. Older updates count as flushed to tables.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeSet, VecDeque};
@@ -16,7 +15,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::batches::{Batch, WrittenBatches};
 use crate::simulator::streams::Draws;
 
-/// The number of batches in the journal after which their updates move into tables.
+/// The number of journal batches after which their updates are flushed to tables.
 const BATCHES_MAX: u64 = 16;
 
 const PAGE_BYTES: usize = 4096;
@@ -29,18 +28,18 @@ pub struct LoggedUpdate {
     pub before: Option<Record>,
     pub after: Option<Record>,
     pub was_damaged: bool,
-    /// A real journal can have this update as an amendment, which is lost with the update of the key before it.
-    pub is_amendment: bool,
+    /// Whether a real journal could store this update as a delta, which is lost if the key's previous update is.
+    pub is_delta: bool,
 }
 
 /// The journal, and the updates that are not in tables yet.
 #[derive(Clone, Debug)]
 pub struct Log {
-    /// The journal is created when it is first needed. Most copies of a disk never need it.
+    /// Created lazily, because most copies of a disk never need it.
     journal: OnceCell<Journal<Directory>>,
-    /// The updates that are not in tables yet, in order. Updates of wiped keys are missing.
+    /// The updates that are not in tables yet, in order, excluding those of wiped keys.
     recent: VecDeque<LoggedUpdate>,
-    /// The number of the last update that has taken effect, and its ticket.
+    /// The number of the last applied update, and its ticket.
     applied: u64,
     applied_ticket: Ticket,
     /// The number of the last update in the journal.
@@ -50,15 +49,14 @@ pub struct Log {
     written_ticket: Ticket,
     /// The last batch and the last update that are in tables.
     in_tables: (u64, u64),
-    /// The last segment, batch and update that are being written into tables.
+    /// The last segment, batch and update that are being flushed to tables.
     flushing: Option<(u64, u64, u64)>,
     opens: u32,
     batches: WrittenBatches,
-    /// The last update before the last batch, if a restart has found this batch in the journal, and has not written it again.
-    /// The node cannot know then whether the batch is durable.
+    /// The last update before the final batch, if a restart found that batch in the journal and has not rewritten it yet. Until then, the node cannot know whether the batch is durable.
     before_doubtful_batch: Option<u64>,
     is_full: bool,
-    /// Syncs report success without doing anything.
+    /// Whether syncs report success without doing anything.
     is_lying: bool,
 }
 
@@ -66,7 +64,7 @@ pub struct Log {
 pub struct JournalContents {
     pub updates: BTreeSet<u64>,
     pub damage: DamageReport,
-    /// The error says how the batches or the report differ from what was written and damaged.
+    /// An error if the batches or the report do not match what was written and damaged.
     pub replay: Result<(), String>,
 }
 
@@ -101,18 +99,18 @@ impl Log {
         self.journal.get_mut().expect("the journal was just created")
     }
 
-    /// Gives `update`, which has taken effect, the next number.
+    /// Adds an applied `update`, and assigns it the next number.
     pub fn add(&mut self, update: LoggedUpdate) {
         self.applied += 1;
         self.applied_ticket = update.ticket;
         self.recent.push_back(LoggedUpdate { number: self.applied, ..update });
     }
 
-    pub fn ends_with_amendment(&self) -> bool {
-        self.recent.back().is_some_and(|update| update.is_amendment)
+    pub fn ends_with_delta(&self) -> bool {
+        self.recent.back().is_some_and(|update| update.is_delta)
     }
 
-    /// Call this when a fault damages the files of the journal.
+    /// Records that a fault has damaged the journal's files.
     pub fn note_damage(&mut self) {
         self.batches.is_damaged = true;
     }
@@ -121,8 +119,7 @@ impl Log {
         self.applied + 1
     }
 
-    /// Forgets the updates of `key`. A fault has wiped the key, so a power cut must not restore an older state. The node
-    /// still learns when these updates are synced.
+    /// Forgets the updates of `key` after a fault has wiped it, so that a power cut does not restore an older state. The node is still notified when these updates are synced.
     pub fn forget(&mut self, key: &Key) {
         self.recent.retain(|update| update.key != *key);
     }
@@ -152,13 +149,12 @@ impl Log {
         self.recent.range(self.first_after(self.synced)..)
     }
 
-    /// Returns the index in `recent` of the first update after `number`. Usually only the last few follow it.
+    /// Returns the index in `recent` of the first update after `number`. It is usually near the end.
     fn first_after(&self, number: u64) -> usize {
-        self.recent.iter().rposition(|update| update.number <= number).map_or(0, |at| at + 1)
+        self.recent.iter().rposition(|update| update.number <= number).map_or(0, |index| index + 1)
     }
 
-    /// Begins to write after a restart. If the last batch may be only in the page cache, this writes it again. If the disk is
-    /// full, nothing changes.
+    /// Starts writing after a restart, and rewrites the last batch if it may be only in the page cache. Does nothing if the disk is full.
     pub fn begin(&mut self) -> Result<(), FileError> {
         match self.journal_mut().begin() {
             Ok(()) => {
@@ -173,8 +169,7 @@ impl Log {
         }
     }
 
-    /// Writes all updates since the last batch. It returns false if a sync runs, nothing is new, or the disk is full.
-    /// The number of each update is repeated until it fills `update_bytes`.
+    /// Writes all updates since the last batch, repeating each one's number to fill `update_bytes`. Returns `false` if a sync is in progress, nothing is new, or the disk is full.
     pub fn write(&mut self, update_bytes: usize) -> Result<bool, FileError> {
         self.begin()?;
         let is_syncing = self.written != self.synced;
@@ -183,7 +178,7 @@ impl Log {
         }
         let new = self.first_after(self.written);
         let wiped = self.recent.back().is_none_or(|update| update.number < self.applied);
-        // Every batch contains the last number, because an empty frame has another meaning in the journal: it is a seal.
+        // Every batch contains the last number, because the journal treats an empty frame as a seal.
         let numbers =
             self.recent.range(new..).map(|update| update.number).chain(wiped.then_some(self.applied));
         let numbers = numbers.flat_map(|number| std::iter::repeat_n(number, update_bytes / 8));
@@ -206,7 +201,7 @@ impl Log {
         Ok(true)
     }
 
-    /// Syncs the last batch, and returns its last ticket. If `fails` is set, the journal has to write the batch again.
+    /// Syncs the last batch, and returns its last ticket. If `fails` is set, the journal has to rewrite the batch.
     pub fn sync(&mut self, fails: bool) -> Result<Option<Ticket>, FileError> {
         if self.written == self.synced {
             return Ok(None);
@@ -221,14 +216,14 @@ impl Log {
         Ok(Some(self.written_ticket))
     }
 
-    /// Moves updates into tables when the journal has enough batches. A later call removes the old segments.
+    /// Flushes updates to tables once the journal has enough batches. A later call removes the old segments.
     fn flush_if_needed(&mut self) {
         if let Some((segment, batch, update)) = self.flushing {
             self.in_tables = (batch, update);
             self.batches.forget_through(batch);
             let in_tables = self.recent.partition_point(|recent| recent.number <= update);
             self.recent.drain(..in_tables);
-            // On a full disk this fails. The segments remain, and the next call tries again.
+            // This fails on a full disk. The segments then remain, and the next call retries.
             if self.journal_mut().retire(segment).is_ok() {
                 self.flushing = None;
             }
@@ -263,8 +258,7 @@ impl Log {
         }
     }
 
-    /// Returns the directory as a power cut leaves it. A disk with lying syncs has written the first part of the
-    /// unsynced changes, up to a random point. Other disks can have lost any of them, in whole or in part.
+    /// Returns the directory as a power cut would leave it. A disk with lying syncs keeps a random prefix of the unsynced changes. Other disks can lose any of them, fully or partly.
     pub fn after_power_cut(&self, draws: &mut Draws) -> Directory {
         let files = self.journal().files();
         files.after_power_cut(if self.is_lying {
@@ -274,14 +268,14 @@ impl Log {
         })
     }
 
-    /// Returns the directory as a clean stop leaves it.
+    /// Returns the directory as a clean stop would leave it.
     pub fn directory(&self) -> Directory {
         self.journal().files().clone()
     }
 
     /// Opens the journal in `directory`, as a restart does. Updates after `synced_max` may be only in the page cache.
-    /// The function returns the recent updates and the contents of the journal.
-    /// The disk must undo the updates that are missing in the journal, and [keep](Self::keep) the others.
+    ///
+    /// Returns the recent updates and the journal's contents. The caller must undo the updates that are missing from the journal, and [keep](Self::keep) the others.
     pub fn open(
         &mut self,
         directory: Directory,
@@ -333,7 +327,7 @@ pub fn damage_page(files: &mut Directory, draws: &mut Draws) {
     let Some(chosen) = draws.weighted(sizes.into_iter()) else { return };
     files.damage(&names[chosen], |bytes| {
         let page = draws.index(bytes.len() / PAGE_BYTES) * PAGE_BYTES;
-        // A power cut can leave a new segment without a whole page.
+        // A power cut can leave a new segment shorter than a page.
         let Some(page) = bytes.get_mut(page..page + PAGE_BYTES) else { return };
         if draws.below(2) == 0 {
             page.fill(0);

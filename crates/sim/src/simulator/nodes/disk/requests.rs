@@ -1,5 +1,4 @@
-//! Answers the storage requests of a node, with the limits of the real store and its ways to fail. The tests in
-//! `contract.rs` compare the two.
+//! Execution of a node's storage requests, with the limits and failure modes of the real store. The tests in `contract.rs` compare the two.
 
 use std::ops::Bound;
 
@@ -23,7 +22,7 @@ use super::Disk;
 use crate::scenario::DiskSpec;
 use crate::simulator::clients::listings::indexer;
 
-/// The sizes that a scenario sets.
+/// The size limits that a scenario sets.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     pub(super) update_bytes: usize,
@@ -47,7 +46,7 @@ impl Limits {
     }
 
     fn allow(&self, record: &Record) -> bool {
-        /// Up to this size of values, a record is far from the limits of the real store, and needs no encoding.
+        /// The value size up to which a record is far below the real store's limits, and need not be encoded to check them.
         const SMALL_BYTES: u64 = 1 << 20;
         let entries = |version: &Version| match &version.value {
             Value::DataType(value) => version.past.entries().len().max(value.clock().entries().len()),
@@ -67,7 +66,7 @@ fn attempt<T>(fails: bool, execute: impl FnOnce() -> T) -> Result<T, StorageErro
 }
 
 impl Disk {
-    /// If `fails` is set, the request ends with an I/O error, and changes nothing.
+    /// Executes `op`. If `fails` is set, it returns an I/O error and changes nothing.
     pub fn execute(&mut self, ticket: Ticket, op: StorageOp, fails: bool) -> StorageCompletion {
         match op {
             StorageOp::Read { key } => {
@@ -127,8 +126,7 @@ impl Disk {
         self.cluster = Some(cluster);
     }
 
-    /// The result is visible at once, and durable after the next sync. The update fails if the record is damaged, or
-    /// would exceed a limit.
+    /// Applies an update, which is visible immediately and durable after the next sync. Fails if the record is damaged or would exceed a limit.
     pub fn try_apply(
         &mut self,
         ticket: Ticket,
@@ -150,7 +148,7 @@ impl Disk {
 
     #[cfg(test)]
     pub fn apply(&mut self, ticket: Ticket, key: &Key, update: &Update) -> Result<Change, UpdateError> {
-        self.try_apply(ticket, key, update).expect("the record is sound and small")
+        self.try_apply(ticket, key, update).expect("the record is intact and small")
     }
 
     fn page<'a>(&self, records: impl Iterator<Item = (&'a Key, &'a Record)>, limit: u32) -> Page {
@@ -190,7 +188,7 @@ impl Disk {
         let of_leaf = |leaf: &Leaf| {
             let (first, last) = leaf.tokens(partition, self.partitions);
             let from = self.records.range(Key::before(first)..);
-            // The hash trees ignore keys without versions, so this does too.
+            // Skip keys without versions, as the Merkle trees do.
             from.take_while(move |(key, _)| key.token() <= last)
                 .filter(|(_, record)| !record.siblings.is_empty())
                 .map(|(key, record)| (key.clone(), record.siblings.digest()))
@@ -198,7 +196,7 @@ impl Disk {
         leaves.iter().flat_map(of_leaf).collect()
     }
 
-    /// Skips records with hints.
+    /// Returns a page of a partition's records, skipping those with hints.
     pub fn scan_partition(&self, partition: Partition, after: Option<&Key>, limit: u32) -> Page {
         let bits = self.partitions.trailing_zeros();
         let first = if bits == 0 { 0 } else { u64::from(partition.0) << (64 - bits) };
@@ -216,8 +214,7 @@ impl Disk {
         occupied.map(|(partition, _)| *partition).collect()
     }
 
-    /// The index of the real store is not ordered by partitions. So entries that the scan does not cover use up its limit
-    /// too, and a page can end early, even without any entry.
+    /// Returns a page of index entries. The real store's index is not ordered by partition, so entries outside the scan also count against its limit, and a page can end early or even be empty.
     pub fn scan(&self, scan: &Scan, indexer: Indexer) -> EntryPage {
         let page_of = |scan: &Scan| {
             scan.of(
@@ -248,7 +245,7 @@ impl Disk {
         page
     }
 
-    /// Skips keys that also have a value or a hint.
+    /// Returns a page of tombstones, skipping keys that also have a value or a hint.
     pub fn scan_tombstones(&self, after: Option<&Key>, limit: u32) -> Page {
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         let keys = self.tombstones.range((start, Bound::Unbounded));

@@ -6,16 +6,16 @@ use bytes::BytesMut;
 
 use crate::simulator::network::{RETRANSMISSION_NS, Segment};
 
-/// A write arrives in pieces, which have at least this size and are at least this far apart.
+/// A write arrives in pieces that are at least this large, and at least `PIECE_NS` apart.
 const PACKET_BYTES: u64 = 1_448;
 const PIECE_NS: u64 = 1_000_000;
-/// The pause between two retransmissions doubles this often.
+/// How many times the retransmission timeout can double.
 const DOUBLINGS_MAX: u32 = 4;
 
-/// The bytes that are on their way. They arrive in the order in which they were written.
+/// The bytes in flight, which arrive in the order in which they were written.
 #[derive(Debug, Default)]
 pub(super) struct Pipe {
-    /// Each piece, with the earliest time of its arrival.
+    /// Each piece, with its earliest arrival time.
     segments: VecDeque<(u64, BytesMut)>,
     bytes: u64,
     retransmissions: u32,
@@ -42,7 +42,7 @@ impl Pipe {
         self.segments.front().map(|(at_ns, _)| *at_ns)
     }
 
-    /// Lets the first segment wait for its next retransmission, and returns the time of that.
+    /// Delays the first segment until its next retransmission, and returns that time.
     pub fn hold_back(&mut self, now_ns: u64) -> u64 {
         let retry_ns = now_ns + (RETRANSMISSION_NS << self.retransmissions.min(DOUBLINGS_MAX));
         self.retransmissions += 1;

@@ -1,4 +1,4 @@
-//! Records the copies that change without an update, by comparing the disks with what the recording has shown of them.
+//! Detection of copies that change without an update, by comparing the disks with their last recorded state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,11 +10,11 @@ use crate::explanation::trace::record_change::{DiskChange, Occasion, State};
 use crate::judging::oracle::ClusterSnapshot;
 use crate::node_index::NodeIndex;
 
-/// The last state that the recording shows of each copy.
+/// The last recorded state of each copy.
 pub(super) type KnownCopies = BTreeMap<NodeIndex, BTreeMap<Key, Siblings>>;
 
 impl Recorder {
-    /// The fault of the last [`Self::record_fault`] has done all that it does at once.
+    /// Records the immediate effects of the fault passed to the last [`Self::record_fault`].
     pub fn record_effects(&mut self, snapshot: &ClusterSnapshot<'_>) {
         if self.is_in_fault {
             for node in NodeIndex::all(snapshot.processes.len()) {
@@ -24,7 +24,7 @@ impl Recorder {
         self.is_in_fault = false;
     }
 
-    /// The node has stopped. `synced` has the keys that lost updates which its disk had confirmed.
+    /// Records what a stopped node has lost. `synced` holds the keys that lost updates which the disk had confirmed.
     pub fn record_loss(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, synced: &BTreeSet<Key>) {
         self.record_disk(snapshot, node, |key| Occasion::Stop { was_synced: synced.contains(key) });
     }

@@ -1,4 +1,4 @@
-//! Cuts a recording into parts, so that it can be written while the run goes on.
+//! Splitting of a recording into parts, so that it can be written while the run continues.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -7,8 +7,7 @@ use super::Recorder;
 use crate::explanation::trace::recording::Recording;
 
 impl Recorder {
-    /// Returns the steps and samples since the last part, with their messages, and the requests that are over. The next part begins
-    /// with the messages that are still needed. Faults and downtimes come with the last part.
+    /// Returns the steps and samples since the last part, with their messages, and the finished requests. Messages that are still needed carry over into the next part. Faults and downtimes come with the last part.
     pub fn take_part(&mut self, at_ns: u64) -> Recording {
         self.ops.forget_old(at_ns);
         let whole = &mut self.recording;
@@ -29,7 +28,7 @@ impl Recorder {
         let of_calls = self.calls.values_mut().flat_map(|call| {
             [Some(&mut call.request_message), call.response_message.as_mut()].into_iter().flatten()
         });
-        for index in of_calls.chain(self.under_way.values_mut().flatten()).chain(self.on_links.values_mut()) {
+        for index in of_calls.chain(self.in_flight.values_mut().flatten()).chain(self.on_links.values_mut()) {
             *index = *moved.entry(*index).or_insert_with(|| {
                 whole.messages.push(part.messages[*index].clone());
                 whole.message_numbers.push(part.message_numbers[*index]);
@@ -37,16 +36,16 @@ impl Recorder {
             });
         }
 
-        // The latest request of each client may get another attempt.
+        // Each client's latest request may still be retried.
         let latest: BTreeMap<u32, usize> =
-            whole.requests.iter().zip(0..).map(|(it, at)| (it.client, at)).collect();
+            whole.requests.iter().zip(0..).map(|(trace, index)| (trace.client, index)).collect();
         let open: BTreeSet<usize> =
-            latest.into_values().chain(self.calls.values().map(|it| it.request)).collect();
+            latest.into_values().chain(self.calls.values().map(|call| call.request)).collect();
         for (index, request) in mem::take(&mut whole.requests).into_iter().enumerate() {
             if open.contains(&index) { &mut whole.requests } else { &mut part.requests }.push(request);
         }
         self.calls.values_mut().for_each(|call| call.request = open.range(..call.request).count());
-        self.requests = whole.requests.iter().zip(0..).map(|(it, at)| (it.request.0, at)).collect();
+        self.requests = whole.requests.iter().zip(0..).map(|(trace, index)| (trace.request.0, index)).collect();
         part
     }
 }

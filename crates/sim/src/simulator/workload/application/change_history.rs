@@ -1,7 +1,6 @@
-//! Records the changes of one data type for the judges of the guarantees.
+//! The history of changes to one data type, for the checkers.
 //!
-//! From outside, the judges can follow a counter or a set as long as nothing deletes it. Any other history is opaque to them, and
-//! `oracle/change_log.rs` checks its value by the dots.
+//! From the outside, the checkers can follow a counter or a set as long as nothing deletes it. Any other history is opaque to them, and `oracle/change_log.rs` checks its value using the dots.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -17,7 +16,7 @@ use crate::simulator::workload::log::text;
 #[derive(Debug)]
 pub struct ChangeHistory {
     pub history: KeyHistory,
-    /// If such a remove is done, no client knows which adds of its elements it has seen.
+    /// Removes for which, if they were applied, no client knows which adds of their elements they observed.
     unclear_removes: BTreeMap<RequestId, Vec<String>>,
     unclear_elements: BTreeSet<String>,
 }
@@ -39,8 +38,7 @@ impl ChangeHistory {
         }
     }
 
-    /// `read` is the state whose context the change carries, and the last time at which a client got it. The function returns the new
-    /// entries of the history.
+    /// Adds a change, and returns the range of its entries in the history. `read` is the state whose context the change carries, and when a client last received it.
     pub fn begin(
         &mut self,
         (client, request): (usize, RequestId),
@@ -69,10 +67,10 @@ impl ChangeHistory {
     }
 
     fn parts_of(&mut self, request: RequestId, op: &SetOp, read: Option<&(Siblings, u64)>) -> Vec<Change> {
-        let mut parts: Vec<Change> = op.adds.iter().map(|it| Change::Add(text(it))).collect();
+        let mut parts: Vec<Change> = op.adds.iter().map(|element| Change::Add(text(element))).collect();
         let value = read.and_then(|(state, _)| MergedValue::of_any(state));
         for element in &op.removes {
-            let is_shown = value.iter().flat_map(|it| elements(it, &Path::new())).any(|it| it == element);
+            let is_shown = value.iter().flat_map(|merged| elements(merged, &Path::new())).any(|shown| shown == element);
             match read.filter(|_| !op.adds.contains(element)) {
                 Some(_) if !is_shown => {}
                 Some(&(_, read_ns)) => parts.push(Change::Remove { elements: vec![text(element)], read_ns }),
@@ -82,7 +80,7 @@ impl ChangeHistory {
         parts
     }
 
-    pub fn note_maybe_done(&mut self, request: RequestId) {
+    pub fn note_maybe_applied(&mut self, request: RequestId) {
         self.unclear_elements.extend(self.unclear_removes.remove(&request).into_iter().flatten());
     }
 
@@ -92,9 +90,9 @@ impl ChangeHistory {
         let is_clear = |element: &String| !unclear_elements.contains(element);
         let merged = MergedValue::of_any(state);
         let value = match history.kind {
-            KeyKind::Counter => Reading::Sum(merged.map_or(0, |it| counter_value(&it, &Path::new()))),
+            KeyKind::Counter => Reading::Sum(merged.map_or(0, |value| counter_value(&value, &Path::new()))),
             KeyKind::Set => Reading::Elements(
-                merged.iter().flat_map(|it| elements(it, &Path::new())).map(text).filter(is_clear).collect(),
+                merged.iter().flat_map(|value| elements(value, &Path::new())).map(text).filter(is_clear).collect(),
             ),
             _ => return history,
         };

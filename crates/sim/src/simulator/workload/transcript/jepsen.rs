@@ -1,4 +1,4 @@
-//! Writes a transcript as a Jepsen history: one EDN map on each line. `docs/lab/operations.md` describes the operations.
+//! Export of a transcript as a Jepsen history, with one EDN map per line. `docs/lab/operations.md` describes the operations.
 
 use std::fmt::Display;
 use std::io::{self, Write};
@@ -14,7 +14,7 @@ use crate::simulator::workload::client::Edit;
 const NIL: &str = "nil";
 
 impl Transcript {
-    /// Writes the history, and returns the number of its lines.
+    /// Writes the history, and returns the number of lines.
     pub fn write_jepsen(&self, out: &mut dyn Write) -> io::Result<u64> {
         let unfinished = Moment { number: u64::MAX, ns: self.latest.ns };
         let mut events = Vec::new();
@@ -23,7 +23,7 @@ impl Transcript {
             events.push((entry.end.map_or(unfinished, |(moment, _)| moment), entry, Some(entry.outcome())));
         }
         events.sort_by_key(|(moment, ..)| *moment);
-        // A process has one operation at a time, so a client needs one for each field of a map. The last ones make the final reads.
+        // A Jepsen process runs one operation at a time, so a client needs one process per map field. The last ones make the final reads.
         let lanes = (self.clients + 1) * self.names_per_key;
         let mut processes: Vec<usize> = (0..lanes).collect();
         let mut index = 0;
@@ -46,7 +46,7 @@ impl Transcript {
                     moment.ns
                 )?;
                 index += 1;
-                // In Jepsen, a process ends with an operation whose outcome is unknown.
+                // In Jepsen, an operation with an unknown outcome ends its process.
                 if kind == "info" {
                     *process += lanes;
                 }
@@ -81,7 +81,7 @@ impl Transcript {
             Operation::Change { id, change, .. } => match change {
                 Change::Increment(amount) => ("add", amount.to_string()),
                 Change::Add(element) => ("add", string(element)),
-                Change::Remove { elements, .. } => ("remove", set(elements.iter().map(|it| string(it)))),
+                Change::Remove { elements, .. } => ("remove", set(elements.iter().map(|element| string(element)))),
                 _ => ("write", id.0.to_string()),
             },
         }
@@ -94,7 +94,7 @@ impl Transcript {
     fn read_value(&self, found: &Found, field: usize) -> String {
         let writes: Vec<u64> = match found.fields.get(field) {
             Some(Reading::Sum(sum)) => return sum.to_string(),
-            Some(Reading::Elements(elements)) => return set(elements.iter().map(|it| string(it))),
+            Some(Reading::Elements(elements)) => return set(elements.iter().map(|element| string(element))),
             Some(Reading::Versions(versions)) => versions.iter().map(|(write, _)| write.0).collect(),
             _ if self.has_items => return set(found.items.iter()),
             _ => {
@@ -113,7 +113,7 @@ fn set(elements: impl IntoIterator<Item = impl Display>) -> String {
     format!("#{{{}}}", join(elements, " "))
 }
 
-/// EDN has no escapes for other control characters, and allows them as they are.
+/// Quotes a string. EDN has no escapes for other control characters, and allows them verbatim.
 fn string(text: &str) -> String {
     let mut quoted = String::from('"');
     for letter in text.chars() {

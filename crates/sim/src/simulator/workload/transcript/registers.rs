@@ -1,4 +1,4 @@
-//! Takes each key of a transcript for a register, and checks that its history is linearizable.
+//! The linearizability check, which treats each key of a transcript as a register.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::simulator::workload::PutCondition;
 use crate::simulator::workload::client::Edit;
 
 impl Transcript {
-    /// Returns the ruling, in which a key is a case, and the facts of its examples.
+    /// Returns the verdict, in which each key is one case, and the details of its example violations.
     pub fn judge_linearizability(&self, scenario: &Scenario) -> (Ruling, Vec<Violation>) {
         let mut keys = BTreeMap::<usize, Vec<&Entry>>::new();
         for entry in self.entries.iter().filter(|entry| entry.access().is_some()) {
@@ -38,7 +38,7 @@ impl Transcript {
     }
 }
 
-/// A get that finds no value, because of a delete or an expiry, does not tell its client which write it has seen.
+/// Drops the gets that found no value because of a delete or an expiry. Their clients cannot tell which write they observed.
 fn drop_ambiguous_reads(entries: &mut Vec<&Entry>, may_expire: bool) {
     let is_delete = |entry: &&&Entry| matches!(entry.operation, Operation::Write { edit: Edit::Delete, .. });
     let first_delete = entries.iter().find(is_delete).map(|entry| entry.began);
@@ -69,7 +69,7 @@ fn first_violation(entries: &[&Entry]) -> Option<Violation> {
     let history: Vec<_> = entries.iter().filter_map(operation).collect();
     Some(match linearizability::check(&history).err()? {
         Anomaly::Stale { stale, newer, proof } => {
-            // Each of the two values must follow the other one. A reader takes the one that was written first for the older one.
+            // Each of the two values must follow the other. Report the one written first as the older, which is what a reader expects.
             let is_reversed = |(old, new): &(usize, usize)| {
                 matches!(history[*new].access, Access::Read(_))
                     && history[*new].access.value() < history[*old].access.value()

@@ -1,4 +1,4 @@
-//! Answers the questions that measurements and checkpoints have about the writes of a key.
+//! Queries about the writes of a key, for measurements and checkpoints.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use cartwheel_core::version::Siblings;
 
 use super::{Truth, WriteRecord, WriteSet};
 
-/// A write that a get does not show, as the client of the get knows it.
+/// A write that a get does not reflect, from the point of view of the get's client.
 pub(crate) struct UnseenWrite {
     pub id: WriteId,
     pub began_ns: u64,
@@ -17,7 +17,7 @@ pub(crate) struct UnseenWrite {
 }
 
 impl Truth {
-    /// `acknowledged_ns` is `None` unless the client has got the acknowledgement.
+    /// Records the times of a write. `acknowledged_ns` is `None` unless the client received the acknowledgement.
     pub(crate) fn set_times(&mut self, write: WriteId, began_ns: u64, acknowledged_ns: Option<u64>) {
         if let Some(record) = self.writes.get_mut(&write) {
             record.began_ns = began_ns;
@@ -57,13 +57,13 @@ impl Truth {
         }
     }
 
-    /// Returns what `state` knows of `key`, and each delete of which it holds nothing, with all that the delete had seen.
+    /// Returns the writes of `key` that `state` reflects, plus each delete of which it holds nothing, with everything that the delete had seen.
     pub(crate) fn shown_with_deletes(&self, key: usize, state: &Siblings) -> WriteSet {
         let mut shown = self.known_in(state);
         let ids = self.writes_by_key.get(&key).filter(|of_key| !of_key.public.is_within(&shown));
         let floor = shown.floor();
-        let ids = ids.into_iter().flat_map(|it| it.ids.iter().skip(floor.saturating_sub(it.first)));
-        for delete in ids.filter_map(|id| self.get(*id)).filter(|it| it.deletes) {
+        let ids = ids.into_iter().flat_map(|of_key| of_key.ids.iter().skip(floor.saturating_sub(of_key.first)));
+        for delete in ids.filter_map(|id| self.get(*id)).filter(|write| write.deletes) {
             if !self.of_siblings(state).any(|write| self.is_among(write, &delete.known_writes)) {
                 shown.join(&delete.known_writes);
             }
@@ -76,12 +76,12 @@ impl Truth {
         ids.find(|id| self.is_delete(*id) && self.is_among(*id, writes))
     }
 
-    /// Returns whether the client of one version had seen another one.
+    /// Returns whether the writer of one version had seen another of the versions.
     pub(crate) fn has_false_conflict(&self, state: &Siblings) -> bool {
         if state.versions().len() < 2 {
             return false;
         }
-        // A write can only have seen writes with lower ids.
+        // A write can only have seen writes with lower IDs.
         let mut seen = WriteSet::default();
         let writes: BTreeSet<WriteId> = self.of_siblings(state).collect();
         writes.iter().rev().filter_map(|id| self.get(*id)).any(|write| {
@@ -91,12 +91,12 @@ impl Truth {
         })
     }
 
-    /// Returns the place of the oldest write of `key` that the run remembers.
+    /// Returns the position of the oldest write of `key` that the run remembers.
     pub(crate) fn first_place(&self, key: usize) -> usize {
         self.writes_by_key.get(&key).map_or(0, |of_key| of_key.first)
     }
 
-    /// Returns the place of the latest write of each key that has several.
+    /// Returns the position of the latest write of each key that has several.
     pub(crate) fn last_places(&self) -> impl Iterator<Item = (usize, usize)> {
         let with_several = self.writes_by_key.iter().filter(|(_, of_key)| of_key.ids.len() > 1);
         with_several.map(|(key, of_key)| (*key, of_key.first + of_key.ids.len() - 1))
@@ -111,7 +111,7 @@ impl Truth {
         of_key.at((of_key.first..=record.place).rfind(is_both)?)
     }
 
-    /// Returns the oldest write that the clients of some of `writes` had seen, but not those of all. They belong to one key.
+    /// Returns the oldest write that some but not all writers of `writes` had seen. All of `writes` must belong to one key.
     pub(crate) fn first_disputed(&self, writes: &BTreeSet<WriteId>) -> Option<WriteId> {
         let by_any = self.known_to(writes.iter().copied());
         let unseen = writes.iter().filter_map(|id| by_any.without(&self.get(*id)?.known_writes).next());
