@@ -1,9 +1,9 @@
-//! Checks the promise `Converge`: after the last fault, all replicas of a key return the same versions.
+//! The `Converge` invariant: after the last fault, all replicas of a key return the same versions.
 
 use crate::history::Copies;
 use crate::verdict::DivergedKey;
 
-/// Returns the keys for which two replicas hold different sets of versions, in the order of the keys.
+/// Returns the keys for which two replicas hold different sets of versions, in key order.
 pub fn diverged(copies: &Copies) -> Vec<DivergedKey> {
     copies
         .iter()

@@ -1,21 +1,15 @@
-//! Checks the promise `NoLostAck`: at the end of a run, the replicas hold each acknowledged write, or a later write
-//! whose client had seen it.
+//! The `NoLostAck` invariant: at the end of a run, the replicas hold every acknowledged write, or a later write whose client had seen it.
 //!
-//! A delete is a write too, but with one exception. The cluster may remove its tombstone once no replica holds anything
-//! that the delete had superseded. If no replica holds a delete, it is therefore lost only if a write that its client
-//! had seen is still held. Otherwise the tombstone has been reaped, and neither the delete nor the writes that its
-//! client had seen are lost.
+//! Deletes count as writes, with one exception: the cluster may reap a tombstone once no replica holds anything that the delete superseded. A delete that no replica holds is therefore lost only if a write its client had seen is still held. Otherwise the tombstone was reaped, and neither the delete nor the writes its client had seen count as lost.
 //!
-//! A superseded version can also return for a harmless reason (see
-//! [`Explanations::may_return`](crate::Explanations::may_return)). Such a version does not prove that a delete was lost.
+//! A superseded version can also reappear for a harmless reason (see [`Explanations::may_return`](crate::Explanations::may_return)). Such a version does not prove that a delete was lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::history::{Copies, History, Operation, Outcome, WriteId};
 use crate::knowledge::{held_by_key, known_to};
 
-/// Returns the lost writes in the order of their ids. `may_return` has the same meaning as in
-/// [`Explanations`](crate::Explanations).
+/// Returns the acknowledged writes that were lost, in ID order. See [`Explanations::may_return`](crate::Explanations::may_return) for `may_return`.
 pub fn lost<'a>(
     history: &'a History,
     copies: &Copies,
@@ -40,7 +34,7 @@ fn reaped_writes(
     keys: &BTreeSet<&str>,
 ) -> BTreeSet<WriteId> {
     let mut reaped_writes = BTreeSet::new();
-    // A later delete has usually seen the earlier ones. If it was reaped, they need no search of their own.
+    // Newest first: a later delete has usually seen the earlier ones, so if it was reaped, they can be skipped.
     let deletes: Vec<&Operation> =
         history.writes().filter(|write| write.deletes && write.outcome != Outcome::Refused).collect();
     for delete in deletes.into_iter().rev() {

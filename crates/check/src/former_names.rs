@@ -1,4 +1,4 @@
-//! Defines the names of public items in earlier releases, so that programs for these releases still compile.
+//! Deprecated aliases, so that programs written for earlier releases still compile.
 
 use crate::{
     Copies, DivergedKey, Explanations, History, LostWrite, SupersededVersion, Verdict, check_history,

@@ -1,53 +1,52 @@
-//! Defines what a simulator can tell the judges beyond the view of the clients. These are facts about links and disks, and
-//! never the reasons that a node gives for an error.
+//! What a simulator can tell the checkers beyond the clients' view. These are facts about links and disks, never the reason a node gives for an error.
 
 use std::ops::RangeInclusive;
 
 use crate::observations::{Attempt, Outage};
 
-/// With these facts, an exemption needs a proof. Without them, it rests on the [`Delays`](crate::Delays) alone.
+/// Facts about links and disks that only a simulator has. With them, every exemption must be proven; without them, exemptions rely on [`Delays`](crate::Delays) alone.
 ///
-/// [`Failure::offered_to`](crate::Failure::offered_to) must then name exactly the nodes that were told to go ahead.
+/// If they are supplied, [`Failure::offered_to`](crate::Failure::offered_to) must list exactly the nodes that were told to coordinate.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Internals {
-    /// The times at which a fault made the disk of a node stall or fail. The node itself went on.
+    /// Periods in which a fault made a node's disk stall or fail while the node kept running.
     pub disk_faults: Vec<Outage>,
-    /// The times at which requests waited long for the disk of a node, for whatever reason.
+    /// Periods in which requests queued a long time for a node's disk, for any reason.
     pub long_queues: Vec<Outage>,
-    /// The times at which long queues had a cause: more load than a disk can carry, or a fault and the work that it left.
+    /// Periods in which long queues had an external cause: more load than a disk can handle, or a fault and its backlog.
     pub strains: Vec<RangeInclusive<u64>>,
-    /// The times at which the first node of a link suspected the second one. The arrival of a message ends each.
+    /// Periods in which the first node of a link suspected the second. Each ends when a message arrives.
     pub suspicions: Vec<Outage>,
-    /// The times that messages took, except those that count as an outage.
+    /// Message latencies, excluding those that count as an outage.
     pub message_times: Peaks,
-    /// The times that operations of disks took, without long queues.
+    /// Disk operation latencies, excluding long queues.
     pub disk_times: Peaks,
-    /// The repeated increments that may count once more, because a counter had no room for their names.
+    /// Retried increments that may be counted again, because the counter had no room for their request IDs.
     pub recounted: Vec<crate::WriteId>,
 }
 
-/// The longest durations of a run, in steps of about 17 ms.
+/// The longest duration observed in each time slice of a run. A slice is about 17 ms.
 #[derive(Clone, Debug, Default)]
 pub struct Peaks(Vec<(u64, u64)>);
 
 impl Peaks {
     const STEP_NS: u64 = 1 << 24;
 
-    /// The duration counts for the whole time that it lasts.
+    /// Records a duration in every slice that it overlaps.
     pub fn note(&mut self, began_ns: u64, takes_ns: u64) {
         let steps = began_ns / Self::STEP_NS..=began_ns.saturating_add(takes_ns) / Self::STEP_NS;
-        // The steps are in order, and a duration is noted when it begins or ends. So its steps are among the last.
-        let first = self.0.iter().rposition(|(step, _)| step < steps.start()).map_or(0, |at| at + 1);
-        for (at, step) in (first..).zip(steps) {
-            match self.0.get_mut(at) {
+        // Slices are sorted, and a duration is recorded when it starts or ends, so its slices are near the end.
+        let first = self.0.iter().rposition(|(step, _)| step < steps.start()).map_or(0, |index| index + 1);
+        for (index, step) in (first..).zip(steps) {
+            match self.0.get_mut(index) {
                 Some((known, peak)) if *known == step => *peak = takes_ns.max(*peak),
-                _ => self.0.insert(at, (step, takes_ns)),
+                _ => self.0.insert(index, (step, takes_ns)),
             }
         }
     }
 
-    /// Keeps the memory of a long run from growing.
+    /// Discards the slices before `at_ns`, to bound memory in long runs.
     pub fn forget_before(&mut self, at_ns: u64) {
         self.0.drain(..self.position(at_ns));
     }
@@ -67,38 +66,38 @@ impl Peaks {
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct ServiceLog {
-    /// The number of attempts to get a key that succeeded.
+    /// The number of get attempts that succeeded.
     pub gets_succeeded: u64,
-    /// The attempts to get a key that ended with an error of their node.
+    /// The get attempts to which the node returned an error.
     pub failed_gets: Vec<FailedGet>,
-    /// The load before the first fault, and after the last one. `None`: the cluster or its settings are no longer the same.
+    /// The load before the first fault and after the last one, or `None` if the cluster or its settings changed in between.
     pub loads: Option<[Load; 2]>,
-    /// The facts of the last attempt that counts as failed in `loads`.
+    /// Details of the last attempt that counts as failed in `loads`.
     pub last_failure: Option<crate::Violation>,
 }
 
-/// An attempt to get a key that failed. In its [`Failure`](crate::Failure), `w` is R, and `pw` is the number of homes among them.
+/// A failed get attempt. In its [`Failure`](crate::Failure), `w` holds R and `pw` holds PR.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct FailedGet {
-    /// The name that reports use.
+    /// The key, spelled as in reports.
     pub key: String,
-    /// The attempt must have a failure.
+    /// The attempt. Its `failure` must be set.
     pub attempt: Attempt,
-    /// The nodes whose reply proves something: whole homes, and nodes with a copy. The get needs at least one.
+    /// The nodes whose reply is authoritative: caught-up primary replicas, and nodes that have a copy. The get needs at least one.
     pub witnesses: Vec<u32>,
-    /// The further nodes whose reply may fill the quorum.
+    /// Additional nodes whose reply may count towards the quorum.
     pub fillers: Vec<u32>,
 }
 
 impl FailedGet {
-    /// Returns a get for which the reply of no node counts yet.
+    /// Creates a failed get with no witnesses and no fillers.
     pub fn new(key: impl Into<String>, attempt: Attempt) -> Self {
         Self { key: key.into(), attempt, witnesses: Vec::new(), fillers: Vec::new() }
     }
 }
 
-/// The attempts of all clients in a period without faults.
+/// The attempts of all clients during a fault-free period.
 #[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]
 pub struct Load {
@@ -106,7 +105,7 @@ pub struct Load {
     pub from_ns: u64,
     /// The end of the period.
     pub until_ns: u64,
-    /// This includes those that failed.
+    /// The total number of attempts, including failed ones.
     pub attempts: u64,
     /// The number of attempts that failed.
     pub failed: u64,
@@ -117,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_count_for_all_their_steps_in_whatever_order_they_come() {
+    fn durations_are_recorded_in_every_slice_regardless_of_order() {
         const STEP: u64 = Peaks::STEP_NS;
         let mut peaks = Peaks::default();
         for (began_ns, takes_ns) in

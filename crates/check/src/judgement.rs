@@ -1,4 +1,4 @@
-//! Defines the result of the judges: a ruling on each guarantee, and how often each exemption was used.
+//! The checkers' results: a verdict for each guarantee, and how often each exemption was used.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::violation::Violation;
 
-/// A guarantee of the README. `Display` gives the name that scenario files use, such as `StaysDeleted`.
+/// One of the guarantees in the README. `Display` prints the name used in scenario files, such as `StaysDeleted`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Guarantee {
-    /// An acknowledged write is there, or a write whose client had seen it.
+    /// Every acknowledged write survives, or is superseded by a write whose client had seen it.
     Kept,
     /// A request that was sent once takes effect at most once, and a refused one not at all.
     Once,
@@ -23,10 +23,10 @@ pub enum Guarantee {
 }
 
 impl Guarantee {
-    /// The order is that of the README.
+    /// All guarantees, in README order.
     pub const ALL: [Self; 5] = [Self::Kept, Self::Once, Self::Writable, Self::AllShown, Self::StaysDeleted];
 
-    /// Returns the guarantee in the words of the README.
+    /// Returns the guarantee as a sentence.
     pub fn words(self) -> &'static str {
         match self {
             Self::Kept => "An acknowledged write survives",
@@ -37,14 +37,14 @@ impl Guarantee {
         }
     }
 
-    /// Describes what has happened if the guarantee is broken.
+    /// Describes what a violation of the guarantee means.
     pub fn problem(self) -> &'static str {
         match self {
-            Self::Kept => "Clients no longer get an acknowledged write",
-            Self::Once => "A write took effect twice, or although it was refused",
+            Self::Kept => "Clients can no longer read an acknowledged write",
+            Self::Once => "A write took effect twice, or despite being refused",
             Self::Writable => "A write failed although W nodes could be reached",
-            Self::AllShown => "A read lacks one of several concurrent versions",
-            Self::StaysDeleted => "Clients got something back that had been deleted or replaced",
+            Self::AllShown => "A read is missing one of several concurrent versions",
+            Self::StaysDeleted => "Clients read something that had been deleted or replaced",
         }
     }
 }
@@ -55,18 +55,18 @@ impl fmt::Display for Guarantee {
     }
 }
 
-/// A promise about availability beyond [`Guarantee::Writable`]. `Display` gives its name.
+/// An availability guarantee beyond [`Guarantee::Writable`]. `Display` prints its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Service {
     /// A get succeeds if enough nodes can be reached.
     Readable,
-    /// After the faults, the cluster carries the load that it carried before.
+    /// After the faults, the cluster sustains the same load as before.
     Recovers,
 }
 
 impl Service {
-    /// The order is that of reports.
+    /// All service guarantees, in report order.
     pub const ALL: &[Self] = &[Self::Readable, Self::Recovers];
 }
 
@@ -76,27 +76,27 @@ impl fmt::Display for Service {
     }
 }
 
-/// Any of the judges. `Display` gives its name.
+/// Identifies a checker by what it checks. `Display` prints its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Judge {
-    /// Every run has these judges.
+    /// A checker that applies to every run.
     Guarantee(Guarantee),
-    /// Only the simulator's own workloads have these.
+    /// A checker that applies only to the simulator's built-in workloads.
     Service(Service),
 }
 
 impl Judge {
-    /// Returns what the judge demands.
+    /// Returns what the checker requires, as a sentence.
     pub fn words(self) -> &'static str {
         match self {
             Self::Guarantee(guarantee) => guarantee.words(),
             Self::Service(Service::Readable) => "A get succeeds as long as enough nodes can be reached",
-            Self::Service(Service::Recovers) => "After faults, the cluster carries its load again",
+            Self::Service(Service::Recovers) => "After faults, the cluster sustains its load again",
         }
     }
 
-    /// Describes what has happened if the judge finds a violation.
+    /// Describes what a violation means.
     pub fn problem(self) -> &'static str {
         match self {
             Self::Guarantee(guarantee) => guarantee.problem(),
@@ -115,36 +115,36 @@ impl fmt::Display for Judge {
     }
 }
 
-/// The result of one check. JSON names the variant in the field `outcome`.
+/// The verdict of one check. In JSON, the `outcome` field holds the variant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "outcome", rename_all = "snake_case")]
 pub enum Ruling {
     /// The check found no violation.
     Held {
-        /// There was at least one case.
+        /// The number of cases checked, at least 1.
         cases: u64,
     },
     /// The check found at least one violation.
     Broken {
-        /// This includes the violations.
+        /// The number of cases checked, including the violations.
         cases: u64,
-        /// This includes those that `examples` leaves out.
+        /// The number of violations, including those omitted from `examples`.
         violations: u64,
         /// One sentence for each of the first violations.
         examples: Vec<String>,
     },
-    /// The run says nothing about the matter.
+    /// The run gave the check nothing to decide on.
     NotChecked {
-        /// The reason is the end of a sentence, such as `no write was acknowledged`.
+        /// The reason, as a clause such as `no write was acknowledged`.
         why: String,
     },
 }
 
 impl Ruling {
-    /// Further violations are only counted.
+    /// The maximum number of examples kept. Violations beyond that are only counted.
     pub const EXAMPLES_MAX: usize = 20;
 
-    /// Returns 0 if nothing was checked.
+    /// Returns the number of cases checked, or 0 for `NotChecked`.
     pub fn cases(&self) -> u64 {
         match self {
             Self::Held { cases } | Self::Broken { cases, .. } => *cases,
@@ -152,7 +152,7 @@ impl Ruling {
         }
     }
 
-    /// Returns 0 unless the ruling is `Broken`.
+    /// Returns the number of violations, which is 0 unless the verdict is `Broken`.
     pub fn violations(&self) -> u64 {
         if let Self::Broken { violations, .. } = self { *violations } else { 0 }
     }
@@ -195,7 +195,7 @@ impl fmt::Display for Ruling {
 /// Defines [`Exemption`], with the name and the limit of each variant.
 macro_rules! exemptions {
     ($($variant:ident = $name:literal: $limit:literal,)*) => {
-        /// A limit of the product. A check uses it for a case that would otherwise be a violation.
+        /// A documented limit of Cartwheel that excuses what would otherwise be a violation.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
         #[non_exhaustive]
         pub enum Exemption {
@@ -203,7 +203,7 @@ macro_rules! exemptions {
         }
 
         impl Exemption {
-            /// The order is that of reports.
+            /// All exemptions, in report order.
             pub const ALL: &[Self] = &[$(Self::$variant),*];
 
             /// Returns the name that reports use, such as `repeated_by_client`.
@@ -211,7 +211,7 @@ macro_rules! exemptions {
                 match self { $(Self::$variant => $name,)* }
             }
 
-            /// Describes the limit in one sentence, without the full stop.
+            /// Describes the limit in one sentence, without a final period.
             pub fn limit(self) -> &'static str {
                 match self { $(Self::$variant => $limit,)* }
             }
@@ -220,24 +220,24 @@ macro_rules! exemptions {
 }
 
 exemptions! {
-    RepeatedByClient = "repeated_by_client": "A write that its client repeats may take effect twice",
+    RepeatedByClient = "repeated_by_client": "A write that its client retries may take effect twice",
     OneValueBucket = "one_value_bucket": "A bucket that keeps one value drops concurrent writes",
     PrunedPast = "pruned_past": "A version may return after many later actors have written its key",
-    LastCopyDestroyed = "last_copy_destroyed": "A write is lost with its last readable copy",
-    RolledBack = "rolled_back": "A restore of the whole cluster undoes the writes since its copies",
-    OldDataKept = "old_data_kept": "Deleted keys may return from an old disk that may have the last copy of a write",
-    CoordinatorFailed = "coordinator_failed": "A write may fail if its coordinator fails or is cut off meanwhile",
+    LastCopyDestroyed = "last_copy_destroyed": "A write is lost when its last readable copy is destroyed",
+    RolledBack = "rolled_back": "Restoring the whole cluster undoes the writes since the backups",
+    OldDataKept = "old_data_kept": "Deleted keys may return from a stale disk that may hold the last copy of a write",
+    CoordinatorFailed = "coordinator_failed": "A write may fail if its coordinator fails or is cut off during it",
     DetectionTime = "detection_time": "Nodes need time to notice that a failure has ended",
-    ShortTimeout = "short_timeout": "A request fails if its time does not suffice for its messages, disks and unreachable nodes",
+    ShortTimeout = "short_timeout": "A request fails if its timeout is too short for its messages, disks and unreachable nodes",
     SizeLimit = "size_limit": "A write is refused if its key would become too large",
     Overloaded = "overloaded": "A node refuses requests while its queues are full",
-    RivalRings = "rival_rings": "Reads may be stale while nodes use rings that were committed apart",
+    RivalRings = "rival_rings": "Reads may be stale while nodes use rings that were committed independently",
     HintRefused = "hint_refused": "Only anti-entropy repairs a home for which a hint was refused",
     CopyLost = "copy_lost": "Only anti-entropy replaces a copy or a hint that a fault has destroyed",
 }
 
 impl Exemption {
-    /// Returns whether this can excuse a case in which the words of `judge` were not true.
+    /// Returns whether this exemption can excuse a violation of `judge`.
     fn limits(self, judge: Judge) -> bool {
         use Guarantee::{AllShown, Kept, Once, StaysDeleted, Writable};
         match self {
@@ -265,14 +265,14 @@ impl Exemption {
 #[serde(default)]
 #[non_exhaustive]
 pub struct Judgement {
-    /// The judges rule on every guarantee.
+    /// The verdict for each guarantee.
     pub guarantees: BTreeMap<Guarantee, Ruling>,
-    /// This is empty unless [`judge_service`](crate::judge_service) has ruled.
+    /// The verdict for each service guarantee. Empty unless [`judge_service`](crate::judge_service) was run.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub service: BTreeMap<Service, Ruling>,
-    /// The number of uses of each exemption. Unused ones have no entry.
+    /// How often each exemption was used. Unused ones have no entry.
     pub exemptions: BTreeMap<Exemption, u64>,
-    /// The facts of the first violations of each check. They are not in JSON, and `==` ignores them.
+    /// Details of the first violations of each check. Omitted from JSON and ignored by `==`.
     #[serde(skip)]
     pub violations: Vec<Violation>,
 }
@@ -285,24 +285,24 @@ impl PartialEq for Judgement {
 }
 
 impl Judgement {
-    /// Returns the broken guarantees, in the order of the README.
+    /// Returns the broken guarantees, in README order.
     pub fn broken(&self) -> impl Iterator<Item = (Guarantee, &Ruling)> {
         let broken = self.guarantees.iter().filter(|(_, ruling)| ruling.violations() > 0);
         broken.map(|(guarantee, ruling)| (*guarantee, ruling))
     }
 
-    /// Returns the rulings on the guarantees, and then those on the service.
+    /// Returns the verdicts for the guarantees, followed by those for the service guarantees.
     pub fn rulings(&self) -> impl Iterator<Item = (Judge, &Ruling)> {
-        let guarantees = self.guarantees.iter().map(|(it, ruling)| (Judge::Guarantee(*it), ruling));
-        guarantees.chain(self.service.iter().map(|(it, ruling)| (Judge::Service(*it), ruling)))
+        let guarantees = self.guarantees.iter().map(|(guarantee, ruling)| (Judge::Guarantee(*guarantee), ruling));
+        guarantees.chain(self.service.iter().map(|(service, ruling)| (Judge::Service(*service), ruling)))
     }
 
-    /// Returns those [rulings](Self::rulings) that have violations.
+    /// Returns the [verdicts](Self::rulings) that have violations.
     pub fn convictions(&self) -> impl Iterator<Item = (Judge, &Ruling)> {
         self.rulings().filter(|(_, ruling)| ruling.violations() > 0)
     }
 
-    /// Returns whether no judge has found a violation. Some may have had no case.
+    /// Returns `true` if no checker found a violation. Some may have had no cases to check.
     pub fn is_green(&self) -> bool {
         self.convictions().next().is_none()
     }
@@ -322,7 +322,7 @@ impl Judgement {
         other.violations.iter().cloned().for_each(|violation| self.note(violation));
     }
 
-    /// Keeps `violation`, unless its check has [`Ruling::EXAMPLES_MAX`] of them already. No ruling changes.
+    /// Stores `violation`, unless its check already has [`Ruling::EXAMPLES_MAX`] of them. Does not change any verdict.
     pub fn note(&mut self, violation: Violation) {
         if self.violations_of(&violation.check).count() < Ruling::EXAMPLES_MAX {
             self.violations.push(violation);
@@ -341,7 +341,7 @@ fn add_rulings<K: Copy + Ord>(sums: &mut BTreeMap<K, Ruling>, others: &BTreeMap<
     }
 }
 
-/// Writes a line for each judge, and for each exemption that was used. Each line ends with a line break.
+/// Writes one newline-terminated line per checker, and one per exemption that was used.
 impl fmt::Display for Judgement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (judge, ruling) in self.rulings() {
@@ -364,7 +364,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_guarantee_with_exempt_cases_is_not_said_to_hold_without_them() {
+    fn a_guarantee_that_held_with_exemptions_says_so() {
         let held = Ruling::Held { cases: 3 };
         let judgement = Judgement {
             guarantees: [(Guarantee::Kept, held.clone()), (Guarantee::Writable, held)].into(),

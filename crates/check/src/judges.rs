@@ -1,7 +1,6 @@
-//! Judges the five guarantees of the README from outside. The judges know nothing of dots, pasts or hints.
+//! Black-box checkers for the five guarantees in the README. They know nothing about dots, version vectors or hints.
 //!
-//! Four guarantees concern the data, and each kind of key has its own rules for them (`versions`, `data_types`). The
-//! fifth concerns the requests (`writable`). The work is about linear in the number of requests.
+//! Four guarantees are about data, and each kind of key has its own rules for them (`versions`, `data_types`). The fifth is about requests (`writable`). Checking takes roughly linear time in the number of requests.
 
 mod availability;
 mod data_types;
@@ -19,39 +18,39 @@ use crate::observations::{Change, KeyHistory, KeyKind, Listing, Observations, Wr
 use crate::verdict::seconds;
 use crate::violation::{Violation, ViolationKind};
 
-/// Rules on each guarantee: it held, it is broken, or the run had no case of it.
+/// Checks each guarantee, and reports whether it held, was broken, or had no cases in the run.
 pub fn judge_guarantees(observations: &Observations) -> Judgement {
-    let mut court = Court { observations, dockets: Default::default(), judgement: Judgement::default() };
+    let mut checker = Checker { observations, tallies: Default::default(), judgement: Judgement::default() };
     for key in &observations.keys {
         match key.kind {
-            KeyKind::Siblings | KeyKind::OneValue(_) | KeyKind::Register => versions::judge(&mut court, key),
-            KeyKind::Counter => data_types::judge_counter(&mut court, key),
-            KeyKind::Set => data_types::judge_set(&mut court, key),
+            KeyKind::Siblings | KeyKind::OneValue(_) | KeyKind::Register => versions::check(&mut checker, key),
+            KeyKind::Counter => data_types::check_counter(&mut checker, key),
+            KeyKind::Set => data_types::check_set(&mut checker, key),
             KeyKind::Opaque => {}
         }
     }
-    observations.final_listings.iter().for_each(|listing| court.judge_listing(listing));
-    writable::judge(&mut court);
-    court.finish()
+    observations.final_listings.iter().for_each(|listing| checker.check_listing(listing));
+    writable::check(&mut checker);
+    checker.finish()
 }
 
-/// Collects the cases of all judges.
-struct Court<'a> {
+/// Collects the cases and violations of all guarantees.
+struct Checker<'a> {
     observations: &'a Observations,
-    dockets: [Docket; Guarantee::ALL.len()],
+    tallies: [Tally; Guarantee::ALL.len()],
     judgement: Judgement,
 }
 
 /// The cases of one guarantee.
 #[derive(Default)]
-struct Docket {
+struct Tally {
     cases: u64,
     violations: u64,
     examples: Vec<Violation>,
 }
 
-impl Docket {
-    fn convict(
+impl Tally {
+    fn report(
         &mut self,
         judge: impl std::fmt::Display,
         facts: Violation,
@@ -63,7 +62,7 @@ impl Docket {
         }
     }
 
-    /// With a reason `why` the run says nothing, only a violation counts. The facts go to `judgement`.
+    /// Returns the verdict, and moves the violation details into `judgement`. If `why` is given and there are no violations, the verdict is `NotChecked` with that reason.
     fn ruling(self, why: Option<&str>, judgement: &mut Judgement) -> Ruling {
         let Self { cases, violations, examples: found } = self;
         let examples = found.iter().map(|violation| violation.sentence.clone()).collect();
@@ -76,21 +75,21 @@ impl Docket {
     }
 }
 
-impl Court<'_> {
+impl Checker<'_> {
     fn count(&mut self, guarantee: Guarantee, cases: usize) {
-        self.dockets[guarantee as usize].cases += cases as u64;
+        self.tallies[guarantee as usize].cases += cases as u64;
     }
 
-    fn convict(&mut self, guarantee: Guarantee, facts: Violation, sentence: impl FnOnce() -> String) {
-        self.dockets[guarantee as usize].convict(guarantee, facts, sentence);
+    fn report(&mut self, guarantee: Guarantee, facts: Violation, sentence: impl FnOnce() -> String) {
+        self.tallies[guarantee as usize].report(guarantee, facts, sentence);
     }
 
     fn exempt(&mut self, exemption: Exemption) {
         self.judgement.exempt(exemption, 1);
     }
 
-    /// Returns the reason why the effect of `write` may be gone even if it was acknowledged.
-    fn undoing(&self, write: &Write) -> Option<Exemption> {
+    /// Returns the exemption under which `write` may have been undone even if it was acknowledged.
+    fn undo_exemption(&self, write: &Write) -> Option<Exemption> {
         let Observations { rollbacks, destroyed, .. } = self.observations;
         if rollbacks.iter().any(|period| write.overlaps(period)) {
             return Some(Exemption::RolledBack);
@@ -98,7 +97,7 @@ impl Court<'_> {
         destroyed.contains(&write.id).then_some(Exemption::LastCopyDestroyed)
     }
 
-    /// Returns the outcome of a change of a data type. One that may have expired need not show any more.
+    /// Returns the outcome of a data type update. One that may have expired counts as unknown, since it need not be visible.
     fn lasting_outcome(&self, write: &Write) -> Outcome {
         match write.outcome() {
             Outcome::Acked if self.observations.expired.contains(&write.id) => Outcome::Unknown,
@@ -106,17 +105,17 @@ impl Court<'_> {
         }
     }
 
-    fn judge_listing(&mut self, Listing { node, listed, found, deleted }: &Listing) {
+    fn check_listing(&mut self, Listing { node, listed, found, deleted }: &Listing) {
         self.count(Guarantee::Kept, found.len());
         self.count(Guarantee::StaysDeleted, *deleted as usize);
         let facts = |key| Violation::of(ViolationKind::Other).key(key).node(*node);
         for key in found.difference(listed) {
-            self.convict(Guarantee::Kept, facts(key), || {
+            self.report(Guarantee::Kept, facts(key), || {
                 format!("at the end a get finds {key}, but n{node} does not list it")
             });
         }
         for key in listed.difference(found) {
-            self.convict(Guarantee::StaysDeleted, facts(key), || {
+            self.report(Guarantee::StaysDeleted, facts(key), || {
                 format!("at the end n{node} lists {key}, but a get does not find it")
             });
         }
@@ -128,25 +127,25 @@ impl Court<'_> {
         let is_unread = keys
             .iter()
             .any(|key| key.kind != KeyKind::Opaque && !key.writes.is_empty() && key.final_reads.is_empty());
-        for (guarantee, docket) in Guarantee::ALL.into_iter().zip(self.dockets) {
+        for (guarantee, tally) in Guarantee::ALL.into_iter().zip(self.tallies) {
             let why = match guarantee {
                 _ if !is_written => Some("no client wrote"),
-                Guarantee::Writable => (docket.cases == 0).then_some("no write could reach W nodes"),
+                Guarantee::Writable => (tally.cases == 0).then_some("no write could reach W nodes"),
                 _ if is_unread => Some("the final state was not read"),
-                _ if docket.cases > 0 => None,
+                _ if tally.cases > 0 => None,
                 Guarantee::Kept => Some("no value was acknowledged"),
-                Guarantee::Once => Some("clients repeated every write"),
+                Guarantee::Once => Some("clients retried every write"),
                 Guarantee::AllShown => Some("no writes were concurrent where all versions are kept"),
                 Guarantee::StaysDeleted => Some("nothing was deleted or replaced"),
             };
-            let ruling = docket.ruling(why, &mut self.judgement);
+            let ruling = tally.ruling(why, &mut self.judgement);
             self.judgement.guarantees.insert(guarantee, ruling);
         }
         self.judgement
     }
 }
 
-/// Names a write in a sentence, such as `w3 (c1 deletes carts/cart-0, acknowledged at 1.200 s)`.
+/// Describes a write for a message, such as `w3 (c1 deletes carts/cart-0, acknowledged at 1.200 s)`.
 fn describe(key: &KeyHistory, write: &Write) -> String {
     let does = match &write.change {
         Change::Put => "writes".into(),

@@ -1,10 +1,10 @@
-//! Computes which writes the replicas hold, and which writes a client had seen. Several checks need this.
+//! Helpers shared by several checks: which writes the replicas hold, and which writes a client had seen.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::history::{Copies, History, WriteId};
 
-/// A write is held if at least one replica has its version.
+/// Returns, for each key, the writes whose version at least one replica holds.
 pub(crate) fn held_by_key(copies: &Copies) -> BTreeMap<&str, BTreeSet<WriteId>> {
     copies
         .iter()

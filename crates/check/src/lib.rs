@@ -1,22 +1,39 @@
-//! Checks the history of a run, and explains each violation. The simulator, madsim and the runs on real nodes all use
-//! this crate. It never relies on a server's clock or version vector. Instead, every write has its own [`WriteId`] and
-//! lists the writes that its client had seen.
+//! Checkers for histories of client operations, with an explanation of each violation.
 //!
-//! [`judge_guarantees`] rules on the five [`Guarantee`]s of the README. It sees only [`Observations`]: what clients sent
-//! and got, the faults, and the final reads. [`judge_service`] rules on gets, and on the load after faults.
+//! The simulator, the madsim tests and runs on real nodes all use this crate. It never relies on a server's clock or version vectors. Instead, every write has a unique [`WriteId`] and lists the writes its client had seen.
 //!
-//! [`check_history`] compares the writes with what each replica holds at the end. It demands the following:
+//! - [`judge_guarantees`] checks Cartwheel's five [`Guarantee`]s against [`Observations`]: what clients sent and received, the faults, and the final reads.
+//! - [`judge_service`] checks that gets stay available, and that throughput recovers after faults.
+//! - [`check_history`] compares the writes with what each replica holds at the end.
+//! - [`linearizability`] checks a stronger property, which Cartwheel does not guarantee.
 //!
-//! - At the end, replicas hold each acknowledged write, or a write whose client had seen it, directly or through other
-//!   writes.
-//! - A version that an acknowledged write has superseded does not return.
-//! - Of two siblings, neither was written by a client that had seen the other.
-//! - A refused write was not done.
-//! - All replicas of a key hold the same versions.
+//! # Example
 //!
-//! A delete is a write too. Its version may vanish once no replica holds anything that it had superseded.
+//! ```
+//! use cartwheel_check::{Copies, Copy, Explanations, History, Operation, Outcome, WriteId, check_history};
 //!
-//! [`linearizability`] checks a stronger property, which the store does not promise.
+//! let mut history = History::default();
+//! history.record(Operation {
+//!     id: WriteId(1),
+//!     client: 1,
+//!     key: "cart".into(),
+//!     seen: Default::default(),
+//!     deletes: false,
+//!     what: "adds milk".into(),
+//!     outcome: Outcome::Acked,
+//!     ended_ns: 1_000_000,
+//!     acked_by: Vec::new(),
+//! });
+//!
+//! // The check passes if a replica still holds the write.
+//! let replica = Copy { node: "n1".into(), versions: [WriteId(1)].into() };
+//! let copies = Copies::from([("cart".to_owned(), vec![replica])]);
+//! assert!(check_history(&history, &copies, &Explanations::NONE).is_green());
+//!
+//! // Otherwise the write is reported as lost.
+//! let verdict = check_history(&history, &Copies::new(), &Explanations::NONE);
+//! assert_eq!(verdict.lost[0].write.id, WriteId(1));
+//! ```
 
 #![warn(missing_docs)]
 

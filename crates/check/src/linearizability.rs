@@ -1,11 +1,8 @@
-//! Checks whether the history of one register is linearizable.
+//! A linearizability checker for a single register.
 //!
-//! Every write has its own id, so each read names the write that it has seen. That makes an exact check possible in O(n log n), however
-//! many operations overlap (Gibbons and Korach, "Testing shared memories", 1997).
+//! Every write has a unique ID, so each read identifies the write it observed. That allows an exact check in O(n log n), however many operations overlap (Gibbons and Korach, "Testing shared memories", 1997).
 //!
-//! A *block* is a write with its reads, followed by the compare-and-set that has replaced it with its reads, and so on. In every
-//! linearization, the operations of a block stand together and in this order. So a history is linearizable unless the times contradict
-//! the order within a block, or two blocks must each come before the other.
+//! A *block* is a write and its reads, followed by the compare-and-set that replaced it and its reads, and so on. In any linearization, a block's operations are contiguous and in this order. A history is therefore linearizable unless real time contradicts the order within a block, or two blocks must each precede the other.
 //!
 //! ```
 //! use cartwheel_check::WriteId;
@@ -24,18 +21,18 @@ use std::collections::BTreeMap;
 
 use crate::history::WriteId;
 
-/// The value of a register is the id of its last write, or `None` before the first one.
+/// The value of a register: the ID of its last write, or `None` before the first one.
 pub type Value = Option<WriteId>;
 
-/// What an operation does with the register.
+/// What an operation does to the register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Access {
-    /// Returns this value. A compare-and-set that has failed is a read of the value that it has found.
+    /// Reads this value. Record a failed compare-and-set as a read of the value it found.
     Read(Value),
-    /// Replaces any value.
+    /// Writes unconditionally.
     Write(WriteId),
-    /// Replaces only the value `expected`.
+    /// Writes only if the register holds `expected`.
     CompareAndSet {
         /// The value before the operation.
         expected: Value,
@@ -44,34 +41,33 @@ pub enum Access {
     },
 }
 
-/// One operation, from its request to its response. Leave out those that have certainly done nothing.
+/// One operation, from request to response. Omit operations that definitely had no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Operation {
-    /// No two operations of a history may write the same id.
+    /// What the operation did. No two operations in a history may write the same ID.
     pub access: Access,
-    /// The time of the request, in any unit. Operations whose times touch are concurrent.
+    /// The time of the request, in any unit. Operations whose intervals touch are concurrent.
     pub began: u64,
     /// The time of the response. Without one, a write may take effect at any later time, or never.
     pub ended: Option<u64>,
 }
 
-/// The reason why a history is not linearizable. The numbers are indexes of its operations.
+/// Why a history is not linearizable. The numbers are indices into the history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Anomaly {
-    /// This operation has seen a value that no write can have made by then.
+    /// This operation observed a value that no write can have produced by then.
     Unwritten(usize),
-    /// Both operations have replaced the same value by a compare-and-set.
+    /// Two compare-and-sets replaced the same value.
     ReplacedTwice(usize, usize),
-    /// An operation has an older value than another one that had ended before it began.
+    /// An operation has an older value than one that ended before it started.
     Stale {
-        /// The operation that began later.
+        /// The operation that started later.
         stale: usize,
         /// The operation that has the newer value.
         newer: usize,
-        /// The value of `newer` is newer, because the first of these operations had ended before the second one began. This is `None` if
-        /// `stale` has found no value, or if a chain of compare-and-sets gives the order.
+        /// Two operations that prove `newer`'s value is the newer one, because the first ended before the second started. `None` if `stale` found no value, or if a chain of compare-and-sets establishes the order.
         proof: Option<(usize, usize)>,
     },
 }
@@ -93,24 +89,24 @@ impl Operation {
     }
 }
 
-/// The operations that have one value.
+/// The operations that wrote or read one value.
 #[derive(Default)]
 struct Cluster {
     write: Option<usize>,
     reads: Vec<usize>,
-    /// The compare-and-set that has replaced the value.
+    /// The compare-and-set that replaced the value.
     successor: Option<usize>,
     is_in_block: bool,
 }
 
-/// The operation of a block that ends first, and the one that begins last, each after its time.
+/// The earliest end and the latest start in a block, each as `(time, operation index)`.
 #[derive(Clone, Copy)]
 struct Block {
     first_end: (u64, usize),
     last_begin: (u64, usize),
 }
 
-/// Returns one anomaly if `history` is not linearizable.
+/// Checks that `history` is linearizable, and returns one anomaly if it is not.
 pub fn check(history: &[Operation]) -> Result<(), Anomaly> {
     let mut clusters = clusters(history)?;
     let initial = block(history, &mut clusters, None)?;
@@ -120,8 +116,8 @@ pub fn check(history: &[Operation]) -> Result<(), Anomaly> {
     for head in heads {
         blocks.extend(block(history, &mut clusters, history[head].access.value())?);
     }
-    // What remains are compare-and-sets that expect each other's values.
-    if let Some(index) = clusters.values().filter(|it| !it.is_in_block).find_map(|it| it.write) {
+    // Anything left is a cycle of compare-and-sets that expect each other's values.
+    if let Some(index) = clusters.values().filter(|cluster| !cluster.is_in_block).find_map(|cluster| cluster.write) {
         return Err(Anomaly::Unwritten(index));
     }
     blocks.sort_by_key(|block| block.first_end);
@@ -133,7 +129,7 @@ pub fn check(history: &[Operation]) -> Result<(), Anomaly> {
     check_order(&blocks)
 }
 
-/// Leaves out the writes without a response that nobody has seen.
+/// Groups the operations by value, omitting unanswered writes that nobody observed.
 fn clusters(history: &[Operation]) -> Result<BTreeMap<Value, Cluster>, Anomaly> {
     let is_write = |index: &usize| !matches!(history[*index].access, Access::Read(_));
     let writes: BTreeMap<Value, usize> =
@@ -165,7 +161,7 @@ fn clusters(history: &[Operation]) -> Result<BTreeMap<Value, Cluster>, Anomaly> 
     Ok(clusters)
 }
 
-/// Checks the order within the block that begins with the value `head`. Returns `None` if it has no operations.
+/// Checks the order within the block that starts with the value `head`. Returns `None` if it has no operations.
 fn block(
     history: &[Operation],
     clusters: &mut BTreeMap<Value, Cluster>,
@@ -197,9 +193,9 @@ fn block(
     Ok(block)
 }
 
-/// Looks for two blocks that must each come before the other. `blocks` are sorted by their first ends.
+/// Looks for two blocks that must each precede the other. `blocks` must be sorted by `first_end`.
 fn check_order(blocks: &[Block]) -> Result<(), Anomaly> {
-    // For each prefix of `blocks`, this has the one that begins last.
+    // For each prefix of `blocks`, the block with the latest start.
     let mut latest: Vec<Block> = Vec::with_capacity(blocks.len());
     for (count, &block) in blocks.iter().enumerate() {
         let predecessors = blocks[..count].partition_point(|other| other.first_end.0 < block.last_begin.0);
@@ -211,7 +207,7 @@ fn check_order(blocks: &[Block]) -> Result<(), Anomaly> {
             let proof = Some((old.first_end.1, new.last_begin.1));
             return Err(Anomaly::Stale { stale: old.last_begin.1, newer: new.first_end.1, proof });
         }
-        latest.push(latest.last().copied().filter(|it| it.last_begin > block.last_begin).unwrap_or(block));
+        latest.push(latest.last().copied().filter(|previous| previous.last_begin > block.last_begin).unwrap_or(block));
     }
     Ok(())
 }

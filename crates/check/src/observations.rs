@@ -1,5 +1,4 @@
-//! Defines everything that the judges of the guarantees know of a run: what clients sent and got, the faults, and the
-//! final reads. All times are nanoseconds since the start of the run, and nodes are counted from 1.
+//! Everything the checkers know about a run: what clients sent and received, the faults, and the final reads. Times are in nanoseconds since the start of the run, and nodes are numbered from 1.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -7,45 +6,46 @@ use std::ops::RangeInclusive;
 use crate::history::{Outcome, WriteId};
 use crate::violation::{Violation, ViolationKind};
 
-/// The input of [`judge_guarantees`](crate::judge_guarantees). Start with `default()`, because releases may add fields.
+/// The input of [`judge_guarantees`](crate::judge_guarantees). Start from `default()`, since future releases may add fields.
+///
+/// Times are in nanoseconds since the start of the run, and nodes are numbered from 1.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Observations {
-    /// Each field of a map has an entry of its own.
+    /// The history of each key. Each field of a map has its own entry.
     pub keys: Vec<KeyHistory>,
-    /// The listings of keys after the cluster had healed.
+    /// The key listings taken after the cluster healed.
     pub final_listings: Vec<Listing>,
-    /// The times at which nodes or links did not work.
+    /// The periods in which nodes or links were not working.
     pub outages: Vec<Outage>,
-    /// The periods that an operator has undone, by putting old copies back on all nodes.
+    /// The periods that an operator undid by restoring all nodes from backups.
     pub rollbacks: Vec<RangeInclusive<u64>>,
-    /// The writes whose last readable copy a fault has destroyed.
+    /// The writes whose last readable copy was destroyed by a fault.
     pub destroyed: BTreeSet<WriteId>,
-    /// The writes that their key no longer remembers as replaced, because its memory of writers is limited.
+    /// The writes that their key no longer records as superseded, because its version vector was pruned.
     pub forgotten: BTreeSet<WriteId>,
-    /// The deleted writes that an old copy of a disk has brought back, because too few other members had their data.
+    /// The deleted writes that a stale disk brought back, because too few other members had their data.
     pub revived: BTreeSet<WriteId>,
-    /// The writes whose time to live is up. Each counts as a delete of itself, and of what its client had seen. A change of
-    /// a data type counts like one of unknown outcome.
+    /// The writes whose time to live has elapsed. Each counts as a delete of itself and of what its client had seen. An expired data type update counts as having an unknown outcome.
     pub expired: BTreeSet<WriteId>,
-    /// The clocks of all nodes showed the true time during the whole run.
+    /// Whether every node's clock was exact throughout the run.
     pub has_exact_clocks: bool,
-    /// The times that the cluster needs, according to its settings.
+    /// How long the cluster needs to react, according to its settings.
     pub delays: Delays,
-    /// Only a simulator has these facts.
+    /// Facts that only a simulator has.
     pub internals: Option<crate::Internals>,
 }
 
-/// The times that a cluster needs to deal with failures.
+/// How long a cluster needs to deal with failures.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Delays {
-    /// A write takes at most this long if nothing fails. The measured times of [`Internals`](crate::Internals) replace it.
+    /// The maximum duration of a write if nothing fails. Ignored if [`Internals`](crate::Internals) supplies measured times.
     pub write_ns: u64,
-    /// A write takes at most this much longer for each node that it tries in vain.
+    /// The maximum extra time a write spends on each unresponsive node it tries.
     pub try_ns: u64,
-    /// After this time, all nodes know of a failure, and no longer try the failed node first.
+    /// The time until all nodes have detected a failure and stop trying the failed node first.
     pub detection_ns: u64,
-    /// After this time, all nodes know that a failure has ended.
+    /// The time until all nodes have noticed that a failure has ended.
     pub recovery_ns: u64,
 }
 
@@ -53,22 +53,22 @@ pub struct Delays {
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct KeyHistory {
-    /// The name that reports and [`Listing`]s use, such as `carts/cart-1`.
+    /// The name used in reports and [`Listing`]s, such as `carts/cart-1`.
     pub name: String,
     /// The key of the map, if this is the history of one of its fields.
     pub map: Option<String>,
-    /// The kind decides what happens to concurrent writes.
+    /// How the key treats concurrent writes.
     pub kind: KeyKind,
-    /// The ids must rise, and a write must come after those that its client had seen.
+    /// The writes, in increasing ID order. Each must come after the writes its client had seen.
     pub writes: Vec<Write>,
-    /// Clients got these results while they worked. Responses to writes count too.
+    /// The values that clients read during the run, including those in responses to writes.
     pub reads: Vec<Read>,
-    /// The reads after the cluster had healed, and all writes had ended.
+    /// The reads taken after the cluster healed and all writes ended.
     pub final_reads: Vec<Read>,
 }
 
 impl KeyHistory {
-    /// Returns the history of a key that nobody has used yet.
+    /// Creates an empty history.
     pub fn new(name: impl Into<String>, kind: KeyKind) -> Self {
         Self { name: name.into(), kind, ..Self::default() }
     }
@@ -78,7 +78,7 @@ impl KeyHistory {
     }
 }
 
-/// The way in which a key treats concurrent writes.
+/// How a key treats concurrent writes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum KeyKind {
@@ -87,33 +87,33 @@ pub enum KeyKind {
     Siblings,
     /// During this period, the bucket had `last_write_wins` or `allow_mult = false` on at least one node.
     OneValue(RangeInclusive<u64>),
-    /// A register shows one of its concurrent assignments, and no clock decides which.
+    /// A register returns one of its concurrent assignments. The checker accepts any of them, regardless of clocks.
     Register,
     /// All increments count.
     Counter,
     /// An add wins over a concurrent remove.
     Set,
-    /// Clients cannot tell what the key must show. Only the judge of `Writable` rules on its writes.
+    /// Clients cannot tell what the key must hold, so its writes are checked only for `Writable`.
     Opaque,
 }
 
-/// One write, with all attempts of its client.
+/// One write, with all its attempts.
 #[derive(Clone, Debug)]
 pub struct Write {
-    /// No other write of the run may have this id.
+    /// The write's ID, unique within the run.
     pub id: WriteId,
-    /// Reports show client 3 as `c3`.
+    /// The number of the client. Reports show client 3 as `c3`.
     pub client: u32,
-    /// All attempts carry the same change.
+    /// The requested change, which is the same for all attempts.
     pub change: Change,
-    /// The versions that came with the context which the client sent.
+    /// The versions that were returned with the context the client sent.
     pub seen: Vec<WriteId>,
-    /// The attempts are in the order of their times.
+    /// The attempts, in chronological order.
     pub attempts: Vec<Attempt>,
 }
 
 impl Write {
-    /// Returns the result of all attempts together.
+    /// Returns the combined outcome of all attempts.
     pub fn outcome(&self) -> Outcome {
         let has = |outcome| self.attempts.iter().any(|attempt| attempt.outcome == outcome);
         [Outcome::Acked, Outcome::Unknown]
@@ -122,17 +122,17 @@ impl Write {
             .unwrap_or(Outcome::Refused)
     }
 
-    /// Returns whether the client sent the write again after an attempt that may have been done.
+    /// Returns whether more than one attempt may have been applied.
     pub fn is_repeated(&self) -> bool {
         self.attempts.iter().filter(|attempt| attempt.outcome != Outcome::Refused).count() > 1
     }
 
-    /// Returns the time of the first attempt.
+    /// Returns the start of the first attempt.
     pub fn began_ns(&self) -> u64 {
         self.attempts.first().map_or(0, |attempt| attempt.began_ns)
     }
 
-    /// Returns whether a part of the time from the first attempt to the end of the last one is in `period`.
+    /// Returns whether the write, from its first attempt to the end of its last, overlaps `period`.
     pub fn overlaps(&self, period: &RangeInclusive<u64>) -> bool {
         self.ended_ns() >= *period.start() && self.began_ns() <= *period.end()
     }
@@ -147,19 +147,19 @@ impl Write {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Change {
-    /// A plain value or the value of a register, by which a reader recognizes the write.
+    /// Stores a plain value or assigns a register. The value identifies the write to readers.
     Put,
-    /// A delete of the versions that the client had seen.
+    /// Deletes the versions that the client had seen.
     Delete,
-    /// The amount for a counter.
+    /// Adds this amount to a counter.
     Increment(i64),
-    /// An element for a set.
+    /// Adds this element to a set.
     Add(String),
-    /// A remove with the context of a read.
+    /// Removes elements from a set, using the context of a read.
     Remove {
-        /// The read had shown all these elements.
+        /// The elements to remove, all of which the read had returned.
         elements: Vec<String>,
-        /// The time at which the read ended.
+        /// When the read ended.
         read_ns: u64,
     },
 }
@@ -167,15 +167,15 @@ pub enum Change {
 /// One request to one node.
 #[derive(Clone, Debug)]
 pub struct Attempt {
-    /// The node that the client asked.
+    /// The node that the client contacted.
     pub node: u32,
-    /// The time at which the client sent the request.
+    /// When the client sent the request.
     pub began_ns: u64,
-    /// The time at which the client got the response or gave up, or `u64::MAX` if it did neither.
+    /// When the client received the response or timed out, or `u64::MAX` if neither happened.
     pub ended_ns: u64,
-    /// The outcome is `Refused` only if this attempt has certainly done nothing.
+    /// The outcome. `Refused` only if this attempt definitely had no effect.
     pub outcome: Outcome,
-    /// This is `None` if the attempt succeeded, or if its client crashed or could not connect.
+    /// Details of the failure. `None` if the attempt succeeded, or if its client crashed or could not connect.
     pub failure: Option<Box<Failure>>,
 }
 
@@ -184,32 +184,32 @@ pub struct Attempt {
 pub struct Failure {
     /// The error, in a few words.
     pub error: String,
-    /// The limit of the product that the attempt is proven to have reached, if any.
+    /// The documented limit that the attempt provably hit, if any.
     pub limit: Option<crate::Exemption>,
-    /// The time that the node had for the request.
+    /// The timeout that applied to the request.
     pub timeout_ns: u64,
     /// The number of nodes that had to store the write.
     pub w: usize,
-    /// The number of homes among them.
+    /// How many of them had to be homes (primary replicas).
     pub pw: usize,
     /// The nodes that were members of the cluster at that time.
     pub members: Vec<u32>,
-    /// The homes of the key. There are two sets while they change, and none if they are not known.
+    /// The key's homes: two sets during a ring change, and none if unknown.
     pub homes: Vec<Vec<u32>>,
-    /// The nodes that are known to have been asked to coordinate the write.
+    /// The nodes known to have been asked to coordinate the write.
     pub offered_to: Vec<u32>,
-    /// The fallbacks that are known to have had no room for the write.
+    /// The fallbacks known to have had no room for the write.
     pub full_fallbacks: Vec<u32>,
 }
 
 /// A successful read.
 #[derive(Clone, Debug)]
 pub struct Read {
-    /// The node that the client asked.
+    /// The node that the client contacted.
     pub node: u32,
-    /// The time at which the client got the response.
+    /// When the client received the response.
     pub ended_ns: u64,
-    /// The variant must fit the kind of the key.
+    /// The value read. Its variant must match the key's [`KeyKind`].
     pub value: Reading,
 }
 
@@ -217,8 +217,7 @@ pub struct Read {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Reading {
-    /// Each version has its write, and a tag such as its `ETag`, which differs for each time that the write was done.
-    /// Tombstones may be left out.
+    /// Each version's write, and a tag such as its `ETag` that differs each time the write is applied. Tombstones may be omitted.
     Versions(Vec<(WriteId, u64)>),
     /// The value of a counter.
     Sum(i128),
@@ -229,24 +228,24 @@ pub enum Reading {
 /// A complete listing of the keys of one bucket.
 #[derive(Clone, Debug, Default)]
 pub struct Listing {
-    /// The node that the client asked.
+    /// The node that the client contacted.
     pub node: u32,
     /// The keys that the listing returned.
     pub listed: BTreeSet<String>,
     /// The keys of the bucket that the final reads found.
     pub found: BTreeSet<String>,
-    /// The number of keys of the bucket that the final reads did not find, although clients had written them.
+    /// The number of keys in the bucket that clients had written but the final reads did not find.
     pub deleted: u64,
 }
 
-/// A period in which a node or a link did not work as it should.
+/// A period in which a node or link was not working properly.
 #[derive(Clone, Debug)]
 pub struct Outage {
     /// The part that failed.
     pub part: Part,
-    /// The period ends at `u64::MAX` if the outage never ended.
+    /// The period, which ends at `u64::MAX` if the outage never ended.
     pub period: RangeInclusive<u64>,
-    /// Nothing got through. Otherwise the part was slow, or failed now and then.
+    /// Whether nothing got through. Otherwise the part was slow or failed intermittently.
     pub is_total: bool,
 }
 

@@ -1,8 +1,8 @@
-//! Checks three promises at the end of a run:
+//! Three invariants checked at the end of a run:
 //!
-//! - `NoResurrect`: overwritten and deleted versions do not return.
-//! - `SiblingBound`: of two siblings, neither had superseded the other.
-//! - `RefusedNotDone`: a refused write was not done.
+//! - `NoResurrect`: overwritten and deleted versions do not reappear.
+//! - `SiblingBound`: no sibling supersedes another.
+//! - `RefusedNotDone`: a refused write was not applied.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,8 +18,7 @@ pub struct SupersededVersion {
     pub successor: WriteId,
 }
 
-/// Returns the versions that are held although an acknowledged write had superseded them, each with the first such
-/// write.
+/// Returns the versions that are still held although an acknowledged write superseded them, each with the first such write.
 pub fn resurrected(history: &History, copies: &Copies) -> Vec<SupersededVersion> {
     let is_acked = |id| history.write(id).is_some_and(|write| write.outcome == Outcome::Acked);
     let mut first: BTreeMap<WriteId, WriteId> = BTreeMap::new();
@@ -31,15 +30,13 @@ pub fn resurrected(history: &History, copies: &Copies) -> Vec<SupersededVersion>
     first.into_iter().map(|(old, successor)| SupersededVersion { old, successor }).collect()
 }
 
-/// Returns the versions that are held although another held version had superseded them. The results of both writes do
-/// not matter.
+/// Returns the versions that are still held although another held version superseded them, regardless of either write's outcome.
 pub fn false_siblings(history: &History, copies: &Copies) -> Vec<SupersededVersion> {
     let held: BTreeSet<WriteId> = held_by_key(copies).into_values().flatten().collect();
     find_superseded(history, copies).into_iter().filter(|found| held.contains(&found.successor)).collect()
 }
 
-/// Returns each held version with every write whose client had seen it, directly or through other writes, in the order
-/// of those writes. The replicas mostly hold versions that nothing has superseded, so the result is small.
+/// Pairs each held version with every write whose client had seen it, directly or transitively, ordered by those writes. Few held versions are superseded, so the result is small.
 fn find_superseded(history: &History, copies: &Copies) -> Vec<SupersededVersion> {
     let held: BTreeSet<WriteId> = held_by_key(copies).into_values().flatten().collect();
     let mut knows: BTreeMap<WriteId, BTreeSet<WriteId>> = BTreeMap::new();
@@ -63,7 +60,7 @@ fn find_superseded(history: &History, copies: &Copies) -> Vec<SupersededVersion>
     knows.into_iter().flat_map(pairs).collect()
 }
 
-/// Returns the writes that are held although their clients were told that they had not been done.
+/// Returns the writes that are held although their clients were told they had not been applied.
 pub fn refused_but_done<'a>(history: &'a History, copies: &Copies) -> Vec<&'a Operation> {
     let held = held_by_key(copies).into_values().flatten();
     held.filter_map(|id| history.write(id)).filter(|write| write.outcome == Outcome::Refused).collect()

@@ -8,22 +8,22 @@ use crate::durability::lost;
 use crate::history::{Copies, Copy, History, Operation, Outcome, WriteId};
 use crate::supersession::{SupersededVersion, false_siblings, refused_but_done, resurrected};
 
-/// The broken promises of one run. All lists are empty if the run kept every promise.
+/// The result of [`check_history`]. All lists are empty if every invariant held.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Verdict {
     /// The number of acknowledged writes in the history, including the lost ones.
     pub acked_writes: u64,
-    /// The violations of `NoLostAck`, in the order of the writes' ids.
+    /// The violations of `NoLostAck`, in write ID order.
     pub lost: Vec<LostWrite>,
-    /// The violations of `Converge`, in the order of the keys.
+    /// The violations of `Converge`, in key order.
     pub diverged: Vec<DivergedKey>,
-    /// One sentence for each superseded version that returned (`NoResurrect`).
+    /// One sentence for each superseded version that reappeared (`NoResurrect`).
     pub resurrected: Vec<String>,
-    /// One sentence for each sibling that another sibling had superseded (`SiblingBound`).
+    /// One sentence for each sibling that another sibling superseded (`SiblingBound`).
     pub false_siblings: Vec<String>,
     /// The number of superseded versions that are held for a harmless reason. They are not in the two lists above.
     pub explained: u64,
-    /// One sentence for each write that was done although it was refused (`RefusedNotDone`).
+    /// One sentence for each write that was applied despite being refused (`RefusedNotDone`).
     pub refused_but_done: Vec<String>,
 }
 
@@ -31,16 +31,14 @@ pub struct Verdict {
 /// [`Explanations::NONE`].
 #[derive(Clone, Copy)]
 pub struct Explanations<'a> {
-    /// A function that explains how a write was lost. Its result is the end of a sentence, such as `was dropped at n3
-    /// at 2.40 s in favour of w19, whose clock was ahead`.
+    /// Explains how a write was lost, as the end of a sentence, such as `was dropped at n3 at 2.40 s in favour of w19, whose clock was ahead`.
     pub cause: &'a dyn Fn(WriteId) -> Option<String>,
-    /// A function that returns whether a superseded write may return without any loss. This can happen if a causal history that
-    /// contained the write was pruned, or if its request was done twice.
+    /// Returns whether a superseded write may harmlessly reappear. This can happen if a causal history that contained it was pruned, or if its request was applied twice.
     pub may_return: &'a dyn Fn(WriteId) -> bool,
 }
 
 impl Explanations<'_> {
-    /// The explanations for runs without an observer. They name no cause, and allow no write to return.
+    /// For runs without an observer: gives no causes, and allows no write to reappear.
     pub const NONE: Explanations<'static> = Explanations { cause: &|_| None, may_return: &|_| false };
 }
 
@@ -50,28 +48,28 @@ impl fmt::Debug for Explanations<'_> {
     }
 }
 
-/// An acknowledged write that no replica holds, neither itself nor through a later write whose client had seen it.
+/// An acknowledged write that no replica holds, and that no held write supersedes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LostWrite {
-    /// This is a copy of the entry in the [`History`], so its outcome is always `Acked`.
+    /// A copy of the entry in the [`History`]. Its outcome is always `Acked`.
     pub write: Operation,
     /// The writes that the replicas hold instead. None of their clients had seen the lost write.
     pub instead: BTreeSet<WriteId>,
-    /// One sentence that names the lost write and, if it is known, the cause.
+    /// One sentence describing the lost write and, if known, the cause.
     pub why: String,
 }
 
 /// A key for which two replicas hold different sets of versions at the end of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DivergedKey {
-    /// The spelling is the same as in [`Copies`].
+    /// The key, spelled as in [`Copies`].
     pub key: String,
     /// The versions that each replica holds.
     pub copies: Vec<Copy>,
 }
 
 impl Verdict {
-    /// Returns whether the run kept all promises that this crate checks.
+    /// Returns `true` if no invariant was violated.
     pub fn is_green(&self) -> bool {
         self.lost.is_empty()
             && self.diverged.is_empty()
@@ -81,17 +79,25 @@ impl Verdict {
     }
 }
 
-/// Checks a run. `copies` is the state of all replicas at its end.
+/// Checks a history against `copies`, the final state of all replicas. The invariants are:
+///
+/// - The replicas hold every acknowledged write, or a write whose client had seen it, directly or transitively.
+/// - A version that an acknowledged write superseded does not reappear.
+/// - No sibling was written by a client that had seen another.
+/// - A refused write was not applied.
+/// - All replicas of a key hold the same versions.
+///
+/// Deletes count as writes, but a tombstone may be reaped once no replica holds anything it superseded.
 pub fn check_history(history: &History, copies: &Copies, explanations: &Explanations) -> Verdict {
     let lost = lost(history, copies, explanations.may_return)
         .into_iter()
         .map(|write| explain_loss(write, copies, explanations.cause));
     let mut explained = BTreeSet::new();
-    // This separates the versions that are held for a harmless reason, and describes all others.
-    let mut unexplained = |mut found: Vec<SupersededVersion>, how| {
+    // Sets aside the versions that are held for a harmless reason, and describes the rest.
+    let mut unexplained = |mut found: Vec<SupersededVersion>, state| {
         let harmless = found.extract_if(.., |found| (explanations.may_return)(found.old));
         explained.extend(harmless.map(|found| found.old));
-        found.into_iter().map(|found| describe_superseded(history, found, how)).collect()
+        found.into_iter().map(|found| describe_superseded(history, found, state)).collect()
     };
     Verdict {
         acked_writes: history.acked().count() as u64,
@@ -104,16 +110,16 @@ pub fn check_history(history: &History, copies: &Copies, explanations: &Explanat
     }
 }
 
-fn describe_superseded(history: &History, found: SupersededVersion, how: &str) -> String {
+fn describe_superseded(history: &History, found: SupersededVersion, state: &str) -> String {
     let SupersededVersion { old, successor } = found;
-    let Some(writer) = history.write(successor) else { return format!("{old} {how} beside {successor}") };
+    let Some(writer) = history.write(successor) else { return format!("{old} {state} beside {successor}") };
     let result = match writer.outcome {
         Outcome::Acked => format!("acknowledged at {}", seconds(writer.ended_ns)),
         Outcome::Refused | Outcome::Unknown => "never acknowledged".into(),
     };
     let Operation { key, client, what, .. } = writer;
     format!(
-        "{old} of {key} {how}, although {successor} of client c{client} ({what}), {result}, had been shown it"
+        "{old} of {key} {state}, although {successor} of client c{client} ({what}), {result}, had seen it"
     )
 }
 
@@ -250,7 +256,7 @@ mod tests {
         assert_eq!(
             back.resurrected,
             [
-                "w1 of cart is shown again, although w2 of client c1 (adds item 2), acknowledged at 0.002 s, had been shown it"
+                "w1 of cart is shown again, although w2 of client c1 (adds item 2), acknowledged at 0.002 s, had seen it"
             ]
         );
     }
@@ -292,7 +298,7 @@ mod tests {
         assert_eq!(
             verdict.false_siblings,
             [
-                "w1 of cart is a sibling, although w3 of client c1 (adds item 3), never acknowledged, had been shown it"
+                "w1 of cart is a sibling, although w3 of client c1 (adds item 3), never acknowledged, had seen it"
             ]
         );
         let pruned = check_history(

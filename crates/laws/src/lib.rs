@@ -1,9 +1,8 @@
-//! Runs quickcheck with a fixed seed, so that a law passes or fails in the same way each time. The environment variable
-//! `CARTWHEEL_LAW_SEED` selects other cases.
+//! quickcheck with a fixed seed, so that property tests are deterministic. Set `CARTWHEEL_LAW_SEED` to generate different cases.
 
 use quickcheck::{Gen, QuickCheck};
 
-/// The default of quickcheck.
+/// quickcheck's default.
 const SIZE: usize = 100;
 
 pub fn generator(size: usize) -> Gen {
@@ -11,12 +10,12 @@ pub fn generator(size: usize) -> Gen {
     Gen::from_size_and_seed(size, seed.unwrap_or(Ok(0)).expect("CARTWHEEL_LAW_SEED must be a number"))
 }
 
-#[expect(clippy::disallowed_methods, reason = "the generator is replaced at once")]
+#[expect(clippy::disallowed_methods, reason = "the generator is replaced immediately")]
 pub fn checker() -> QuickCheck {
     QuickCheck::new().rng(generator(SIZE))
 }
 
-/// Makes a test of each function, as `quickcheck!` does.
+/// Turns each function into a test, like `quickcheck!`.
 #[macro_export]
 macro_rules! laws {
     ($($(#[$attribute:meta])* fn $name:ident($($argument:ident: $kind:ty),*) -> $result:ty $body:block)*) => {$(

@@ -1,8 +1,6 @@
-//! The released API, as far as Cartwheel itself no longer uses it, and the conversions to and from it.
+//! The parts of the released API that Cartwheel itself does not use, and conversions to and from them.
 //!
-//! A public enum, or a struct with only public fields, cannot grow without breaking programs. So each such type that has to grow
-//! exists twice. The project uses the open one from [`crate::internal`]. Programs get the frozen copy from this module, whose
-//! functions convert their arguments, and call those of the simulator.
+//! A public enum, or a struct with only public fields, cannot be extended without breaking callers. Each such type that needs to grow therefore exists twice. The project uses the *open* one in [`crate::internal`], and callers get the *frozen* copy in this module. The functions here convert their arguments and delegate to the simulator.
 
 pub mod application;
 pub mod cause;
@@ -20,7 +18,7 @@ pub mod shrink;
 pub mod swarm;
 pub mod trace;
 
-/// Reads and writes a frozen type as its open one, so that there is one definition of the format.
+/// Serializes a frozen type through its open counterpart, so that the format is defined only once.
 macro_rules! serde_as_open {
     ($frozen:ty) => {
         impl serde::Serialize for $frozen {

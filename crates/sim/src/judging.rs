@@ -1,5 +1,4 @@
-//! Compares the disks with what clients wrote, and gives the judges of the guarantees what they may see of a run: the
-//! requests, the faults and the final reads.
+//! Checks the disks against what clients wrote, and gives the guarantee checkers their view of a run: the requests, the faults and the final reads.
 
 pub mod checkpoints;
 pub(crate) mod disk_queues;
@@ -31,7 +30,7 @@ use crate::simulator::nodes::Nodes;
 use crate::simulator::observers::meter::Meter;
 use crate::simulator::workload::Clients;
 
-/// Judging completes and trims the records of a run. It cannot schedule an event or change a node.
+/// The state of a run, borrowed for checking. Checking may complete and trim the run's records, but cannot schedule an event or change a node.
 pub(crate) struct Evidence<'a> {
     pub scenario: &'a Scenario,
     pub agenda: &'a Agenda,
@@ -44,11 +43,11 @@ pub(crate) struct Evidence<'a> {
 }
 
 impl Evidence<'_> {
-    /// Compares the disks with the writes of the clients, and completes the findings and the counters.
+    /// Checks the disks against the clients' writes, and finalizes the findings and counters.
     pub fn check_disks(&mut self, checkpoints: &Checkpoints) -> Verdict {
         let undone = self.clients.undo(&self.faults.undone_periods());
         let mut history = self.oracle.with_known_outcomes(self.clients.history(), &undone);
-        // If the time to settle is up, a write whose client still waits may have replaced acknowledged ones.
+        // If `settle` ran out, a write that is still pending may have superseded acknowledged ones.
         self.clients.pending_writes().for_each(|write| history.record(write));
         let copies = self.copies(self.scenario.cluster.converges());
         let mut verdict = self.check_history(&history, &copies);
@@ -59,7 +58,7 @@ impl Evidence<'_> {
             (Counter::MessagesLost, self.network.lost),
             (Counter::MessagesDuplicated, self.network.duplicated),
             (Counter::MessagesDelayed, self.network.delayed),
-            (Counter::RequestsDoneTwice, self.oracle.once_per_request.done_twice_count()),
+            (Counter::RequestsDoneTwice, self.oracle.once_per_request.applied_twice_count()),
             (Counter::FalseSiblingsExplained, verdict.explained),
             (Counter::ValuesExpired, self.oracle.expiry.expired_count),
             (Counter::Deletes, deletes.count() as u64 + checkpoints.deletes),
@@ -80,13 +79,13 @@ impl Evidence<'_> {
         self.oracle.note_lost(self.agenda.now(), lost, key_of);
     }
 
-    /// Returns the facts of all that the oracles have found, and of the requests that can miss an expectation.
+    /// Returns everything the oracles found, plus sample requests that can explain a missed expectation.
     pub fn violations(&self, verdict: &Verdict) -> Vec<Violation> {
         let Oracle { findings, lost, request_samples, .. } = &*self.oracle;
-        let diverged = verdict.diverged.iter().take(Violations::EXAMPLES_MAX).map(|it| {
+        let diverged = verdict.diverged.iter().take(Violations::EXAMPLES_MAX).map(|diverged| {
             Violation::of(ViolationKind::Diverged)
-                .key(&it.key)
-                .found_by(CONVERGE, format!("replicas of {} differ", it.key))
+                .key(&diverged.key)
+                .found_by(CONVERGE, format!("replicas of {} differ", diverged.key))
         });
         let existing = self.nodes.indexed().filter(|(process, _)| process.exists);
         let hints = existing.flat_map(|(process, node)| {
@@ -110,7 +109,7 @@ impl Evidence<'_> {
         verdict
     }
 
-    /// Two homes also differ if they hold different versions of the same write.
+    /// Two homes also count as diverged if they hold different versions of the same write.
     fn diverged_keys(&self) -> Vec<DivergedKey> {
         let ring = self.nodes.latest_ring();
         let keys = self.clients.keys().iter().filter(|key| !self.nodes.homes_agree_on(&ring, key));
@@ -123,7 +122,7 @@ impl Evidence<'_> {
             .collect()
     }
 
-    /// Returns the final state of each key: on each of its homes, or else merged from all of them.
+    /// Returns the final state of each key: per home if `is_by_home`, otherwise merged across its homes.
     fn copies(&self, is_by_home: bool) -> Copies {
         let cluster = &self.scenario.cluster;
         let truth = self.clients.truth();
@@ -159,7 +158,7 @@ impl Evidence<'_> {
         judge_service(&self.observations(), log)
     }
 
-    /// `key` is the index of the key if `history` has plain values.
+    /// Marks `history` as single-valued if its bucket was. `key` is a valid index only if `history` has plain values.
     fn with_kind(&self, key: usize, mut history: KeyHistory) -> KeyHistory {
         if history.kind == KeyKind::Siblings
             && let Some(period) = self.oracle.findings.one_value.period(&self.clients.keys()[key])
@@ -197,21 +196,21 @@ impl Evidence<'_> {
     fn delays(&self) -> Delays {
         let cluster = &self.scenario.cluster;
         Delays {
-            // The judges measure this time.
+            // Unused: the checkers use measured times instead.
             write_ns: 0,
-            // A node may be tried as the coordinator, and then as a replica.
+            // A node may be tried first as the coordinator, and then as a replica.
             try_ns: 2 * cluster.replica_timeout.ns(),
-            // Each node probes one other in each period, and a suspicion takes several periods to become certain.
+            // Each node probes one peer per period, and a suspicion takes several periods to be confirmed.
             detection_ns: (self.nodes.count() as u64 + 10) * cluster.swim_interval.ns(),
             recovery_ns: cluster.hint_interval.ns() + cluster.swim_interval.ns(),
         }
     }
 
-    /// Returns all versions of a key that disks hold, except those that an old copy has kept beyond the reaping of their delete.
+    /// Returns all versions of a key on any disk, except those that a stale disk kept after their delete was reaped.
     fn state_on_disks(&self, key: usize) -> Siblings {
         let key = &self.clients.keys()[key];
         let truth = self.clients.truth();
-        let states = self.nodes.iter().filter(|it| it.exists).map(|it| it.disk.read(key));
+        let states = self.nodes.iter().filter(|process| process.exists).map(|process| process.disk.read(key));
         let all = states.fold(Siblings::default(), |all, state| all.merge(state, Policy::KeepSiblings));
         let is_reaped = |write| self.oracle.reaped_tombstones().is_optional(truth, key, write);
         let versions =
@@ -219,7 +218,7 @@ impl Evidence<'_> {
         Siblings::from_versions(versions.cloned().collect())
     }
 
-    fn judge_keys(&mut self, states: &BTreeMap<usize, Siblings>) -> Judgement {
+    fn check_keys(&mut self, states: &BTreeMap<usize, Siblings>) -> Judgement {
         let mut observations = self.observations();
         for (key, state) in states {
             let histories =
@@ -230,7 +229,7 @@ impl Evidence<'_> {
     }
 }
 
-/// Returns the violations of the promises that the kind of the run allows to check.
+/// Returns the violations of each invariant that applies to this kind of run.
 pub fn promises(scenario: &Scenario, oracle: &Oracle) -> BTreeMap<Promise, Violations> {
     let findings = &oracle.findings;
     let has_data_types = matches!(scenario.workload.kind, KindSpec::DataTypes { .. });

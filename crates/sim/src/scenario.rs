@@ -1,4 +1,4 @@
-//! Defines scenario files, which describe a cluster, its network, a workload, faults and the expected result in TOML.
+//! Scenario files: TOML descriptions of a cluster, its network, a workload, faults and the expected result.
 
 mod application;
 mod checks;
@@ -62,36 +62,34 @@ pub use workload::{
     ArrivalSpec, ContextSpec, KindSpec, Mix, PopularitySpec, RequestMix, TypeSpec, UnusualVisit, WorkloadSpec,
 };
 
-/// The section `[cluster]`. Its settings apply to all nodes.
+/// The `[cluster]` section, whose settings apply to all nodes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterSpec {
-    /// The number of founders. They are named n1, n2 and so on.
+    /// The number of founding members, named n1, n2 and so on.
     pub nodes: u32,
-    /// Q, the number of partitions: a power of two.
+    /// Q, the number of partitions. Must be a power of two.
     #[serde(default = "count::<64>")]
     pub partitions: u32,
-    /// N, the number of homes of each key.
+    /// N, the number of homes (primary replicas) of each key.
     #[serde(default = "ClusterSpec::default_n")]
     pub n: u8,
-    /// If `true`, the founders create the kind of ring that earlier releases create. It lists only the owner of each
-    /// partition, until the first change of members.
+    /// Whether the cluster starts with the ring format of earlier releases, which lists only each partition's owner until the first membership change.
     #[serde(default)]
     pub old_ring: bool,
-    /// The number of zones. The nodes are in them by turns: n1 in the first, n2 in the second. With 0 there are none.
+    /// The number of zones, or 0 for none. Nodes are assigned round-robin: n1 to the first, n2 to the second, and so on.
     #[serde(default)]
     pub zones: u32,
     /// The weights of n1, n2 and so on. A short list is repeated. By default, all nodes have the same weight.
     #[serde(default)]
     pub weights: Vec<u16>,
-    /// The N homes of each partition in the first ring, counted from 1. A short list is repeated. By default, the founders take
-    /// turns.
+    /// The N homes of each partition in the first ring, as node numbers from 1. A short list is repeated. By default, the founding members are assigned round-robin.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub homes: Vec<Vec<u32>>,
-    /// The choice of the homes that a get asks first.
+    /// How a get chooses which homes to ask first.
     #[serde(default)]
     pub read_policy: ReadPolicySpec,
-    /// A hedged get asks the other homes after this time. With 0, the time follows the latencies of the homes.
+    /// How long a hedged get waits before asking the other homes. With 0, the delay adapts to the homes' latencies.
     #[serde(default)]
     pub hedge_after: Span,
     /// R, the number of nodes that must answer a get.
@@ -100,58 +98,55 @@ pub struct ClusterSpec {
     /// W, the number of nodes that must acknowledge a put.
     #[serde(default)]
     pub w: QuorumSpec,
-    /// If `true`, a key keeps only the version with the latest clock. This loses acknowledged writes.
+    /// Whether a key keeps only the version with the latest timestamp. This loses acknowledged writes.
     #[serde(default)]
     pub last_write_wins: bool,
-    /// The time after which a coordinator gives up a client's request.
+    /// How long a coordinator works on a client's request before timing out.
     #[serde(default = "millis::<1_000>")]
     pub request_timeout: Span,
-    /// The time after which a fallback replaces a replica that does not reply. A coordinator must accept a forwarded put
-    /// within the same time.
+    /// How long to wait for a replica before using a fallback. A coordinator must accept a forwarded put within the same time.
     #[serde(default = "millis::<100>")]
     pub replica_timeout: Span,
     /// The number of consecutive requests that a peer must leave unanswered before it is suspected.
     #[serde(default = "count::<3>")]
     pub suspect_after: u32,
-    /// The time between two hint delivery passes, and between two pings of a suspected peer.
+    /// The interval between hint delivery passes, and between pings of a suspected peer.
     #[serde(default = "millis::<500>")]
     pub hint_interval: Span,
-    /// The maximum number of entries in the causal history of a version. A longer one is pruned when the version is written.
+    /// The maximum number of entries in a version's causal history. Longer ones are pruned when the version is written.
     #[serde(default = "count::<10>")]
     pub past_entries_max: u32,
-    /// The maximum size of the values for which a node stores hints for one home, in bytes.
+    /// The maximum total size of the values that a node holds hints for, per home, in bytes.
     #[serde(default = "ClusterSpec::default_hint_bytes_max")]
     pub hint_bytes_max: u64,
-    /// The maximum size of the siblings of one key, in bytes of values. Nodes refuse writes that would exceed it.
+    /// The maximum total size of a key's sibling values, in bytes. Nodes refuse writes that would exceed it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub siblings_bytes_max: Option<u64>,
-    /// The maximum size of a data type, in bytes. Nodes refuse changes that would make one grow beyond it.
+    /// The maximum size of a data type, in bytes. Nodes refuse updates that would grow one beyond it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_type_bytes_max: Option<u64>,
-    /// The minimum size of a key's values, in bytes, for which a digest suffices as the reply of a home to a get.
+    /// The size of a key's values, in bytes, from which a home may answer a get with just a digest.
     #[serde(default = "count::<4_096>")]
     pub digest_reply_bytes_min: u32,
-    /// The number of nodes that operators can add to the cluster. Their names continue those of the founders.
+    /// The number of nodes that operators can add to the cluster. They are numbered after the founding members.
     #[serde(default)]
     pub spares: u32,
-    /// The time between two probes that a node sends to other nodes: the protocol period of SWIM.
+    /// The interval between a node's probes of other nodes (SWIM's protocol period).
     #[serde(default = "millis::<1_000>")]
     pub swim_interval: Span,
-    /// The time between two gossip messages of a node. After a restart, a node waits at most this long for its peers.
+    /// The interval between a node's gossip messages. After a restart, a node waits at most this long for its peers.
     #[serde(default = "millis::<500>")]
     pub gossip_interval: Span,
-    /// The time before each round that confirms a tombstone before it is reaped. With 0, no tombstone is
-    /// reaped.
+    /// The delay before each round that confirms a tombstone for reaping. With 0, tombstones are never reaped.
     #[serde(default = "millis::<2_500>")]
     pub reap_after: Span,
-    /// The time between two exchanges that a node starts, each about one partition and with one other home.
+    /// The interval between the anti-entropy exchanges that a node starts. Each covers one partition and one other home.
     #[serde(default = "millis::<100>")]
     pub anti_entropy_interval: Span,
-    /// Background work slows down while the 99th percentile of the request latencies is above this. `off`: it never slows
-    /// down.
+    /// Background work is throttled while the 99th percentile of request latency exceeds this. With `off`, it is never throttled.
     #[serde(default)]
     pub background_latency_target: TargetSpec,
-    /// The period over which this percentile is measured.
+    /// The window over which that percentile is measured.
     #[serde(default = "millis::<60_000>")]
     pub background_window: Span,
     /// The minimum rate of background work, in records per second.
@@ -160,27 +155,27 @@ pub struct ClusterSpec {
     /// The maximum rate of background work, in records per second.
     #[serde(default = "count::<10_000>")]
     pub background_rate_max: u32,
-    /// While a node serves requests, background work pauses after each step for this many times as long as the step took.
+    /// While a node serves requests, background work pauses after each step for this multiple of the step's duration.
     #[serde(default, skip_serializing_if = "equals::<0>")]
     pub background_pause_factor: u32,
-    /// If `true`, homes compare their partitions with each other.
+    /// Whether homes compare their partitions with each other.
     #[serde(default = "enabled", skip_serializing_if = "Clone::clone")]
     pub anti_entropy: bool,
-    /// If `true`, gets send missing data to the homes.
+    /// Whether gets send missing data to the homes.
     #[serde(default = "enabled", skip_serializing_if = "Clone::clone")]
     pub read_repair: bool,
-    /// If `true`, nodes store hints for homes that have missed a write.
+    /// Whether nodes store hints for homes that missed a write.
     #[serde(default = "enabled", skip_serializing_if = "Clone::clone")]
     pub hints: bool,
 }
 
 impl ClusterSpec {
-    /// Returns a cluster with this many nodes, and default values for all other settings.
+    /// Returns a cluster with this many nodes and default settings.
     pub fn of(nodes: u32) -> Self {
         cartwheel_toml::parse(&format!("nodes = {nodes}")).expect("all settings except `nodes` have defaults")
     }
 
-    /// Returns whether all homes of a key end with the same state. Both anti-entropy and read repair achieve this.
+    /// Returns whether all homes of a key eventually reach the same state, which requires anti-entropy or read repair.
     pub fn converges(&self) -> bool {
         self.anti_entropy || self.read_repair
     }
@@ -193,7 +188,7 @@ impl ClusterSpec {
     }
 }
 
-// These functions return the defaults of the settings above.
+// Serde helpers for the settings above.
 
 fn millis<const MS: u64>() -> Span {
     Span::from_ms(MS)
@@ -212,41 +207,39 @@ fn enabled() -> bool {
     true
 }
 
-/// Periodic listings of the keys of each bucket, and then of the buckets. The clients repeat them once more after the
-/// cluster has converged.
+/// The `[listing]` section: clients periodically list the keys of each bucket, and then the buckets. They do so once more after the cluster has converged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ListingSpec {
-    /// The time between two listings, while clients work and faults happen.
+    /// The interval between listings while clients work and faults are injected.
     pub every: Span,
 }
 
-/// The section `[disk]`, which sets how long operations take, and the limits of the store.
+/// The `[disk]` section: operation latencies, and the store's limits.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct DiskSpec {
-    /// Each record takes this long. The default is 100 microseconds on average.
+    /// The time to read one record. The default averages 100 microseconds.
     pub read: Latency,
-    /// The time to apply one update. Updates queue.
+    /// The time to apply one update. Updates are applied one at a time.
     pub write: Latency,
-    /// The time for one sync, which covers all updates that were applied before it began.
+    /// The time for one sync, which covers all updates applied before it started.
     pub sync: Latency,
-    /// If this is set, the disk is a single device that serves all operations one by one.
+    /// If set, the disk is a single device that serves all operations one at a time.
     pub device: Option<DeviceSpec>,
     /// The space that each update takes in the journal, in bytes. With the default of 8, a batch fits into one page.
     pub update_bytes: u32,
-    /// An update fails if the encoded record would have more bytes. This and the next limits are at most those of the
-    /// real store, which are also the defaults.
+    /// The maximum size of an encoded record; larger updates fail. This and the following limits default to those of the real store, and cannot exceed them.
     pub record_bytes_max: u32,
-    /// An update fails if a causal history, or the clock of a data type, would have more entries.
+    /// The maximum number of entries in a causal history or a data type's clock; larger updates fail.
     pub vector_entries_max: u32,
-    /// A page of records takes no further one once their values have this many bytes.
+    /// A page of records is full once its values reach this many bytes.
     pub page_bytes_max: u32,
-    /// A page of a listing ends after this many entries were looked at, even if none of them was wanted.
+    /// A listing page ends after scanning this many entries, even if none of them matched.
     pub scanned_entries_max: u32,
 }
 
-/// Additional times of a disk that is a single device.
+/// Additional latencies of a single-device disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct DeviceSpec {
@@ -272,19 +265,19 @@ impl Default for DiskSpec {
     }
 }
 
-/// The limits on how far the clocks of the nodes deviate from the true time.
+/// The `[clock]` section: how far the nodes' clocks may deviate from true time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ClockSpec {
     /// The maximum difference between a wall clock and the true time, in either direction.
     pub offset_max: Span,
-    /// The maximum error of a clock's speed, in parts per million.
+    /// The maximum error in a clock's rate, in parts per million.
     pub drift_max_ppm: u32,
-    /// The step in which wall clocks advance. With 0, it is one microsecond.
+    /// The resolution of wall clocks. 0 means one microsecond.
     pub tick: Span,
 }
 
-/// The planted bug of a scenario, and the oracles that must detect it.
+/// The `[museum]` section: a bug that tests switch on deliberately, and the oracles that must detect it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MuseumSpec {

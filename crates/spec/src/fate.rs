@@ -1,19 +1,22 @@
-//! Decides for each write whether the key must show it.
+//! The rules that decide, for each write, whether a read must return it.
+//!
+//! Start at [`History::fates`]. Each rule is one method, stated in bold in its doc comment. A rule returns [`Fate::Live`] if it has no objection to a write, and the write gets the lowest fate that any rule gives it.
 
 use crate::{Action, Change, History, Id, Seen, Times, Write};
 
-/// Whether a read of all replicas shows a write. A write has the lowest fate that any rule gives it.
+/// Whether a read of all replicas returns a write. The order is `Gone < Either < Live`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fate {
-    /// The read must not show the write.
+    /// The read must not return the write.
     Gone,
-    /// Both are right.
+    /// Both outcomes are allowed, for example because the result depends on message order.
     Either,
-    /// The read must show the write.
+    /// The read must return the write.
     Live,
 }
 
 impl Fate {
+    /// Returns the fate of a write that `must` be returned, or else `may` be returned.
     fn of(must: bool, may: bool) -> Self {
         match (must, may) {
             (true, _) => Self::Live,
@@ -23,17 +26,19 @@ impl Fate {
     }
 }
 
-/// A write that can take others away.
+/// A write that can remove or replace others, with what is needed to decide how far its effect reaches.
 struct Remover<'a> {
     write: &'a Write,
+    /// The data type changes that are concurrent with `write`.
     concurrent_changes: Vec<Id>,
-    /// The deletes and puts that have seen it.
+    /// The deletes and puts whose clients had seen `write`.
     deletes: Vec<Id>,
+    /// Whether an expiry may have erased the key's record of the removal.
     may_be_forgotten: bool,
 }
 
 impl History {
-    /// Returns the fate of each write at the time `now`.
+    /// Returns the fate of each write at time `now`, indexed by [`Id`].
     pub fn fates(&self, now: &Times) -> Vec<Fate> {
         let by_expiry = self.fates_by_expiry(now);
         let removers = self.ids().filter(|&id| can_remove(&self.writes[id]));
@@ -48,8 +53,10 @@ impl History {
 
     /// **A write removes only what its client had seen**, and that stays removed.
     ///
-    /// There are two exceptions, and both need a concurrent change of a value that still had the write. Counts and elements
-    /// that only grow cannot be told apart, so they can survive with that change. And a data type that expires forgets its removes.
+    /// There are two exceptions, both of which require a concurrent change to a value that still contained the removed write:
+    ///
+    /// - Increments and grow-only elements cannot be told apart once merged, so they can survive along with that change.
+    /// - A data type that expires forgets its removes.
     fn fate_by_remover(&self, id: Id, remover: &Remover<'_>) -> Fate {
         let write = &self.writes[id];
         if !remover.write.seen.contains(id) || !removes(remover.write, write) {
@@ -58,9 +65,9 @@ impl History {
         let can_be_carried = write.change().is_some_and(|(_, change)| {
             remover.may_be_forgotten || matches!(change, Change::Count(_) | Change::Grow(_))
         });
-        let carries_it = |&other: &Id| other == id || self.writes[other].base.contains(id);
-        let may_survive = can_be_carried && remover.concurrent_changes.iter().any(carries_it);
-        // A remove that has reached its node before the write waits in the value, and goes with that.
+        let carries_write = |&other: &Id| other == id || self.writes[other].base.contains(id);
+        let may_survive = can_be_carried && remover.concurrent_changes.iter().any(carries_write);
+        // A remove that reaches a node before the write it removes is stored in the value, and is lost if that value is deleted.
         let is_cancelled = !remover.write.base.contains(id)
             && remover.deletes.iter().any(|&delete| !self.writes[delete].seen.contains(id));
         Fate::of(false, may_survive || is_cancelled || !remover.write.is_certain)
@@ -73,18 +80,18 @@ impl History {
             let is_after = other == id || self.writes[other].base.contains(id);
             !is_before && !is_after && self.writes[other].change().is_some()
         };
-        // A delete outlasts the changes that expire after it, but not a plain value that has replaced it.
+        // A delete is still remembered after later changes expire, but not after a plain value that replaced it expires.
         let forgets = |other: &Write| {
-            other.is_due(*now.end()) && (write.change().is_some() || other.action == Action::Put)
+            other.has_expired(*now.end()) && (write.change().is_some() || other.action == Action::Put)
         };
         let concurrent_changes = self.ids().filter(is_concurrent).collect();
-        let deletes_it =
+        let deletes_write =
             |&other: &Id| self.writes[other].change().is_none() && self.writes[other].seen.contains(id);
-        let deletes = self.ids().filter(deletes_it).collect();
+        let deletes = self.ids().filter(deletes_write).collect();
         Remover { write, concurrent_changes, deletes, may_be_forgotten: self.writes.iter().any(forgets) }
     }
 
-    /// **A bucket with one value shows the latest write.**
+    /// **A single-value bucket returns the latest write.**
     fn fate_by_time(&self, id: Id) -> Fate {
         if !self.has_one_value {
             return Fate::Live;
@@ -92,7 +99,7 @@ impl History {
         self.fate_among(id, self.ids().map(|other| (other, Fate::of(self.writes[other].is_certain, true))))
     }
 
-    /// Returns the fate of a write if only the latest of it and its `rivals` is shown.
+    /// Returns the fate of write `id` if only the latest among it and its `rivals` is returned.
     pub(crate) fn fate_among(&self, id: Id, rivals: impl Iterator<Item = (Id, Fate)>) -> Fate {
         let times = &self.writes[id].times;
         let against = |(rival, fate): (Id, Fate)| {
@@ -104,10 +111,9 @@ impl History {
         lowest(rivals.filter(|&(rival, _)| rival != id).map(against))
     }
 
-    /// **A value expires by its own time. A data type expires as a whole, by the time of its last change.**
+    /// **A plain value expires at its own time. A data type expires as a whole, when its last change does.**
     ///
-    /// So a change lives as long as a later one that was applied to it in time. Of concurrent changes, each may expire by
-    /// its own time or with the last of them, depending on whether a node had them both.
+    /// A change therefore lives as long as any later change that was applied on top of it before it expired. Concurrent changes may each expire at their own time or with the last of them, depending on whether a node had merged them.
     fn fates_by_expiry(&self, now: &Times) -> Vec<Fate> {
         let mut fates = vec![Fate::Live; self.writes.len()];
         if self.writes.iter().all(|write| write.expires.is_none()) {
@@ -124,7 +130,7 @@ impl History {
         fates
     }
 
-    /// Passes `fate` on to the last changes in `base`, as far as they had not expired at `time`.
+    /// Raises the last changes in `base` to `fate`, unless they had already expired at `times`.
     fn renew(&self, base: &Seen, times: &Times, fate: Fate, fates: &mut [Fate]) {
         let last = self.last_changes(base);
         let is_one_alive = last.iter().any(|&id| fate_at(&self.writes[id], times) != Fate::Gone);
@@ -134,7 +140,7 @@ impl History {
         }
     }
 
-    /// Returns those of the changes in `writes` to which no other one of them was applied.
+    /// Returns the changes in `writes` that no other change in `writes` was applied on top of.
     fn last_changes(&self, writes: &Seen) -> Vec<Id> {
         let mut left = writes.clone();
         let mut last = Vec::new();
@@ -148,11 +154,9 @@ impl History {
         last
     }
 
-    /// **A request takes effect once, however often it is sent.** Returns the fate of the request that has made the writes
-    /// `attempts`.
+    /// **A request takes effect once, however often it is sent.**
     ///
-    /// If only some attempts were removed, the request may be shown. But a numbered retry of a put stands for its earlier
-    /// attempts, as long as the key remembers it.
+    /// Returns the fate of the request whose executions are `attempts`. If only some of them were removed, the request may or may not be returned. However, a numbered retry of a put supersedes its earlier attempts for as long as the key remembers that retry.
     pub(crate) fn fate_of_request(&self, attempts: &[Id], fates: &[Fate]) -> Fate {
         let retries_of = |id: Id| {
             let is_later = move |retry: &&Id| self.writes[**retry].attempt > self.writes[id].attempt;
@@ -168,18 +172,20 @@ impl History {
         Fate::of(attempts.iter().copied().all(is_safe), attempts.iter().copied().any(may_be_shown))
     }
 
-    /// **A counter recognises a retry within limits.** Returns whether `retry` may be counted beside an earlier write of its request.
+    /// **A counter recognises a retry, within limits.**
+    ///
+    /// Returns whether `retry` may be counted in addition to an earlier attempt of the same request.
     pub fn may_count_again(&self, retry: Id) -> bool {
         let mut earlier = (0..retry).filter(|&id| self.writes[id].name == self.writes[retry].name);
         earlier.any(|first| self.may_count_twice(first, retry) || self.may_count_twice(retry, first))
     }
 
-    /// Returns whether the coordinator of `one` may forget its name before it has heard of `other`.
+    /// Returns whether the coordinator of `one` may forget the request ID before it learns of `other`.
     fn may_count_twice(&self, one: Id, other: Id) -> bool {
         let between = self.writes_between(one, other);
-        // Nodes keep a name for long once they have a numbered attempt. A node with only the first attempt cannot know that.
+        // Nodes remember a request ID for longer once they have a numbered attempt. A node with only the first attempt does not know to do so.
         let has_number = |id: Id| {
-            [one, other].iter().any(|&it| self.writes[it].attempt > 0 && self.writes[id].base.contains(it))
+            [one, other].iter().any(|&write| self.writes[write].attempt > 0 && self.writes[id].base.contains(write))
         };
         let is_kept_longer =
             self.is_retry_remembered(one, &between) || self.is_retry_remembered(other, &between);
@@ -188,6 +194,7 @@ impl History {
         between.iter().filter(displaces).count() >= self.names_remembered
     }
 
+    /// Returns whether `retry` is numbered and cannot have been evicted by the numbered retries in `between`.
     fn is_retry_remembered(&self, retry: Id, between: &[Id]) -> bool {
         let retries = between.iter().filter(|&&id| self.writes[id].attempt > 0);
         self.writes[retry].attempt > 0 && retries.count() < self.retries_remembered
@@ -197,7 +204,7 @@ impl History {
         self.ids().filter(|&id| id != write && !self.writes[write].base.contains(id)).collect()
     }
 
-    /// Returns the writes that came neither before nor after both `one` and `other`.
+    /// Returns the other writes that neither precede both `one` and `other` nor follow both.
     fn writes_between(&self, one: Id, other: Id) -> Vec<Id> {
         let both = [one, other];
         let is_before = |id: Id| both.iter().all(|&attempt| self.writes[attempt].base.contains(id));
@@ -206,20 +213,22 @@ impl History {
     }
 }
 
+/// Returns the minimum, or `Live` if there are no fates. Stops at the first `Gone`.
 fn lowest(mut fates: impl Iterator<Item = Fate>) -> Fate {
     let unless_gone = |lowest: Fate, fate| (fate != Fate::Gone).then(|| lowest.min(fate));
     fates.try_fold(Fate::Live, unless_gone).unwrap_or(Fate::Gone)
 }
 
+/// Returns the fate of `write` at `times`, considering only its own expiry.
 fn fate_at(write: &Write, times: &Times) -> Fate {
-    Fate::of(!write.is_due(*times.end()), !write.is_due(*times.start()))
+    Fate::of(!write.has_expired(*times.end()), !write.has_expired(*times.start()))
 }
 
 fn can_remove(write: &Write) -> bool {
     !matches!(write.change(), Some((_, Change::Add(_) | Change::Grow(_) | Change::Count(_))))
 }
 
-/// Returns whether `remover` takes `write` away if its client has seen it.
+/// Returns whether `remover` removes `write`, provided that its client had seen it.
 fn removes(remover: &Write, write: &Write) -> bool {
     let Some((path, removal)) = remover.change() else { return true };
     let Some((written, change)) = write.change() else { return false };

@@ -1,7 +1,10 @@
-//! Says what one key must hold after any requests, without saying how. `docs/design/specification.md` explains the rules.
+//! An executable specification of what one key must hold after any sequence of requests.
 //!
-//! A [`History`] lists the writes of a key, each with its time and with the earlier writes that it had seen. From that alone,
-//! each write gets a [`Fate`], and [`History::check`] compares the fates with what a read of all replicas shows.
+//! The model has only requests, what each client had seen, and time. It has no replicas, version vectors or messages, so it stays valid when the implementation changes. Tests and the simulator compare the real system against it.
+//!
+//! A [`History`] lists the writes to a key. Each [`Write`] records when it happened and which earlier writes its client had *seen*, that is, read before writing. From that alone, the rules in `fate.rs` give each write a [`Fate`]: a read of all replicas must return it, must not return it, or may do either. [`History::check`], in `reading.rs`, compares those fates with an actual [`Reading`].
+//!
+//! A key holds either plain values, which puts store, or a data type (a CRDT such as a counter, set or map), which each [`Change`] updates in part. `docs/design/specification.md` summarizes the rules.
 //!
 //! ```
 //! use cartwheel_spec::{Action, History, Reading, Write};
@@ -11,7 +14,7 @@
 //! history.push(Write::new(2, Action::Put, 20));
 //! history.push(Write::new(3, Action::Delete, 30).after([milk].into_iter().collect()));
 //!
-//! // The client of the delete had seen only the first put.
+//! // The delete's client had seen only the first put, so the second one survives.
 //! assert_eq!(history.check(&Reading::of_values([2]), &(40..=40)), []);
 //! assert_eq!(history.check(&Reading::of_values([1, 2]), &(40..=40)).len(), 1);
 //! ```
@@ -22,37 +25,37 @@ mod reading;
 pub use self::fate::Fate;
 pub use self::reading::{Content, Mismatch, Reading, Wrong};
 
-/// The position of a write in its [`History`].
+/// The index of a write in its [`History`].
 pub type Id = usize;
 
-/// A set of earlier writes.
+/// A set of earlier writes, by [`Id`].
 pub type Seen = fixedbitset::FixedBitSet;
 
-/// The name that a client gives to a request. All its attempts have the same one.
+/// The request ID chosen by the client. Retries keep the same one.
 pub type Name = u128;
 
-/// A time by the clocks of the nodes, in any unit.
+/// A reading of a node's clock, in any unit.
 pub type Time = u64;
 
-/// A moment of which only bounds are known, because clocks disagree.
+/// The earliest and latest possible time of an event. They differ when clocks disagree.
 pub type Times = std::ops::RangeInclusive<Time>;
 
-/// The names of the fields that lead to a part of a map. Other data types have only the empty path.
+/// The field names leading to a part of a map. For other data types, the path is empty.
 pub type Path = Vec<String>;
 
 /// What a request asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Action {
-    /// Stores a plain value. The name of the request stands for that value.
+    /// Stores a plain value. The model identifies the value by the request's [`Name`].
     Put,
     /// Deletes the key.
     Delete,
-    /// Changes one part of a data type.
+    /// Updates one part of a data type.
     Change(Path, Change),
 }
 
-/// A change of one part of a data type. A flag is a set with one possible element.
+/// An update to one part of a data type. A flag is modelled as a set with one possible element.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Change {
@@ -60,32 +63,35 @@ pub enum Change {
     Add(String),
     /// Removes an element from a set.
     Remove(String),
-    /// Adds an element to a gset or a HyperLogLog.
+    /// Adds an element to a grow-only set or a HyperLogLog.
     Grow(String),
     /// Adds an amount to a counter.
     Count(i64),
-    /// Assigns a register.
+    /// Assigns a value to a register.
     Assign(String),
-    /// Removes a field of a map, with all that it contains.
+    /// Removes a field of a map, with everything it contains.
     RemoveField,
 }
 
-/// One execution of a request. A retry that a node did not recognise is a second write with the same name.
+/// One execution of a request. A retry that a node did not recognise as a duplicate is a second write with the same name.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Write {
+    /// The request that this write executes.
     pub name: Name,
-    /// The number that the client gave to this attempt. A first attempt has 0, and so has a retry without a number.
+    /// The attempt number sent by the client: 0 for a first attempt, and also for an unnumbered retry.
     pub attempt: u32,
+    /// What the write does.
     pub action: Action,
-    /// The times that the clocks may have shown when the write was made.
+    /// When the write happened, according to the nodes' clocks.
     pub times: Times,
+    /// When the write expires, if it has a time to live.
     pub expires: Option<Time>,
-    /// The writes that the client had seen. Only these can be replaced or removed.
+    /// The writes that the client had seen. Only these can be replaced or removed by this write.
     pub seen: Seen,
-    /// The writes that had made the value to which a change was applied. A put or a delete has the same here as in `seen`.
+    /// For a [`Change`], the writes reflected in the value that the node applied it to. This can differ from `seen`, because the node may be ahead of or behind the client. For a put or delete, the same as `seen`.
     pub base: Seen,
-    /// False if the write may have had no effect.
+    /// Whether the write definitely took effect. `false` if its outcome is unknown.
     pub is_certain: bool,
 }
 
@@ -105,7 +111,7 @@ impl Write {
         }
     }
 
-    /// Returns this write for a client and a node that had both seen `earlier`.
+    /// Sets both `seen` and `base` to `earlier`, for when the client and the node had seen the same writes.
     #[must_use]
     pub fn after(self, earlier: Seen) -> Self {
         Self { base: earlier.clone(), seen: earlier, ..self }
@@ -118,22 +124,23 @@ impl Write {
         }
     }
 
-    fn is_due(&self, time: Time) -> bool {
+    /// Returns whether the write has expired at `time`.
+    fn has_expired(&self, time: Time) -> bool {
         self.expires.is_some_and(|expires| expires <= time)
     }
 }
 
-/// The writes of one key, and the settings that apply to it.
+/// The writes to one key, and the settings that apply to it.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct History {
-    /// A write can have seen only those before it.
+    /// Ordered so that a write can have seen only those before it.
     writes: Vec<Write>,
-    /// The bucket shows only the latest value, by `last_write_wins` or `allow_mult = false`.
+    /// Whether the bucket returns only the latest value instead of siblings (`last_write_wins` or `allow_mult = false`).
     pub has_one_value: bool,
-    /// A counter recognises a retry within this many other changes.
+    /// How many recent request IDs a counter remembers in order to recognise retries.
     pub names_remembered: usize,
-    /// A key recognises a numbered retry within this many other numbered retries.
+    /// How many recent numbered retries a key remembers.
     pub retries_remembered: usize,
 }
 
@@ -149,18 +156,18 @@ impl Default for History {
 }
 
 impl History {
-    /// Appends a write, and returns its position.
+    /// Appends a write and returns its index.
     pub fn push(&mut self, write: Write) -> Id {
         self.writes.push(write);
         self.writes.len() - 1
     }
 
-    /// Returns the writes in the order of their positions.
+    /// Returns the writes, indexed by [`Id`].
     pub fn writes(&self) -> &[Write] {
         &self.writes
     }
 
-    /// Forgets all writes. A read that shows one of them is wrong from now on.
+    /// Forgets all writes. From then on, a read that returns one of them is a mismatch.
     pub fn clear(&mut self) {
         self.writes.clear();
     }

@@ -1,23 +1,23 @@
-//! Compares what a read shows with the fates of the writes.
+//! Compares the result of a read with the fates of the writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{Action, Change, Fate, History, Id, Name, Path, Times};
 
-/// With more increments that may or may not count, only the least and the greatest possible sum are checked.
+/// With more optional increments than this, only the bounds of the sum are checked.
 const OPTIONAL_AMOUNTS_MAX: usize = 14;
 
-/// What a read of all replicas shows.
+/// The result of reading a key from all replicas.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Reading {
-    /// The plain values, each as the name of its request.
+    /// The plain values, each identified by the request that wrote it.
     pub values: Vec<Name>,
-    /// The parts of the data type. A part that is missing counts as empty.
+    /// The parts of the data type. A missing part counts as empty.
     pub parts: BTreeMap<Path, Content>,
 }
 
-/// What one part of a data type shows.
+/// The value of one part of a data type.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Content {
@@ -28,7 +28,7 @@ pub struct Content {
 }
 
 impl Reading {
-    /// Creates a reading without a data type.
+    /// Creates a reading with only plain values.
     pub fn of_values(values: impl IntoIterator<Item = Name>) -> Self {
         Self { values: values.into_iter().collect(), parts: BTreeMap::new() }
     }
@@ -38,12 +38,13 @@ impl Reading {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Mismatch {
+    /// Whether something is missing or unexpected.
     pub wrong: Wrong,
-    /// The writes that the read lacks, or should not show.
+    /// The writes that are missing from the read, or should not be in it.
     pub writes: Vec<Id>,
-    /// The part of the data type, if one is concerned.
+    /// The affected part of the data type, if any.
     pub path: Path,
-    /// A clause such as `lacks "milk"`.
+    /// A description, as a clause such as `lacks "milk"`.
     pub text: String,
 }
 
@@ -51,17 +52,17 @@ pub struct Mismatch {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Wrong {
-    /// The read lacks something.
+    /// The read is missing something.
     Lost,
-    /// The read shows something that is gone, that nobody has written, or that it has shown already.
+    /// The read contains something that was removed, was never written, or is counted twice.
     Extra,
 }
 
-/// The writes that have added one thing, by the names of their requests.
+/// The writes that added one value, element or increment, grouped by request.
 type Requests = BTreeMap<Name, Vec<Id>>;
 
 impl History {
-    /// Returns all differences between `reading`, which was taken at the time `now`, and what the key must hold.
+    /// Returns all differences between `reading`, taken at time `now`, and what the key must hold.
     pub fn check(&self, reading: &Reading, now: &Times) -> Vec<Mismatch> {
         let fates = self.fates_with_registers(now);
         let mut values: BTreeMap<String, Requests> = BTreeMap::new();
@@ -98,7 +99,7 @@ impl History {
         mismatches
     }
 
-    /// **A register shows the latest of the assignments that are left.**
+    /// **A register returns the latest of its remaining assignments.**
     fn fates_with_registers(&self, now: &Times) -> Vec<Fate> {
         let fates = self.fates(now);
         let left: Vec<Id> = self.assignments().filter(|&id| fates[id] != Fate::Gone).collect();
@@ -110,7 +111,7 @@ impl History {
         result
     }
 
-    /// Of assignments at about the same time, each may lose, but not all.
+    /// Any one of several near-simultaneous assignments may lose, but they cannot all lose.
     fn check_register_has_value(
         &self,
         path: &Path,
@@ -123,7 +124,7 @@ impl History {
         }
         let fates = self.fates(now);
         writes.retain(|&id| fates[id] == Fate::Live);
-        let text = "shows nothing of what was assigned".into();
+        let text = "shows none of the assigned values".into();
         (!writes.is_empty()).then(|| Mismatch { wrong: Wrong::Lost, writes, path: path.clone(), text })
     }
 
@@ -135,7 +136,7 @@ impl History {
         self.writes[id].change().map(|(path, _)| path)
     }
 
-    /// **An element is shown as long as any request that has added it is.**
+    /// **An element is visible as long as any request that added it is.**
     fn check_elements(
         &self,
         path: &Path,
@@ -164,7 +165,7 @@ impl History {
         added.into_iter().filter_map(check).collect()
     }
 
-    /// **A counter shows the sum of its increments.**
+    /// **A counter returns the sum of its increments.**
     fn check_sum(&self, path: &Path, shown: i128, requests: &Requests, fates: &[Fate]) -> Option<Mismatch> {
         let mut required = 0;
         let mut optional = Vec::new();
@@ -179,7 +180,7 @@ impl History {
             optional
                 .extend(attempts[1..].iter().filter(|&&retry| self.may_count_again(retry)).map(|_| amount));
         }
-        if is_sum_of_some(shown - required, &optional) {
+        if is_subset_sum(shown - required, &optional) {
             return None;
         }
         Some(Mismatch {
@@ -194,7 +195,7 @@ impl History {
     }
 }
 
-fn is_sum_of_some(sum: i128, amounts: &[i128]) -> bool {
+fn is_subset_sum(sum: i128, amounts: &[i128]) -> bool {
     let least: i128 = amounts.iter().filter(|amount| **amount < 0).sum();
     let greatest: i128 = amounts.iter().filter(|amount| **amount > 0).sum();
     if !(least..=greatest).contains(&sum) {
@@ -202,7 +203,7 @@ fn is_sum_of_some(sum: i128, amounts: &[i128]) -> bool {
     }
     match amounts {
         [first, rest @ ..] if amounts.len() <= OPTIONAL_AMOUNTS_MAX => {
-            is_sum_of_some(sum, rest) || is_sum_of_some(sum - first, rest)
+            is_subset_sum(sum, rest) || is_subset_sum(sum - first, rest)
         }
         _ => true,
     }

@@ -1,4 +1,4 @@
-//! Reads settings and scenarios from TOML files, and names the place of each mistake.
+//! A TOML reader for settings and scenarios that reports the location of each error.
 
 mod source;
 
@@ -10,10 +10,9 @@ use self::source::{Source, ValueError};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Mistake {
-    /// Lines are counted from 1.
+    /// The file is not valid TOML. Lines are numbered from 1.
     Syntax { line: usize, message: String },
-    /// A value does not have the expected type, or a key is missing or unknown. The path is, for example,
-    /// `fault[1].crash.node`. It is empty if the whole file is wrong.
+    /// A value has the wrong type, or a key is missing or unknown. The path looks like `fault[1].crash.node`, and is empty if the error concerns the whole file.
     Value { path: String, message: String },
 }
 
@@ -21,14 +20,14 @@ pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, Mistake> {
     deserialize(document(text)?)
 }
 
-/// If a file has the key at the path `given`, its table at the path `table` gets those of `keys` that it lacks. These are TOML.
+/// Conditional defaults: if a file has the key at path `given`, the entries of `keys` (TOML text) are added to the table at path `table` unless already set.
 pub struct Defaults {
     pub given: &'static str,
     pub table: &'static str,
     pub keys: &'static str,
 }
 
-/// Reads two types from one file. The second gets the keys at `paths`, each a section and a key, and the first gets all others.
+/// Deserializes one file into two types. `B` gets the `(section, key)` pairs in `paths`, and `A` gets everything else.
 pub fn parse_split<A: DeserializeOwned, B: DeserializeOwned>(
     text: &str,
     paths: &[(&str, &str)],
@@ -66,7 +65,7 @@ pub fn parse_split<A: DeserializeOwned, B: DeserializeOwned>(
     Ok((first, deserialize(second)?))
 }
 
-/// A text that is no TOML has no key.
+/// Returns whether `text` is valid TOML and has a key at `path`.
 pub fn has_key(text: &str, path: &str) -> bool {
     document(text).is_ok_and(|mut table| value_at(&mut table, path).is_some())
 }
@@ -90,7 +89,7 @@ fn deserialize<T: DeserializeOwned>(document: DeTable<'_>) -> Result<T, Mistake>
         .map_err(|error: ValueError| Mistake::Value { path: error.path(), message: error.message })
 }
 
-/// Returns the number of the line that contains the value of `path`, or the table around it if the value is missing.
+/// Returns the line number of the value at `path`, or of its enclosing table if the value is missing.
 pub fn find_line(text: &str, path: &str) -> Option<usize> {
     let document = DeTable::parse(text).ok()?;
     let mut table = document.get_ref();
@@ -105,11 +104,11 @@ pub fn find_line(text: &str, path: &str) -> Option<usize> {
         let DeValue::Table(inner) = value.get_ref() else { break };
         table = inner;
     }
-    found.map(|at| line_of(text, at))
+    found.map(|offset| line_of(text, offset))
 }
 
-fn line_of(text: &str, at: usize) -> usize {
-    text.as_bytes()[..at.min(text.len())].iter().filter(|byte| **byte == b'\n').count() + 1
+fn line_of(text: &str, offset: usize) -> usize {
+    text.as_bytes()[..offset.min(text.len())].iter().filter(|byte| **byte == b'\n').count() + 1
 }
 
 fn one_line(message: &str) -> String {
@@ -148,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_has_a_path_and_a_line() {
+    fn an_error_has_a_path_and_a_line() {
         for (text, place, line, text_of_error) in [
             ("share = 1.0", "", None, "missing field `size`"),
             ("share = 1.0\nsize = -1", "size", Some(2), "invalid value: integer `-1`, expected u64"),

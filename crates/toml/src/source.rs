@@ -1,7 +1,6 @@
-//! Gives the values of a parsed document to serde, and notes the place of each mistake.
+//! A serde deserializer for a parsed document that tracks the path of each error.
 //!
-//! The deserializers of the crate `toml` have several types, and the compiler generates the code of every scenario and
-//! setting for each of them. That took a quarter of the time for `crates/sim`. This module has one type for all values.
+//! The `toml` crate has several deserializer types, and every scenario and settings type is monomorphized for each of them, which would take a quarter of the compile time of `crates/sim`. This module uses one type for all values.
 
 use std::borrow::Cow;
 use std::fmt::{self, Display};
@@ -21,7 +20,7 @@ pub struct ValueError {
     /// The keys and indexes that lead to the value, in reverse order: `.node`, `.crash`, `[1]`, `.fault`.
     steps: Vec<String>,
     pub message: String,
-    /// The message ends with the list of the allowed keys.
+    /// Whether the key is unknown, in which case the message ends with the list of allowed keys.
     pub is_unknown_key: bool,
 }
 
@@ -153,7 +152,7 @@ impl<'de> SeqAccess<'de> for Items<'_> {
 
 struct Entries<'a> {
     entries: toml::map::Iter<'a, Spanned<Cow<'a, str>>, Spanned<DeValue<'a>>>,
-    /// The key and the value of the last entry whose key was read.
+    /// The entry whose key was read last.
     value: Option<(&'a str, &'a DeValue<'a>)>,
 }
 
@@ -175,7 +174,7 @@ impl<'de> MapAccess<'de> for Entries<'_> {
     }
 }
 
-/// A variant of an enum: its name alone, or a table with its name and content.
+/// An enum variant: either a bare name, or a table with one entry that maps the name to its content.
 struct Variant<'a> {
     name: &'a str,
     content: Option<&'a DeValue<'a>>,
@@ -217,7 +216,7 @@ impl<'de> VariantAccess<'de> for Variant<'_> {
         Source(content).deserialize_any(visitor).map_err(|error| error.within_key(self.name))
     }
 
-    /// Refuses unknown fields, even if the type ignores them.
+    /// Rejects unknown fields, even if the type would ignore them.
     fn struct_variant<V: Visitor<'de>>(
         self,
         fields: &'static [&'static str],

@@ -1,4 +1,4 @@
-//! Decides whether a failed attempt had enough nodes to succeed, and whether the facts of the run excuse it.
+//! Decides whether a failed attempt could reach enough nodes to succeed, and if so, whether an exemption applies.
 
 #[cfg(test)]
 mod tests;
@@ -12,15 +12,14 @@ use crate::judgement::Exemption;
 use crate::observations::{Attempt, Delays, Failure, Observations, Outage, Part, Write};
 use crate::verdict::seconds;
 
-/// A write needs two round trips to its coordinator, one to the replicas, one more after a new fence, and one for a get if it
-/// changes a data type.
+/// A write needs two round trips to its coordinator, one to the replicas, one more after a new fence, and one for a get if it updates a data type.
 const WRITE_ROUND_TRIPS: u64 = 5;
 
-/// A get needs one round trip for the digests and one for the state. A hedged get may ask its homes in two turns.
+/// A get needs one round trip for the digests and one for the state. A hedged get may query its homes in two rounds.
 const GET_ROUND_TRIPS: u64 = 3;
 
 pub(super) struct Timetables<'a> {
-    /// This has the faults of processes and links, but not those that concern only a disk.
+    /// Process and link faults, but not disk-only faults.
     any: Timetable,
     total: Timetable,
     disk_faults: Timetable,
@@ -36,26 +35,26 @@ impl<'a> Timetables<'a> {
         Self {
             any: Timetable::of(outages.iter()),
             total: Timetable::of(outages.iter().filter(|outage| outage.is_total)),
-            disk_faults: of_internals(|it| &it.disk_faults),
-            long_queues: of_internals(|it| &it.long_queues),
-            suspicions: of_internals(|it| &it.suspicions),
+            disk_faults: of_internals(|internals| &internals.disk_faults),
+            long_queues: of_internals(|internals| &internals.long_queues),
+            suspicions: of_internals(|internals| &internals.suspicions),
             delays: *delays,
             internals: internals.as_ref(),
         }
     }
 }
 
-/// A failed attempt that had enough nodes. A method with `since_ns` looks at the time from then to the end of the attempt.
+/// A failed attempt that could reach enough nodes. Methods that take `since_ns` consider the period from then until the end of the attempt.
 pub(super) struct Case<'a> {
     run: &'a Timetables<'a>,
     attempt: &'a Attempt,
     failure: &'a Failure,
-    /// A repetition may join the work of the first attempt, which began at this time.
+    /// The start of the first attempt, whose work a retry may join.
     first_ns: u64,
     get: Option<&'a FailedGet>,
 }
 
-/// Returns the parts that `from` needs to talk with `to`.
+/// Returns the parts that must work for `from` to talk to `to`.
 fn path(from: u32, to: u32) -> [Part; 4] {
     [Part::Node(to), Part::Link(from, to), Part::Link(to, from), Part::Network]
 }
@@ -91,7 +90,7 @@ impl<'a> Case<'a> {
         } else if any(Self::lacks_time) {
             Some(Exemption::ShortTimeout)
         } else {
-            any(Self::lacks_news).then_some(Exemption::DetectionTime)
+            any(Self::may_not_have_detected_recovery).then_some(Exemption::DetectionTime)
         }
     }
 
@@ -151,8 +150,7 @@ impl<'a> Case<'a> {
         self.run.suspicions.touches(Part::Link(from, to), self.attempt.began_ns, self.attempt.ended_ns)
     }
 
-    /// Checks whether `from` reaches `to`, and must know that. An earlier fault counts only while a suspicion outlasts it, or if
-    /// it has met an earlier attempt.
+    /// Returns whether `from` can reach `to` and must be aware of that. An earlier fault counts only while the suspicion it caused lasts, or if it hit an earlier attempt.
     fn relies_on(&self, from: u32, to: u32) -> bool {
         let recently_ns = self.attempt.began_ns.saturating_sub(self.run.delays.recovery_ns);
         let may_suspect = self.run.internals.is_none() || self.suspects(from, to);
@@ -163,8 +161,7 @@ impl<'a> Case<'a> {
         !self.failure.homes.is_empty() && self.failure.homes.iter().all(|homes| homes.contains(&node))
     }
 
-    /// Returns the node asked, and those that have coordinated for it. From outside, that may be any home, or any member if the node
-    /// asked may have avoided all homes.
+    /// Returns the node that the client contacted, and those that coordinated on its behalf. Without internals, that could be any home, or any member if the contacted node may have avoided all homes.
     fn coordinators(&self) -> Vec<u32> {
         let asked = self.attempt.node;
         let Failure { members, homes, offered_to, .. } = self.failure;
@@ -181,7 +178,7 @@ impl<'a> Case<'a> {
         nodes
     }
 
-    /// A get, or a write that has certainly done nothing, could have used the disks of other nodes.
+    /// A get, or a write that was definitely not applied, could have used other nodes' disks instead.
     fn needs_disk_of_coordinator(&self) -> bool {
         self.get.is_none() && self.attempt.outcome != Outcome::Refused
     }
@@ -194,7 +191,7 @@ impl<'a> Case<'a> {
             || !self.has_quorum(|to| self.reaches(coordinator, to))
     }
 
-    fn lacks_news(&self, coordinator: u32) -> bool {
+    fn may_not_have_detected_recovery(&self, coordinator: u32) -> bool {
         !self.has_quorum(|to| self.relies_on(coordinator, to))
             || (self.run.internals.is_none() && !self.relies_on(self.attempt.node, coordinator))
     }
@@ -203,15 +200,15 @@ impl<'a> Case<'a> {
         !self.has_quorum(|to| self.reaches(coordinator, to) && !self.failure.full_fallbacks.contains(&to))
     }
 
-    /// Checks whether the disk of `node` had a long queue that the cluster has not built by itself.
+    /// Returns whether `node`'s disk had a long queue that the cluster did not cause itself.
     fn is_busy(&self, node: u32) -> bool {
         let Attempt { began_ns, ended_ns, .. } = *self.attempt;
-        let mut strains = self.run.internals.iter().flat_map(|it| &it.strains);
+        let mut strains = self.run.internals.iter().flat_map(|internals| &internals.strains);
         self.run.long_queues.touches(Part::Node(node), began_ns, ended_ns)
             && strains.any(|strain| *strain.start() <= ended_ns && *strain.end() >= began_ns)
     }
 
-    /// Fallbacks must replace one busy home. If they replaced several, they would spread the overload.
+    /// Fallbacks must stand in for one busy home, but not for several, which would spread the overload.
     fn is_overloaded(&self, coordinator: u32) -> bool {
         let is_free = |to| self.reaches(coordinator, to) && !self.is_busy(to);
         let busy = self.failure.members.iter().filter(|node| self.is_busy(**node)).count();
@@ -221,17 +218,17 @@ impl<'a> Case<'a> {
             || (busy > 1 && has_busy_home && !self.has_quorum(|to| is_free(to) && self.is_home(to)))
     }
 
-    /// Checks whether the time ran out, and was too short for the work and for the nodes that `from` had to try in vain.
+    /// Returns whether the attempt timed out, and the timeout was too short for the work plus the unusable nodes that `from` had to try.
     fn lacks_time(&self, from: u32) -> bool {
         let Attempt { began_ns, ended_ns, .. } = *self.attempt;
         let has_run_out = ended_ns.saturating_sub(began_ns) >= self.failure.timeout_ns / 2;
-        // A fallback gets a write only after the asked node has tried the homes, and then tries them itself.
+        // A fallback gets a write only after the contacted node has tried the homes, and then tries them again itself.
         let is_second = from != self.attempt.node && self.run.internals.is_some() && !self.is_home(from);
         let tries = self.tries(from) + if is_second { self.tries(self.attempt.node) } else { 0 };
         has_run_out && self.work_ns(from) + tries * self.run.delays.try_ns > self.failure.timeout_ns
     }
 
-    /// Returns the time that the attempt needs if each step is as slow as the slowest one of that moment.
+    /// Returns how long the attempt takes if every step is as slow as the slowest one at that time.
     fn work_ns(&self, from: u32) -> u64 {
         let Some(Internals { message_times, disk_times, .. }) = self.run.internals else {
             return self.run.delays.write_ns;
@@ -239,13 +236,13 @@ impl<'a> Case<'a> {
         let round_trips = match self.get {
             None => WRITE_ROUND_TRIPS + self.failure.full_fallbacks.len() as u64,
             Some(_) if self.has_quorum(|to| self.is_home(to) && self.relies_on(from, to)) => GET_ROUND_TRIPS,
-            // The get asks one fallback after the other for a copy.
+            // The get asks the fallbacks for a copy one at a time.
             Some(_) => GET_ROUND_TRIPS + self.failure.members.len() as u64,
         };
         round_trips * (2 * message_times.during(self.attempt) + disk_times.during(self.attempt))
     }
 
-    /// Counts the useless nodes that `from` may wait for. All that it knows to be unreachable cost one try together.
+    /// Counts the unusable nodes that `from` may wait for. All those it knows to be unreachable count as a single try.
     fn tries(&self, from: u32) -> u64 {
         let &Attempt { began_ns, ended_ns, .. } = self.attempt;
         let members = &self.failure.members;
@@ -257,9 +254,9 @@ impl<'a> Case<'a> {
                 || (!needs_suspects && self.run.suspicions.covers(Part::Link(from, *to), began_ns, ended_ns))
         };
         let homes = self.failure.homes.iter().flatten().filter(|home| !members.contains(home));
-        let useless = members.iter().filter(|to| !self.relies_on(from, **to) || self.is_busy(**to));
+        let unusable = members.iter().filter(|to| !self.relies_on(from, **to) || self.is_busy(**to));
         let (known, unknown): (BTreeSet<u32>, BTreeSet<u32>) =
-            useless.chain(homes).copied().partition(is_known);
+            unusable.chain(homes).copied().partition(is_known);
         unknown.len() as u64 + u64::from(self.run.internals.is_some() && !known.is_empty())
     }
 }

@@ -1,6 +1,6 @@
-//! Judges that gets succeed if enough nodes can be reached, and that an overload ends with its cause.
+//! Checks that gets succeed if enough nodes can be reached, and that an overload ends when its cause does.
 
-use super::Docket;
+use super::Tally;
 use super::availability::{Case, Timetables};
 use crate::internals::{Load, ServiceLog};
 use crate::judgement::{Judgement, Ruling, Service};
@@ -8,14 +8,14 @@ use crate::observations::Observations;
 use crate::verdict::seconds;
 use crate::violation::{Violation, ViolationKind};
 
-/// A share of fewer attempts says too little.
+/// With fewer attempts, a failure rate is not meaningful.
 const ATTEMPTS_MIN: u64 = 100;
 
-/// Rules on each promise of [`Service`]. The keys of `observations` play no part.
+/// Checks each [`Service`] guarantee. The keys in `observations` are ignored.
 pub fn judge_service(observations: &Observations, log: &ServiceLog) -> Judgement {
     let mut judgement = Judgement::default();
     let timetables = Timetables::of(observations);
-    let mut gets = Docket { cases: log.gets_succeeded, ..Docket::default() };
+    let mut gets = Tally { cases: log.gets_succeeded, ..Tally::default() };
     for get in &log.failed_gets {
         let Some(case) = Case::of_get(&timetables, get) else { continue };
         gets.cases += 1;
@@ -24,7 +24,7 @@ pub fn judge_service(observations: &Observations, log: &ServiceLog) -> Judgement
             None => {
                 let facts = Violation::of(ViolationKind::FailedRequest).key(&get.key);
                 let facts = facts.node(get.attempt.node).at_ns(get.attempt.ended_ns);
-                gets.convict(Service::Readable, facts, || {
+                gets.report(Service::Readable, facts, || {
                     format!("a get of {}: {}", get.key, case.explain())
                 });
             }
@@ -32,39 +32,39 @@ pub fn judge_service(observations: &Observations, log: &ServiceLog) -> Judgement
     }
     let why = (gets.cases == 0).then_some("no get could reach enough nodes");
     let readable = gets.ruling(why, &mut judgement);
-    let recovers = judge_loads(log, &mut judgement);
+    let recovers = check_loads(log, &mut judgement);
     judgement.service = [(Service::Readable, readable), (Service::Recovers, recovers)].into();
     judgement
 }
 
-fn judge_loads(log: &ServiceLog, judgement: &mut Judgement) -> Ruling {
-    let mut docket = Docket { cases: 1, ..Docket::default() };
+fn check_loads(log: &ServiceLog, judgement: &mut Judgement) -> Ruling {
+    let mut tally = Tally { cases: 1, ..Tally::default() };
     let Some([before, after]) = log.loads else {
-        return docket.ruling(Some("an operator changed the cluster"), judgement);
+        return tally.ruling(Some("an operator changed the cluster"), judgement);
     };
     let rate = |load: Load| load.attempts as f64 * 1e9 / load.until_ns.saturating_sub(load.from_ns) as f64;
     let why = if before.attempts.min(after.attempts) < ATTEMPTS_MIN {
-        Some("the run has no calm time with load both before and after faults")
+        Some("the run needs fault-free load both before and after the faults")
     } else if before.failed * 100 > before.attempts {
-        Some("the cluster did not carry its load before the faults")
+        Some("the cluster did not sustain its load before the faults")
     } else {
         None
     };
-    // Clients repeat what fails, so more attempts are no excuse. More successes than before are one.
+    // Clients retry failures, so a higher attempt rate is no excuse. A higher success rate than before is.
     let served = rate(Load { attempts: after.attempts.saturating_sub(after.failed), ..after });
     if why.is_none() && after.failed * 10 > after.attempts && served < rate(before) {
         let facts =
             Violation { kind: ViolationKind::FailedRequest, ..log.last_failure.clone().unwrap_or_default() };
-        docket.convict(Service::Recovers, facts, || {
+        tally.report(Service::Recovers, facts, || {
             let [from, until, first] = [after.from_ns, after.until_ns, before.until_ns].map(seconds);
             format!(
-                "from {from} to {until}, long after the last fault, {} of {} attempts failed and {served:.0} succeeded each second, \
-                 although the cluster had carried {:.0} each second until {first}",
+                "from {from} to {until}, long after the last fault, {} of {} attempts failed and {served:.0} succeeded per second, \
+                 although the cluster had sustained {:.0} per second until {first}",
                 after.failed,
                 after.attempts,
                 rate(before)
             )
         });
     }
-    docket.ruling(why, judgement)
+    tally.ruling(why, judgement)
 }

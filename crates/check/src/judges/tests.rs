@@ -6,7 +6,7 @@ use crate::observations::{Attempt, Delays, Failure, Outage, Part, Read, Reading}
 
 const SECOND: u64 = 1_000_000_000;
 
-/// The write with the number `id` is sent to node 1 at second `id`, and takes half a second.
+/// Write `id` is sent to node 1 at second `id`, and takes half a second.
 fn write(id: u64, change: Change, seen: &[u64], outcomes: &[Outcome]) -> Write {
     let began_ns = id * SECOND;
     let ended_ns = id * SECOND + SECOND / 2;
@@ -69,7 +69,7 @@ fn concurrent_versions_must_all_be_shown() {
 }
 
 #[test]
-fn a_delete_takes_only_what_its_client_had_seen_and_takes_it_for_good() {
+fn a_delete_permanently_removes_only_what_its_client_had_seen() {
     let writes = [put(1, &[]), put(2, &[]), write(3, Change::Delete, &[1], &[Acked])];
     assert_eq!(broken(KeyKind::Siblings, &writes, versions(&[2])), []);
     assert_eq!(broken(KeyKind::Siblings, &writes, versions(&[])), [Kept]);
@@ -77,7 +77,7 @@ fn a_delete_takes_only_what_its_client_had_seen_and_takes_it_for_good() {
 }
 
 #[test]
-fn a_delete_of_unknown_outcome_is_done_wholly_or_not_at_all() {
+fn a_delete_of_unknown_outcome_is_applied_fully_or_not_at_all() {
     let writes = [put(1, &[]), put(2, &[]), write(3, Change::Delete, &[1, 2], &[Unknown])];
     assert_eq!(broken(KeyKind::Siblings, &writes, versions(&[])), []);
     assert_eq!(broken(KeyKind::Siblings, &writes, versions(&[1, 2])), []);
@@ -96,7 +96,7 @@ fn a_read_may_be_stale_but_may_not_show_a_version_beside_its_replacement() {
 }
 
 #[test]
-fn only_a_write_that_its_client_repeated_may_come_back_as_a_second_version() {
+fn only_a_write_that_its_client_retried_may_come_back_as_a_second_version() {
     let judge = |outcomes: &[Outcome], tag| {
         let writes = [write(1, Change::Put, &[], outcomes), write(2, Change::Delete, &[1], &[Acked])];
         let mut observations = run(KeyKind::Siblings, &writes, Reading::Versions(vec![(WriteId(1), tag)]));
@@ -185,9 +185,8 @@ fn listings_must_agree_with_gets() {
     );
 }
 
-/// Judges a write at node 1 of 4 that fails at second 50.5. Its homes are the other three nodes, and W is 2. Each outage
-/// is total, and has its times in tenths of a second.
-fn judge_failure(timeout_ns: u64, outages: &[(Part, u64, u64)]) -> (u64, Vec<Guarantee>, Vec<Exemption>) {
+/// Checks a write at node 1 of 4 that fails at 50.5 s. Its homes are the other three nodes, and W is 2. Outages are total, with times in tenths of a second.
+fn check_failure(timeout_ns: u64, outages: &[(Part, u64, u64)]) -> (u64, Vec<Guarantee>, Vec<Exemption>) {
     let mut failed = write(50, Change::Put, &[], &[Unknown]);
     let members = vec![1, 2, 3, 4];
     let homes = vec![vec![2, 3, 4]];
@@ -215,10 +214,10 @@ fn judge_failure(timeout_ns: u64, outages: &[(Part, u64, u64)]) -> (u64, Vec<Gua
 #[test]
 fn a_write_must_succeed_if_w_nodes_can_be_reached() {
     let down = |node| (Part::Node(node), 10, 990);
-    assert_eq!(judge_failure(SECOND / 2, &[]), (1, vec![Writable], vec![]));
-    assert_eq!(judge_failure(SECOND / 2, &[down(2), down(3)]), (1, vec![Writable], vec![]));
+    assert_eq!(check_failure(SECOND / 2, &[]), (1, vec![Writable], vec![]));
+    assert_eq!(check_failure(SECOND / 2, &[down(2), down(3)]), (1, vec![Writable], vec![]));
     assert_eq!(
-        judge_failure(SECOND / 2, &[down(2), down(3), (Part::Link(4, 1), 10, 990)]),
+        check_failure(SECOND / 2, &[down(2), down(3), (Part::Link(4, 1), 10, 990)]),
         (0, vec![], vec![])
     );
 }
@@ -226,12 +225,12 @@ fn a_write_must_succeed_if_w_nodes_can_be_reached() {
 #[test]
 fn a_failed_write_is_exempt_only_close_to_a_change() {
     let exempt = |exemption| (1, vec![], vec![exemption]);
-    assert_eq!(judge_failure(SECOND, &[(Part::Node(2), 502, 990)]), exempt(Exemption::CoordinatorFailed));
+    assert_eq!(check_failure(SECOND, &[(Part::Node(2), 502, 990)]), exempt(Exemption::CoordinatorFailed));
     let lately = [(Part::Node(2), 490, 990), (Part::Node(3), 490, 990)];
-    assert_eq!(judge_failure(SECOND / 2, &lately), exempt(Exemption::ShortTimeout));
-    assert_eq!(judge_failure(SECOND, &lately).1, [Writable]);
-    assert_eq!(judge_failure(SECOND, &[(Part::Node(2), 10, 495)]), exempt(Exemption::DetectionTime));
-    assert_eq!(judge_failure(SECOND, &[(Part::Node(2), 10, 480)]).1, [Writable]);
+    assert_eq!(check_failure(SECOND / 2, &lately), exempt(Exemption::ShortTimeout));
+    assert_eq!(check_failure(SECOND, &lately).1, [Writable]);
+    assert_eq!(check_failure(SECOND, &[(Part::Node(2), 10, 495)]), exempt(Exemption::DetectionTime));
+    assert_eq!(check_failure(SECOND, &[(Part::Node(2), 10, 480)]).1, [Writable]);
 }
 
 #[test]
@@ -240,7 +239,7 @@ fn nothing_holds_without_a_case_or_without_final_reads() {
         judge_guarantees(observations)
             .guarantees
             .values()
-            .filter(|it| matches!(it, Ruling::NotChecked { .. }))
+            .filter(|ruling| matches!(ruling, Ruling::NotChecked { .. }))
             .count()
     };
     assert_eq!(unchecked(&Observations::default()), 5);

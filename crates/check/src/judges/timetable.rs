@@ -1,10 +1,10 @@
-//! Answers when the parts of a cluster were out of order.
+//! An index of when each part of the cluster was down.
 
 use std::collections::BTreeMap;
 
 use crate::observations::{Outage, Part};
 
-/// The outages of each part as pairs of times. The pairs are sorted, and do not overlap.
+/// The outages of each part, as sorted, non-overlapping `(start, end)` pairs.
 pub(super) struct Timetable(BTreeMap<Part, Vec<(u64, u64)>>);
 
 impl Timetable {
@@ -26,7 +26,7 @@ impl Timetable {
         Self(parts)
     }
 
-    /// Returns the last outage of `part` that began at `ns` or earlier.
+    /// Returns the last outage of `part` that started at or before `ns`.
     fn last(&self, part: Part, ns: u64) -> Option<(u64, u64)> {
         let periods = self.0.get(&part)?;
         periods[..periods.partition_point(|(from, _)| *from <= ns)].last().copied()

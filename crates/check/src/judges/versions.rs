@@ -1,39 +1,37 @@
-//! Judges plain values and registers. A write replaces the versions that its client had seen, and what their clients
-//! had seen in turn.
+//! Checks plain values and registers. A write supersedes the versions its client had seen and, transitively, whatever their clients had seen.
 //!
-//! A read during the run may be stale, so it proves little: only that a write was done twice or in spite of a refusal,
-//! or that a version stands beside one that has replaced it. The final reads must show exactly what is left.
+//! A read during the run may be stale, so it proves little: only that a write was applied twice or despite being refused, or that a version is a sibling of one that superseded it. The final reads must show exactly what is left.
 
-use super::{Court, describe};
+use super::{Checker, describe};
 use crate::history::{Outcome, WriteId};
 use crate::judgement::{Exemption, Guarantee};
 use crate::observations::{Change, KeyHistory, KeyKind, Observations, Read, Reading, Write};
 use crate::verdict::seconds;
 use crate::violation::ViolationKind::{Lost, Other, Returned};
 
-/// The writes of one key. Each is named by its index in [`KeyHistory::writes`].
+/// The writes of one key, each identified by its index in [`KeyHistory::writes`].
 struct Lineage<'a> {
     key: &'a KeyHistory,
-    /// The writes that the client of each write had seen. They all have lower indices.
+    /// For each write, the writes its client had seen. They all have lower indices.
     parents: Vec<Vec<usize>>,
     has_child: Vec<bool>,
-    /// The tag with which each write was first shown.
+    /// The tag with which each write was first read.
     tags: Vec<Option<u64>>,
-    is_done_twice: Vec<bool>,
-    /// A read has shown the write although it was replaced: beside the replacement, or at the end.
+    is_applied_twice: Vec<bool>,
+    /// For each superseded write that reappeared, its successor and the read that returned it: either next to that successor, or at the end.
     returns: Vec<Option<(usize, &'a Read)>>,
 }
 
-pub(super) fn judge(court: &mut Court<'_>, key: &KeyHistory) {
+pub(super) fn check(checker: &mut Checker<'_>, key: &KeyHistory) {
     let mut lineage = Lineage::new(key);
     for read in key.reads.iter().chain(&key.final_reads) {
-        lineage.examine(court, read);
+        lineage.examine(checker, read);
     }
-    lineage.judge_once(court);
-    lineage.judge_stays_deleted(court);
+    lineage.check_once(checker);
+    lineage.check_stays_deleted(checker);
     for (number, read) in key.final_reads.iter().enumerate() {
         if key.final_reads[..number].iter().all(|earlier| earlier.value != read.value) {
-            lineage.judge_kept(court, read);
+            lineage.check_kept(checker, read);
         }
     }
 }
@@ -49,16 +47,16 @@ fn index_of(key: &KeyHistory, id: WriteId) -> Option<usize> {
 impl<'a> Lineage<'a> {
     fn new(key: &'a KeyHistory) -> Self {
         let count = key.writes.len();
-        let parents_of = |(at, write): (usize, &Write)| {
-            write.seen.iter().filter_map(|id| index_of(key, *id)).filter(|parent| *parent < at).collect()
+        let parents_of = |(index, write): (usize, &Write)| {
+            write.seen.iter().filter_map(|id| index_of(key, *id)).filter(|parent| *parent < index).collect()
         };
         let parents: Vec<Vec<usize>> = key.writes.iter().enumerate().map(parents_of).collect();
         let mut has_child = vec![false; count];
         parents.iter().flatten().for_each(|parent| has_child[*parent] = true);
         let tags = vec![None; count];
-        let is_done_twice = vec![false; count];
+        let is_applied_twice = vec![false; count];
         let returns = vec![None; count];
-        Self { key, parents, has_child, tags, is_done_twice, returns }
+        Self { key, parents, has_child, tags, is_applied_twice, returns }
     }
 
     fn describe(&self, write: usize) -> String {
@@ -69,23 +67,23 @@ impl<'a> Lineage<'a> {
         versions(read).iter().filter_map(|(id, _)| index_of(self.key, *id)).collect()
     }
 
-    /// Takes from `read` what even a stale read proves.
-    fn examine(&mut self, court: &mut Court<'_>, read: &'a Read) {
+    /// Records what `read` proves even if it is stale.
+    fn examine(&mut self, checker: &mut Checker<'_>, read: &'a Read) {
         let mut oldest_replaced = usize::MAX;
         for (id, tag) in versions(read) {
-            let Some(at) = index_of(self.key, *id) else {
+            let Some(index) = index_of(self.key, *id) else {
                 let node = read.node;
                 let name = &self.key.name;
                 let when = seconds(read.ended_ns);
                 let facts = self.key.violation(Other).write(*id).node(node).at_ns(read.ended_ns);
-                court.convict(Guarantee::Once, facts, || {
+                checker.report(Guarantee::Once, facts, || {
                     format!("at {when} n{node} shows {id} in {name}, where nobody wrote it")
                 });
                 continue;
             };
-            self.is_done_twice[at] |= *self.tags[at].get_or_insert(*tag) != *tag;
-            if self.has_child[at] && self.returns[at].is_none() {
-                oldest_replaced = oldest_replaced.min(at);
+            self.is_applied_twice[index] |= *self.tags[index].get_or_insert(*tag) != *tag;
+            if self.has_child[index] && self.returns[index].is_none() {
+                oldest_replaced = oldest_replaced.min(index);
             }
         }
         if versions(read).len() < 2 || oldest_replaced == usize::MAX {
@@ -108,44 +106,44 @@ impl<'a> Lineage<'a> {
         }
     }
 
-    fn judge_once(&self, court: &mut Court<'_>) {
-        for (at, write) in self.key.writes.iter().enumerate() {
+    fn check_once(&self, checker: &mut Checker<'_>) {
+        for (index, write) in self.key.writes.iter().enumerate() {
             if write.is_repeated() {
-                court.judgement.exempt(Exemption::RepeatedByClient, self.is_done_twice[at].into());
+                checker.judgement.exempt(Exemption::RepeatedByClient, self.is_applied_twice[index].into());
                 continue;
             }
-            court.count(Guarantee::Once, 1);
+            checker.count(Guarantee::Once, 1);
             let facts = || self.key.violation(Other).write(write.id);
-            if self.is_done_twice[at] {
+            if self.is_applied_twice[index] {
                 let why = "was sent once, but clients got two versions of it";
-                court.convict(Guarantee::Once, facts(), || format!("{} {why}", self.describe(at)));
-            } else if self.tags[at].is_some() && write.outcome() == Outcome::Refused {
-                court.convict(Guarantee::Once, facts(), || {
-                    format!("{} was shown to a client", self.describe(at))
+                checker.report(Guarantee::Once, facts(), || format!("{} {why}", self.describe(index)));
+            } else if self.tags[index].is_some() && write.outcome() == Outcome::Refused {
+                checker.report(Guarantee::Once, facts(), || {
+                    format!("{} was shown to a client", self.describe(index))
                 });
             }
         }
     }
 
-    /// Returns for each write a later one that had seen it, and for which `counts` is true.
+    /// Returns, for each write, a later write that had seen it and satisfies `counts`.
     fn successors(&self, counts: impl Fn(usize) -> bool) -> Vec<Option<usize>> {
         let mut successors = vec![None; self.parents.len()];
-        for (at, parents) in self.parents.iter().enumerate().rev() {
-            if let Some(successor) = counts(at).then_some(at).or(successors[at]) {
+        for (index, parents) in self.parents.iter().enumerate().rev() {
+            if let Some(successor) = counts(index).then_some(index).or(successors[index]) {
                 parents.iter().for_each(|parent| successors[*parent] = Some(successor));
             }
         }
         successors
     }
 
-    /// Returns the reason why `write` may be shown again after it was replaced.
-    fn excuse_return(&self, court: &Court<'_>, write: usize) -> Option<Exemption> {
-        // The value of a register does not show which attempt has assigned it.
-        let may_be_done_twice = self.is_done_twice[write] || self.key.kind == KeyKind::Register;
-        if may_be_done_twice && self.key.writes[write].is_repeated() {
+    /// Returns the exemption under which `write` may reappear after being superseded.
+    fn excuse_return(&self, checker: &Checker<'_>, write: usize) -> Option<Exemption> {
+        // A register's value does not reveal which attempt assigned it.
+        let may_be_applied_twice = self.is_applied_twice[write] || self.key.kind == KeyKind::Register;
+        if may_be_applied_twice && self.key.writes[write].is_repeated() {
             return Some(Exemption::RepeatedByClient);
         }
-        let Observations { forgotten, revived, .. } = court.observations;
+        let Observations { forgotten, revived, .. } = checker.observations;
         let id = &self.key.writes[write].id;
         if revived.contains(id) {
             Some(Exemption::OldDataKept)
@@ -154,42 +152,42 @@ impl<'a> Lineage<'a> {
         }
     }
 
-    fn judge_stays_deleted(&mut self, court: &mut Court<'_>) {
+    fn check_stays_deleted(&mut self, checker: &mut Checker<'_>) {
         let writes = &self.key.writes;
-        let is_acked = |at: usize| match self.key.kind {
-            KeyKind::Register => court.lasting_outcome(&writes[at]) == Outcome::Acked,
-            _ => writes[at].outcome() == Outcome::Acked,
+        let is_acked = |index: usize| match self.key.kind {
+            KeyKind::Register => checker.lasting_outcome(&writes[index]) == Outcome::Acked,
+            _ => writes[index].outcome() == Outcome::Acked,
         };
         let acked = self.successors(is_acked);
-        let lasting = self.successors(|at| is_acked(at) && court.undoing(&writes[at]).is_none());
-        court.count(Guarantee::StaysDeleted, lasting.iter().flatten().count());
+        let lasting = self.successors(|index| is_acked(index) && checker.undo_exemption(&writes[index]).is_none());
+        checker.count(Guarantee::StaysDeleted, lasting.iter().flatten().count());
         for read in &self.key.final_reads {
-            for at in self.shown(read) {
-                if let Some(successor) = lasting[at] {
-                    self.returns[at] = Some((successor, read));
-                } else if let Some(exemption) = acked[at].and_then(|by| court.undoing(&writes[by])) {
-                    court.exempt(exemption);
+            for index in self.shown(read) {
+                if let Some(successor) = lasting[index] {
+                    self.returns[index] = Some((successor, read));
+                } else if let Some(exemption) = acked[index].and_then(|by| checker.undo_exemption(&writes[by])) {
+                    checker.exempt(exemption);
                 }
             }
         }
-        for (at, found) in self.returns.iter().enumerate() {
-            // A tombstone that returns shows a client nothing.
-            let Some((successor, read)) = found.filter(|_| writes[at].change != Change::Delete) else {
+        for (index, found) in self.returns.iter().enumerate() {
+            // A tombstone that reappears is invisible to clients.
+            let Some((successor, read)) = found.filter(|_| writes[index].change != Change::Delete) else {
                 continue;
             };
-            let facts = self.key.violation(Returned).write(writes[at].id).successor(writes[successor].id);
-            match self.excuse_return(court, at) {
-                // `judge_once` has counted this write.
-                Some(Exemption::RepeatedByClient) if self.is_done_twice[at] => {}
-                Some(exemption) => court.exempt(exemption),
+            let facts = self.key.violation(Returned).write(writes[index].id).successor(writes[successor].id);
+            match self.excuse_return(checker, index) {
+                // Already counted by `check_once`.
+                Some(Exemption::RepeatedByClient) if self.is_applied_twice[index] => {}
+                Some(exemption) => checker.exempt(exemption),
                 None => {
-                    court.convict(
+                    checker.report(
                         Guarantee::StaysDeleted,
                         facts.node(read.node).at_ns(read.ended_ns),
                         || {
                             let node = read.node;
                             let when = seconds(read.ended_ns);
-                            let id = writes[at].id;
+                            let id = writes[index].id;
                             format!(
                                 "at {when} n{node} shows {id}, although the client of {} had seen it",
                                 self.describe(successor)
@@ -201,26 +199,25 @@ impl<'a> Lineage<'a> {
         }
     }
 
-    /// Returns which writes live on after `read`: the versions, the deletes that may have been done, and all that their
-    /// clients had seen. A tombstone need not be shown, but a delete was not done if something that it deletes is shown.
-    fn survivors(&self, court: &Court<'_>, read: &Read) -> Vec<bool> {
+    /// Returns which writes are accounted for by `read`: its versions, the deletes that may have been applied, and everything their clients had seen. A tombstone need not be returned, but a delete was not applied if something it deletes is returned.
+    fn survivors(&self, checker: &Checker<'_>, read: &Read) -> Vec<bool> {
         let writes = &self.key.writes;
         let mut survives = vec![false; writes.len()];
-        self.shown(read).into_iter().for_each(|at| survives[at] = true);
+        self.shown(read).into_iter().for_each(|index| survives[index] = true);
         let mut is_shown_or_later = vec![false; writes.len()];
-        for (at, write) in writes.iter().enumerate() {
-            let has_seen_shown = self.parents[at].iter().any(|parent| is_shown_or_later[*parent]);
-            is_shown_or_later[at] =
-                has_seen_shown || (survives[at] && self.excuse_return(court, at).is_none());
-            let is_done = match write.outcome() {
-                Outcome::Acked if court.undoing(write).is_none() => true,
+        for (index, write) in writes.iter().enumerate() {
+            let has_seen_shown = self.parents[index].iter().any(|parent| is_shown_or_later[*parent]);
+            is_shown_or_later[index] =
+                has_seen_shown || (survives[index] && self.excuse_return(checker, index).is_none());
+            let is_applied = match write.outcome() {
+                Outcome::Acked if checker.undo_exemption(write).is_none() => true,
                 Outcome::Acked | Outcome::Unknown => !has_seen_shown,
                 Outcome::Refused => false,
             };
-            let deletes = write.change == Change::Delete || court.observations.expired.contains(&write.id);
-            survives[at] |= deletes && is_done;
+            let deletes = write.change == Change::Delete || checker.observations.expired.contains(&write.id);
+            survives[index] |= deletes && is_applied;
         }
-        let successors = self.successors(|at| survives[at]);
+        let successors = self.successors(|index| survives[index]);
         survives
             .iter()
             .zip(successors)
@@ -228,20 +225,20 @@ impl<'a> Lineage<'a> {
             .collect()
     }
 
-    /// Returns which writes were acknowledged beside another one, so that neither client had seen the other write.
+    /// Returns which acknowledged writes are concurrent with another one, meaning that neither client had seen the other's write.
     fn concurrent(&self) -> Vec<bool> {
         let mut is_concurrent = vec![false; self.parents.len()];
         let mut is_replaced = vec![false; self.parents.len()];
         let mut heads: Vec<usize> = Vec::new();
-        for (at, write) in self.key.writes.iter().enumerate() {
-            self.parents[at].iter().for_each(|parent| is_replaced[*parent] = true);
+        for (index, write) in self.key.writes.iter().enumerate() {
+            self.parents[index].iter().for_each(|parent| is_replaced[*parent] = true);
             while heads.pop_if(|head| is_replaced[*head]).is_some() {}
             if write.outcome() == Outcome::Acked {
                 if let Some(head) = heads.last() {
                     is_concurrent[*head] = true;
-                    is_concurrent[at] = true;
+                    is_concurrent[index] = true;
                 }
-                heads.push(at);
+                heads.push(index);
             }
         }
         is_concurrent
@@ -254,39 +251,39 @@ impl<'a> Lineage<'a> {
         }
     }
 
-    fn judge_kept(&self, court: &mut Court<'_>, read: &Read) {
+    fn check_kept(&self, checker: &mut Checker<'_>, read: &Read) {
         let writes = &self.key.writes;
-        let survives = self.survivors(court, read);
+        let survives = self.survivors(checker, read);
         let is_concurrent = self.concurrent();
         let survivors =
             || writes.iter().zip(&survives).filter(|(_, survives)| **survives).map(|(write, _)| write);
         let last_begin_ns = survivors().map(Write::began_ns).max();
-        // A write without a response, or an earlier attempt of it, may be done at any later time.
+        // A write without a response, or an earlier attempt of a retried one, may be applied at any later time.
         let is_over = |write: &Write| write.outcome() == Outcome::Acked && !write.is_repeated();
         let last_effect_ns =
             survivors().map(|write| if is_over(write) { write.ended_ns() } else { u64::MAX }).max();
-        let has_true_order = court.observations.has_exact_clocks && self.key.kind != KeyKind::Register;
-        for (at, write) in writes.iter().enumerate() {
+        let has_true_order = checker.observations.has_exact_clocks && self.key.kind != KeyKind::Register;
+        for (index, write) in writes.iter().enumerate() {
             if write.outcome() != Outcome::Acked || write.change == Change::Delete {
                 continue;
             }
             let keeps_one_value = self.keeps_one_value(write);
-            let must_be_beside = is_concurrent[at] && !keeps_one_value;
-            court.count(Guarantee::Kept, 1);
-            court.count(Guarantee::AllShown, must_be_beside.into());
-            if survives[at] {
+            let must_be_sibling = is_concurrent[index] && !keeps_one_value;
+            checker.count(Guarantee::Kept, 1);
+            checker.count(Guarantee::AllShown, must_be_sibling.into());
+            if survives[index] {
                 continue;
             }
             if keeps_one_value && last_effect_ns.is_some_and(|ns| !has_true_order || ns >= write.began_ns()) {
                 let is_overwritten =
                     self.key.kind == KeyKind::Register || last_begin_ns >= Some(write.ended_ns());
-                court.judgement.exempt(Exemption::OneValueBucket, (!is_overwritten).into());
-            } else if let Some(exemption) = court.undoing(write) {
-                court.exempt(exemption);
+                checker.judgement.exempt(Exemption::OneValueBucket, (!is_overwritten).into());
+            } else if let Some(exemption) = checker.undo_exemption(write) {
+                checker.exempt(exemption);
             } else {
                 let sentence = || {
                     let shown: Vec<String> = versions(read).iter().map(|(id, _)| id.to_string()).collect();
-                    let write = self.describe(at);
+                    let write = self.describe(index);
                     let node = read.node;
                     let shown = shown.join(" ");
                     format!(
@@ -294,9 +291,9 @@ impl<'a> Lineage<'a> {
                     )
                 };
                 let facts = self.key.violation(Lost).write(write.id).node(read.node);
-                court.convict(Guarantee::Kept, facts.clone(), sentence);
-                if must_be_beside && !versions(read).is_empty() {
-                    court.convict(Guarantee::AllShown, facts, sentence);
+                checker.report(Guarantee::Kept, facts.clone(), sentence);
+                if must_be_sibling && !versions(read).is_empty() {
+                    checker.report(Guarantee::AllShown, facts, sentence);
                 }
             }
         }

@@ -1,29 +1,29 @@
-//! Judges that a write succeeds if W nodes can be reached. Each attempt is a case, unless too few nodes worked during it.
+//! Checks that a write succeeds if W nodes can be reached. Every attempt is a case, unless too few nodes were reachable during it.
 
 use super::availability::{Case, Timetables};
-use super::{Court, describe};
+use super::{Checker, describe};
 use crate::history::Outcome;
 use crate::judgement::Guarantee;
 use crate::violation::ViolationKind::FailedRequest;
 
-pub(super) fn judge(court: &mut Court<'_>) {
-    let observations = court.observations;
+pub(super) fn check(checker: &mut Checker<'_>) {
+    let observations = checker.observations;
     let timetables = Timetables::of(observations);
     for key in &observations.keys {
         for (write, attempt) in
-            key.writes.iter().flat_map(|write| write.attempts.iter().map(move |it| (write, it)))
+            key.writes.iter().flat_map(|write| write.attempts.iter().map(move |attempt| (write, attempt)))
         {
             let Some(case) = Case::of_write(&timetables, write, attempt) else {
-                court.count(Guarantee::Writable, (attempt.outcome == Outcome::Acked).into());
+                checker.count(Guarantee::Writable, (attempt.outcome == Outcome::Acked).into());
                 continue;
             };
-            court.count(Guarantee::Writable, 1);
+            checker.count(Guarantee::Writable, 1);
             match case.excuse() {
-                Some(exemption) => court.exempt(exemption),
+                Some(exemption) => checker.exempt(exemption),
                 None => {
                     let facts = key.violation(FailedRequest).write(write.id).client(write.client);
                     let facts = facts.node(attempt.node).at_ns(attempt.ended_ns);
-                    court.convict(Guarantee::Writable, facts, || {
+                    checker.report(Guarantee::Writable, facts, || {
                         format!("{}: {}", describe(key, write), case.explain())
                     });
                 }

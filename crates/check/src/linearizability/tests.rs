@@ -23,7 +23,7 @@ impl Specification for Register {
     }
 }
 
-/// Runs the search of Wing, Gong and Lowe for each choice of the writes without a response.
+/// Runs the Wing-Gong-Lowe search once for each subset of the unanswered writes.
 fn has_linearization(history: &[Operation]) -> bool {
     (0..1_u32 << history.len()).any(|left_out| {
         let is_left_out = |index: usize| left_out & (1 << index) != 0;
@@ -41,7 +41,7 @@ fn has_linearization(history: &[Operation]) -> bool {
     })
 }
 
-/// Most operations see a value of the history, so that many histories are linearizable.
+/// Generates a history in which most operations observe a recent value, so that many are linearizable.
 fn history(seed: u64) -> Vec<Operation> {
     let mut state = seed;
     let mut below = |bound: u64| {
@@ -73,7 +73,7 @@ fn history(seed: u64) -> Vec<Operation> {
 }
 
 #[test]
-fn the_verdict_is_that_of_an_exhaustive_search() {
+fn the_verdict_matches_an_exhaustive_search() {
     let mut linearizable = 0;
     for seed in 0..5_000 {
         let history = history(seed);

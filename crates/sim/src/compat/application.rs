@@ -1,4 +1,4 @@
-//! Lets the visits of an application take the place of a scenario's workload.
+//! Runs a scenario with an application's visits in place of the built-in workload.
 
 use super::observers::{Adapter, Observers};
 use super::scenario::Scenario;
@@ -9,7 +9,7 @@ pub use crate::internal::application::{
 use crate::scenario::FurtherKeys;
 use crate::{Report, internal};
 
-#[deprecated(since = "0.1.2", note = "ignores the further keys of a file; use `run_with_keys`")]
+#[deprecated(since = "0.1.2", note = "ignores the additional keys of a file; use `run_with_keys`")]
 pub fn run<'a>(
     scenario: &'a Scenario,
     seed: u64,
@@ -19,7 +19,7 @@ pub fn run<'a>(
     run_with_keys(scenario, &FurtherKeys::default(), seed, application, observers)
 }
 
-/// Runs the cluster and the faults of `scenario`. Also returns the run as a scenario that lists all its visits and faults.
+/// Runs `application` against the cluster and faults of `scenario`. Returns the report, and a scenario that lists all the run's visits and faults explicitly.
 pub fn run_with_keys<'a>(
     scenario: &'a Scenario,
     further: &FurtherKeys,
@@ -33,8 +33,8 @@ pub fn run_with_keys<'a>(
     (report, Scenario::of(explicit))
 }
 
-/// Returns the smallest variant of `failing` for which `trial` still fails, and the number of runs.
-#[expect(clippy::needless_pass_by_value, reason = "callers of earlier releases pass the scenario itself")]
+/// Returns the smallest variant of `failing` for which `trial` still fails, and the number of runs used.
+#[expect(clippy::needless_pass_by_value, reason = "the released signature takes the scenario by value")]
 pub fn shrink(
     failing: Scenario,
     report: Report,

@@ -1,4 +1,4 @@
-//! The released counters and promises, and their places in a [`Report`].
+//! The released counters and invariants, and their accessors on [`Report`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,35 +11,205 @@ use crate::internal;
 use crate::report::{Report, Violations};
 
 frozen_enum! {
-    /// An event that a run counts. Scenario files and reports spell the names in snake case, such as `hints_refused`.
+    /// An event counted during a run. Scenario files and reports use snake case, such as `hints_refused`.
     ///
     /// Newer events are in [`further_counters`](crate::report::Measurements::further_counters).
     #[derive(VariantArray, Display, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
     #[serde(rename_all = "snake_case")]
     #[strum(serialize_all = "snake_case")]
     pub enum Counter for internal::Counter {
-        HintsStored, HintsRefused, HintsDelivered, SloppyWrites, ReadRepairs, AntiEntropyRepairs,
-        SiblingReads, Suspicions, Forwards, RequestsRepeated, BackgroundThrottles, Crashes,
-        UnsyncedUpdatesLost, Partitions, OneWayCuts, PartialPartitions, AckDrops, SlowNodes, LateLinks,
-        DiskWipes, Restarts, DiskRestores, CopiesBeside, KeyWipes, CorruptRecords, ClockJumps, Pauses,
-        Suspends, CrashLoops, Flappings, RollingRestarts, LyingSyncs, SyncedUpdatesLost, TornBatches,
-        DamagedDisks, StoresRenewed, SyncErrors, ReadErrors, WriteErrors, FullDisks, MessagesLost,
-        MessagesDuplicated, HintsRedirected, RingChanges, RingsSuperseded, PartitionsReceived,
-        PartitionsRecovered, RecordsHandedOver, RecordsDamaged, RecordsMended, Amnesias, TombstonesReaped,
-        Joins, Leaves, Replacements, Removals, PropsSet, MessagesDelayed, RequestsDoneTwice,
-        FalseSiblingsExplained, Deletes, StaleReads, ClientCrashes, LateVisits, BlindPuts, Updates, Scans,
-        TypesSet, Listings, ListingsFailed, SiblingsRefused, DigestReplies, MissedVisits, Kills, PowerCuts,
-        ClusterRestores, StoppedCopies, Rollbacks, DiskStalls, Reshares, AimedFaults, RecordsTooLarge,
-        OldDataKept, UncoveredValuesRemoved, ItemsRemoved, RemovalsUndone, FalseConflicts, ClientMessagesLost,
-        Checkpoints, NRaises, Cancellations, ValuesExpired,
+        /// A node stored a hint.
+        HintsStored,
+        /// A node refused to store a hint, because the hints for that home had reached their size limit.
+        HintsRefused,
+        /// A node delivered a hint.
+        HintsDelivered,
+        /// A put reached its quorum with the help of a fallback.
+        SloppyWrites,
+        /// A get repaired a stale home.
+        ReadRepairs,
+        /// Anti-entropy found a key whose state differed between two homes.
+        AntiEntropyRepairs,
+        /// A get found concurrent versions.
+        SiblingReads,
+        /// A node started suspecting a peer.
+        Suspicions,
+        /// A node forwarded a put to a coordinator.
+        Forwards,
+        /// A node answered a retry with its earlier response.
+        RequestsRepeated,
+        /// A node started throttling its background work, because client requests had become slow.
+        BackgroundThrottles,
+        /// See [`Fault::Crash`](crate::scenario::Fault::Crash).
+        Crashes,
+        /// A crash lost updates that had been applied but not synced.
+        UnsyncedUpdatesLost,
+        /// See [`Fault::Partition`](crate::scenario::Fault::Partition).
+        Partitions,
+        /// See [`Fault::OneWay`](crate::scenario::Fault::OneWay).
+        OneWayCuts,
+        /// Some pairs of nodes could no longer communicate.
+        PartialPartitions,
+        /// A link started dropping replies.
+        AckDrops,
+        /// See [`Fault::SlowNode`](crate::scenario::Fault::SlowNode).
+        SlowNodes,
+        /// See [`Fault::LateLink`](crate::scenario::Fault::LateLink).
+        LateLinks,
+        /// See [`Fault::WipeDisk`](crate::scenario::Fault::WipeDisk).
+        DiskWipes,
+        /// See [`Fault::Restart`](crate::scenario::Fault::Restart).
+        Restarts,
+        /// A node restarted from a stale copy of its disk.
+        DiskRestores,
+        /// A second process was started on a copy of a running node's disk.
+        CopiesBeside,
+        /// See [`Fault::WipeKey`](crate::scenario::Fault::WipeKey).
+        KeyWipes,
+        /// See [`Fault::CorruptRecord`](crate::scenario::Fault::CorruptRecord).
+        CorruptRecords,
+        /// See [`Fault::ClockJump`](crate::scenario::Fault::ClockJump).
+        ClockJumps,
+        /// See [`Fault::Pause`](crate::scenario::Fault::Pause).
+        Pauses,
+        /// See [`Fault::Suspend`](crate::scenario::Fault::Suspend).
+        Suspends,
+        /// See [`Fault::CrashLoop`](crate::scenario::Fault::CrashLoop).
+        CrashLoops,
+        /// A network partition started flapping.
+        Flappings,
+        /// See [`Fault::RollingRestart`](crate::scenario::Fault::RollingRestart).
+        RollingRestarts,
+        /// A disk started acknowledging syncs without performing them.
+        LyingSyncs,
+        /// A crash lost an update that the disk had acknowledged as synced.
+        SyncedUpdatesLost,
+        /// On startup, the last batch in the journal was incomplete.
+        TornBatches,
+        /// See [`Fault::DamageDisk`](crate::scenario::Fault::DamageDisk).
+        DamagedDisks,
+        /// On startup, a store detected that it had lost data, and continued with a new store ID.
+        StoresRenewed,
+        /// See [`Fault::SyncErrors`](crate::scenario::Fault::SyncErrors).
+        SyncErrors,
+        /// See [`Fault::ReadErrors`](crate::scenario::Fault::ReadErrors).
+        ReadErrors,
+        /// See [`Fault::WriteErrors`](crate::scenario::Fault::WriteErrors).
+        WriteErrors,
+        /// See [`Fault::DiskFull`](crate::scenario::Fault::DiskFull).
+        FullDisks,
+        /// The network lost a message.
+        MessagesLost,
+        /// The network duplicated a message.
+        MessagesDuplicated,
+        /// A hint was redirected to the new homes of its key.
+        HintsRedirected,
+        /// The ring changed.
+        RingChanges,
+        /// A node had used a ring version that lost to another one.
+        RingsSuperseded,
+        /// A new home received all records of a partition.
+        PartitionsReceived,
+        /// A home that had lost its disk fetched a partition again.
+        PartitionsRecovered,
+        /// A node handed a record off to its homes, and dropped it.
+        RecordsHandedOver,
+        /// A node found a damaged record.
+        RecordsDamaged,
+        /// A node rebuilt a damaged record from the state of the other homes.
+        RecordsMended,
+        /// A node detected that its disk was a stale copy.
+        Amnesias,
+        /// A node reaped a tombstone.
+        TombstonesReaped,
+        /// See [`Fault::Join`](crate::scenario::Fault::Join).
+        Joins,
+        /// See [`Fault::Leave`](crate::scenario::Fault::Leave).
+        Leaves,
+        /// See [`Fault::Replace`](crate::scenario::Fault::Replace).
+        Replacements,
+        /// An operator declared a node dead.
+        Removals,
+        /// See [`Fault::SetBucketProps`](crate::scenario::Fault::SetBucketProps).
+        PropsSet,
+        /// A message was delayed, so that later messages overtook it.
+        MessagesDelayed,
+        /// Several dots were issued for one request, by several coordinators or by one that had restarted.
+        RequestsDoneTwice,
+        /// At the end, a superseded version had reappeared harmlessly, because a causal history was pruned or a request was applied twice.
+        FalseSiblingsExplained,
+        /// A delete was acknowledged.
+        Deletes,
+        /// A get returned neither a write acknowledged before it started, nor a version that had seen that write.
+        StaleReads,
+        /// A client crashed.
+        ClientCrashes,
+        /// A visit began late, because its client was still busy with an earlier visit.
+        LateVisits,
+        /// A client put a value without having read the key.
+        BlindPuts,
+        /// A client put a value with the context of an earlier visit.
+        Updates,
+        /// A client ran a YCSB scan.
+        Scans,
+        /// See [`Fault::SetType`](crate::scenario::Fault::SetType).
+        TypesSet,
+        /// A client listed all keys of a bucket, or all buckets.
+        Listings,
+        /// A listing failed.
+        ListingsFailed,
+        /// A write was refused, because its key's siblings had reached their size limit.
+        SiblingsRefused,
+        /// A node answered another node's read with a digest.
+        DigestReplies,
+        /// A visit arrived during the run, but its client was busy with earlier visits until the end.
+        MissedVisits,
+        /// A process was killed, but its machine kept running.
+        Kills,
+        /// All nodes lost power.
+        PowerCuts,
+        /// See [`Fault::RestoreCluster`](crate::scenario::Fault::RestoreCluster).
+        ClusterRestores,
+        /// An operator copied the disks of stopped nodes.
+        StoppedCopies,
+        /// An operator restored the copies of stopped nodes.
+        Rollbacks,
+        /// See [`Fault::DiskStall`](crate::scenario::Fault::DiskStall).
+        DiskStalls,
+        /// A member's weight or zone changed.
+        Reshares,
+        /// The event that an `after` fault was waiting for occurred.
+        AimedFaults,
+        /// A store refused an update, because the record would have exceeded a limit.
+        RecordsTooLarge,
+        /// A node kept the data on a stale or damaged disk, because too few other nodes had all of theirs.
+        OldDataKept,
+        /// Deleted values that damage had uncovered, and that the store's repair removed again.
+        UncoveredValuesRemoved,
+        /// A client removed an item from a cart, and got an acknowledgement.
+        ItemsRemoved,
+        /// A removed item reappeared in the merged result of a later get that had seen the removal.
+        RemovalsUndone,
+        /// A get returned a version alongside another whose writer had seen it.
+        FalseConflicts,
+        /// A request or a response was lost, because a fault had cut the client off from the node.
+        ClientMessagesLost,
+        /// Old writes were checked and then forgotten.
+        Checkpoints,
+        /// An operator committed a higher N.
+        NRaises,
+        /// An operator cancelled a ring change.
+        Cancellations,
+        /// A disk or a response showed a write as expired. Each write counts once.
+        ValuesExpired,
     }
 }
 
 impl Counter {
-    /// All counters of this type.
+    /// Every variant of this enum.
     pub const ALL: &'static [Self] = Self::VARIANTS;
 
-    /// The counters of injected faults and of the losses that they cause, rather than of reactions of the cluster.
+    /// The counters for injected faults and the losses they cause, as opposed to the cluster's reactions.
     #[rustfmt::skip]
     pub const FAULTS: [Self; 47] = [
         Self::Crashes, Self::UnsyncedUpdatesLost, Self::Partitions, Self::OneWayCuts, Self::PartialPartitions,
@@ -61,20 +231,62 @@ impl Counter {
 }
 
 frozen_enum! {
-    /// A promise that an oracle checks. `docs/lab/promises.md` has the exact meanings.
+    /// An invariant that an oracle checks. See `docs/lab/promises.md` for the definitions.
     ///
-    /// [`Report::oracles`] also has the rulings on newer promises.
+    /// Verdicts for newer invariants are in [`Report::oracles`].
     #[derive(VariantArray, Display, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
     pub enum Promise for internal::Promise {
-        DotUnique, ClockMonotone, OncePerRequest, DurableAck, QuorumTruth, Regular, Overlap, Placement,
-        HandoffSafe, RingConverge, TreeTruth, HintLive, SiblingBound, NoResurrect, RefusedNotDone, Merged,
-        NoUndo, ListingTruth, ContextTruth, HintsSuffice, AtRest, NewHomesWhole, Expires,
+        /// No dot is issued twice.
+        DotUnique,
+        /// An actor's counter only increases, and only the actor's own node uses it.
+        ClockMonotone,
+        /// A request that was sent once gets at most one dot.
+        OncePerRequest,
+        /// A node acknowledges only what would survive a crash.
+        DurableAck,
+        /// A response is backed by enough distinct nodes that actually answered.
+        QuorumTruth,
+        /// A get returns everything that the homes answering it had acknowledged.
+        Regular,
+        /// Quorums of successive ring versions overlap.
+        Overlap,
+        /// Partitions are placed on the right nodes, and records on their homes.
+        Placement,
+        /// A node drops data only once the right other nodes hold it durably.
+        HandoffSafe,
+        /// All nodes eventually agree on the members and the ring, and none reverts to an earlier state.
+        RingConverge,
+        /// Each Merkle tree matches the records on its disk.
+        TreeTruth,
+        /// A deliverable hint is delivered in time.
+        HintLive,
+        /// No sibling supersedes another.
+        SiblingBound,
+        /// Overwritten and deleted versions do not reappear.
+        NoResurrect,
+        /// A refused write was not applied.
+        RefusedNotDone,
+        /// A data type's final value matches the updates that clients made.
+        Merged,
+        /// In a single-value bucket, no write wins against one that supersedes it.
+        NoUndo,
+        /// A listing contains every key that all its homes held, and none that no disk held.
+        ListingTruth,
+        /// A context covers only the versions in its response and what they superseded.
+        ContextTruth,
+        /// Without anti-entropy, hints alone bring each acknowledged write to all homes.
+        HintsSuffice,
+        /// A converged cluster stops changing and sending data.
+        AtRest,
+        /// Gets switch to new homes only once those hold what the old homes had.
+        NewHomesWhole,
+        /// A value expires on time, and stays gone.
+        Expires,
     }
 }
 
 impl Promise {
-    /// The promises of every run. `Merged` is only for data types, `NoUndo` for buckets with a single value, and `Expires` for
-    /// scenarios with expiry.
+    /// The invariants checked in every run. `Merged` applies only to data types, `NoUndo` to single-value buckets, and `Expires` to scenarios with expiry.
     #[rustfmt::skip]
     pub const ALL: [Self; 20] = [
         Self::DotUnique, Self::ClockMonotone, Self::OncePerRequest, Self::DurableAck, Self::QuorumTruth,
@@ -83,17 +295,17 @@ impl Promise {
         Self::ContextTruth, Self::HintsSuffice, Self::AtRest, Self::NewHomesWhole,
     ];
 
-    /// Returns whether the promise applies to all keys of a bucket with `policy`.
+    /// Returns whether the invariant applies to all keys of a bucket with `policy`.
     pub fn applies_under(self, policy: Policy) -> bool {
         self.into_open().applies_under(policy)
     }
 
-    /// Describes what has happened if the promise is broken, for readers who do not know the code.
+    /// Describes what a violation means, for readers who do not know the code.
     pub fn problem(self) -> &'static str {
         self.into_open().problem()
     }
 
-    /// Returns the names of all checks: the oracles and the judges.
+    /// Returns the names of all oracles and checkers.
     pub fn oracles() -> BTreeSet<String> {
         internal::Promise::oracles()
     }
@@ -113,18 +325,18 @@ pub(super) fn open_counts(counts: &BTreeMap<Counter, u64>) -> BTreeMap<internal:
 }
 
 impl Report {
-    /// Returns how often the event has happened.
+    /// Returns how often the event occurred.
     pub fn count(&self, counter: Counter) -> u64 {
         self.counters.get(&counter).copied().unwrap_or(0)
     }
 
-    /// Returns how often the event has happened.
+    /// Like [`Self::count`], but also accepts newer counters.
     #[doc(hidden)]
     pub fn count_of(&self, counter: internal::Counter) -> u64 {
         self.recorded_count(counter).unwrap_or(0)
     }
 
-    /// Returns all events that have happened, with their numbers.
+    /// Returns the count of every event that occurred.
     #[doc(hidden)]
     pub fn counts(&self) -> BTreeMap<internal::Counter, u64> {
         internal::Counter::ALL
@@ -146,7 +358,7 @@ impl Report {
         self.measurements.further_counters = newer.map(|(counter, count)| (counter.name(), *count)).collect();
     }
 
-    /// Returns the violations of a promise, or `None` if this kind of run does not have the promise.
+    /// Returns the violations of an invariant, or `None` if it does not apply to this kind of run.
     #[doc(hidden)]
     pub fn violations_of(&self, promise: internal::Promise) -> Option<Violations> {
         match Promise::from_open(promise) {
@@ -158,7 +370,7 @@ impl Report {
         }
     }
 
-    /// Returns the promises of this kind of run, with their violations.
+    /// Returns the invariants that apply to this kind of run, with their violations.
     pub(crate) fn violations_by_promise(&self) -> impl Iterator<Item = (internal::Promise, Violations)> {
         internal::Promise::ALL.iter().filter_map(|&promise| Some((promise, self.violations_of(promise)?)))
     }

@@ -1,4 +1,4 @@
-//! Lets a fuzzing campaign learn from its runs: it keeps scenarios that reached something new, and mutates them.
+//! Coverage-guided fuzzing: a campaign keeps the scenarios that reached something new, and mutates them.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ pub use crate::internal::corpus::GENERATION;
 use crate::internal::corpus::{self, Mark};
 use crate::streams::Stream;
 
-/// The scenarios whose runs were the first to reach a rare state, or to bring a counter to some power of two.
+/// The scenarios whose runs were the first to reach a rare state, or to push a counter to a new power of two.
 #[derive(Clone, Debug, Default)]
 pub struct Corpus {
     open: corpus::Corpus,
@@ -29,7 +29,7 @@ pub struct KeptScenario {
     pub scenario: Arc<Scenario>,
     /// A counter and an exponent: the counter reached at least this power of two.
     pub first_to: (Counter, u32),
-    /// Whether this campaign has found the scenario, rather than an earlier one.
+    /// Whether this campaign found the scenario, rather than an earlier one.
     pub is_new: bool,
 }
 
@@ -51,47 +51,46 @@ impl KeptScenario {
 }
 
 impl Corpus {
-    /// Loads the scenarios that an earlier campaign has kept in `dir`. Without this directory, the corpus is empty. Damaged files
-    /// are [skipped](Self::skipped).
+    /// Loads the scenarios that an earlier campaign saved in `dir`. The corpus is empty if the directory does not exist. Invalid files are [skipped](Self::skipped).
     pub fn load(dir: &Path) -> Result<Self, String> {
         let open = corpus::Corpus::load(dir)?;
         Ok(Self { kept: open.kept().iter().filter_map(KeptScenario::of).collect(), open })
     }
 
-    /// Returns the name and the mistake of each file that could not be loaded.
+    /// Returns the name and error of each file that could not be loaded.
     pub fn skipped(&self) -> &[String] {
         self.open.skipped()
     }
 
-    /// Returns the scenarios that were kept for a [`Counter`], in the order in which they were found.
+    /// Returns the scenarios that were kept for a [`Counter`], in order of discovery.
     pub fn kept(&self) -> &[KeptScenario] {
         &self.kept
     }
 
-    /// Returns the number of pairs of a counter and a power of two that have been reached.
+    /// Returns how many (counter, power of two) pairs have been reached.
     pub fn covered(&self) -> usize {
         self.open.marks().filter(|mark| matches!(mark, Mark::Count(..))).count()
     }
 
-    /// Writes the scenarios that this campaign has found to `dir`, and returns their number.
+    /// Writes the scenarios that this campaign found to `dir`, and returns how many there were.
     pub fn write_new(&self, dir: &Path) -> Result<usize, String> {
         self.open.write_new(dir)
     }
 
-    /// Reads the files of [`Self::write_new`] back, and [checks](crate::ScenarioFile::check_copy) one at each step.
+    /// Reads back the files written by [`Self::write_new`], lazily [checking](crate::ScenarioFile::check_copy) one per iteration.
     pub fn check_new(&self, dir: &Path) -> impl Iterator<Item = (PathBuf, Result<(), String>)> {
         self.open.check_new(dir)
     }
 
     #[deprecated(
         since = "0.1.2",
-        note = "drops the further keys of a mutant; use `fuzz::fuzz_files_with_corpus`"
+        note = "drops the additional keys of a mutant; use `fuzz::fuzz_files_with_corpus`"
     )]
     pub fn scenario(&self, seed: u64, fresh: impl FnOnce(u64) -> Scenario) -> Scenario {
         Scenario::of(self.open.scenario(seed, fresh(seed).into_open()))
     }
 
-    #[deprecated(since = "0.1.2", note = "runs without further keys; use `fuzz::fuzz_files_with_corpus`")]
+    #[deprecated(since = "0.1.2", note = "runs without additional keys; use `fuzz::fuzz_files_with_corpus`")]
     pub fn learn(&mut self, ran: &BTreeMap<u64, BTreeMap<Counter, u64>>, of_seed: impl Fn(u64) -> Scenario) {
         let run = |seed: &u64| {
             let scenario = of_seed(*seed).into_open();
@@ -109,7 +108,7 @@ impl Corpus {
     }
 }
 
-/// Returns `base` with changed faults, some of which may come from `donor`. If `base` is within the fault budget, the result is too.
+/// Returns `base` with mutated faults, some of which may come from `donor`. If `base` is within the fault budget, so is the result.
 pub fn mutate(base: &Scenario, donor: &Scenario, stream: &mut Stream) -> Scenario {
     Scenario::of(corpus::mutate(&base.to_open(), &donor.to_open(), stream))
 }

@@ -1,4 +1,4 @@
-//! The functions that run a [`Scenario`]. They also accept a [`ScenarioFile`] through `Deref`, and then ignore its further keys.
+//! Deprecated functions that run a [`Scenario`]. They also accept a [`ScenarioFile`] through `Deref`, but then ignore its additional keys.
 
 use super::cause::{Cause, Effort};
 use super::observers::{Adapter, Observers};
@@ -15,31 +15,31 @@ fn file(scenario: &Scenario) -> ScenarioFile {
     scenario.clone().into()
 }
 
-#[deprecated(since = "0.1.2", note = "ignores the further keys of a file; use `ScenarioFile::run`")]
+#[deprecated(since = "0.1.2", note = "ignores the additional keys of a file; use `ScenarioFile::run`")]
 pub fn run(scenario: &Scenario, seed: u64) -> Report {
     file(scenario).run(seed)
 }
 
-#[deprecated(since = "0.1.2", note = "ignores the further keys of a file; use `ScenarioFile::run_observed`")]
+#[deprecated(since = "0.1.2", note = "ignores the additional keys of a file; use `ScenarioFile::run_observed`")]
 pub fn run_observed<'a>(scenario: &'a Scenario, seed: u64, observers: Observers<'a>) -> Report {
     scenario.to_open().run_observed(seed, Adapter::new(observers).observers())
 }
 
-#[deprecated(since = "0.1.2", note = "ignores the further keys of a file; use `ScenarioFile::run_recorded`")]
+#[deprecated(since = "0.1.2", note = "ignores the additional keys of a file; use `ScenarioFile::run_recorded`")]
 pub fn run_recorded(scenario: &Scenario, seed: u64) -> (Report, Recording) {
     file(scenario).run_recorded(seed)
 }
 
 #[deprecated(
     since = "0.1.2",
-    note = "ignores the further keys of a file; use `ScenarioFile::run_and_spell_out`"
+    note = "ignores the additional keys of a file; use `ScenarioFile::run_and_spell_out`"
 )]
 pub fn run_and_spell_out(scenario: &Scenario, seed: u64) -> (Report, Scenario) {
     let (report, explicit) = file(scenario).run_and_spell_out(seed);
     (report, explicit.base)
 }
 
-#[deprecated(since = "0.1.2", note = "ignores the further keys of a file; use `ScenarioFile::replay`")]
+#[deprecated(since = "0.1.2", note = "ignores the additional keys of a file; use `ScenarioFile::replay`")]
 pub fn replay(
     scenario: &Scenario,
     seed: u64,
@@ -50,7 +50,7 @@ pub fn replay(
 
 #[deprecated(
     since = "0.1.2",
-    note = "ignores the further keys of a file; use `ScenarioFile::shrink_failure`"
+    note = "ignores the additional keys of a file; use `ScenarioFile::shrink_failure`"
 )]
 pub fn shrink(scenario: &Scenario, seed: u64, may_continue: &dyn Fn() -> bool) -> Option<ShrinkResult> {
     file(scenario).shrink(seed, may_continue)
@@ -58,7 +58,7 @@ pub fn shrink(scenario: &Scenario, seed: u64, may_continue: &dyn Fn() -> bool) -
 
 #[deprecated(
     since = "0.1.2",
-    note = "ignores the further keys of a file; use `ScenarioFile::show_planted_bug`"
+    note = "ignores the additional keys of a file; use `ScenarioFile::show_planted_bug`"
 )]
 pub fn show(scenario: &Scenario) -> Option<PlantedBugResult> {
     file(scenario).show_planted_bug()
@@ -66,19 +66,19 @@ pub fn show(scenario: &Scenario) -> Option<PlantedBugResult> {
 
 #[deprecated(
     since = "0.1.2",
-    note = "ignores the further keys of a file; use `ScenarioFile::with_listed_faults`"
+    note = "ignores the additional keys of a file; use `ScenarioFile::with_listed_faults`"
 )]
 pub fn with_listed_faults(scenario: &Scenario, seed: u64) -> Scenario {
     file(scenario).with_listed_faults(seed).base
 }
 
-#[deprecated(since = "0.1.2", note = "ignores the further keys of a file; use `ScenarioFile::explain`")]
+#[deprecated(since = "0.1.2", note = "ignores the additional keys of a file; use `ScenarioFile::explain`")]
 pub fn explain(scenario: &Scenario, report: &Report, effort: &Effort<'_>) -> Option<Cause> {
     file(scenario).explain(report, effort)
 }
 
 impl Clients {
-    #[deprecated(since = "0.1.2", note = "ignores the further keys of a file; use `Clients::of_file`")]
+    #[deprecated(since = "0.1.2", note = "ignores the additional keys of a file; use `Clients::of_file`")]
     pub fn of(scenario: &Scenario, streams: Streams) -> Self {
         Self::with_visits(&scenario.to_open(), streams)
     }

@@ -1,4 +1,4 @@
-//! The released faults, and the released section `[nemesis]`.
+//! The released faults, and the released `[nemesis]` section.
 
 use cartwheel_core::internal::{Frozen, frozen_enum};
 use serde::{Deserialize, Serialize};
@@ -8,43 +8,73 @@ use crate::internal;
 use crate::scenario::{Probability, QuorumSpec, Span, TypeStep};
 
 frozen_enum! {
-    /// A fault at a fixed time. `docs/lab/faults.md` describes each one. Newer faults can be written only in scenario files.
+    /// A fault injected at a fixed time. See `docs/lab/faults.md` for each one. Newer faults are available only in scenario files.
     ///
-    /// `at` is the time at which the fault begins, and `lasts` the time until it ends, or until a stopped node restarts. Nodes are
-    /// numbered from 1, and keys from 0.
+    /// `at` is when the fault starts, and `lasts` is the time until it ends or until a stopped node restarts. `back` is the age of a disk snapshot, `every` is the period of a repeating fault, and `one_in` makes one in that many disk operations fail. Nodes are numbered from 1, and keys from 0.
     #[derive(Clone, Debug, PartialEq, Eq, strum::IntoStaticStr)]
     #[strum(serialize_all = "snake_case")]
     pub enum Fault for internal::Fault {
+        /// A power failure: the node loses its memory and everything that it has not synced.
         Crash { at: Span, lasts: Span, node: u32 },
+        /// The process is killed, as by `kill -9`. The node loses its memory, but the disk keeps everything that was written, synced or not. A later power failure can still lose the part that was not synced.
         Kill { at: Span, lasts: Span, node: u32 },
+        /// A clean restart: the node drops its in-flight requests, syncs everything, and stops.
         Restart { at: Span, lasts: Span, node: u32 },
+        /// A crash after which the node has a stale copy of its disk.
         RestoreDisk { at: Span, lasts: Span, node: u32, back: Span },
+        /// Like `restore_disk`, but the copy has been started `starts` times, so it may have a higher boot count.
         StartCopy { at: Span, lasts: Span, node: u32, back: Span, starts: u32 },
+        /// While the node runs, a second process runs under the same name, on a copy of the node's disk.
         CopyBeside { at: Span, lasts: Span, node: u32, back: Span },
+        /// A crash after which the node has an empty disk.
         WipeDisk { at: Span, lasts: Span, node: u32 },
+        /// Keys vanish from the disk of a running node, and the node does not notice.
         WipeKey { at: Span, node: u32, carts: Vec<u32> },
+        /// Records on the disk of a running node are damaged, so that their checksums fail from then on.
         CorruptRecord { at: Span, node: u32, carts: Vec<u32> },
+        /// The nodes in `side` cannot communicate with any of the others.
         Partition { at: Span, lasts: Span, side: Vec<u32> },
+        /// Messages in one direction are lost. The other direction works.
         OneWay { at: Span, lasts: Span, from: Vec<u32>, to: Vec<u32> },
+        /// The nodes of each pair cannot communicate with each other, but may both reach a third node.
         PartialPartition { at: Span, lasts: Span, pairs: Vec<[u32; 2]> },
+        /// Replies to reads and writes are lost. All other messages arrive.
         DropAcks { at: Span, lasts: Span, from: Vec<u32>, to: Vec<u32> },
+        /// Messages to and from this node take `factor` times as long.
         SlowNode { at: Span, lasts: Span, node: u32, factor: u32 },
+        /// `percent` of the messages are delayed by `by` on average, as on a connection that has to retransmit.
         LateLink { at: Span, lasts: Span, from: Vec<u32>, to: Vec<u32>, percent: u32, by: Span },
+        /// The process is paused while its clocks keep running, as after `SIGSTOP`. Messages to it are queued until it resumes.
         Pause { at: Span, lasts: Span, node: u32 },
+        /// The machine sleeps. Like `pause`, but the monotonic clock stops too. The wall clock keeps running.
         Suspend { at: Span, lasts: Span, node: u32 },
+        /// The power fails repeatedly, and is off for half of each interval.
         CrashLoop { at: Span, lasts: Span, node: u32, every: Span },
+        /// A network partition that comes and goes, and is active for half of each interval.
         Flapping { at: Span, lasts: Span, side: Vec<u32>, every: Span },
+        /// An operator restarts the members one at a time, as for an upgrade. Each is down for `lasts`.
         RollingRestart { at: Span, lasts: Span, every: Span },
+        /// The disk acknowledges syncs without performing them. If the power fails before a later sync succeeds, some of that data is lost. The disk is not empty afterwards, so the node has no obvious sign of the loss.
         LyingSync { at: Span, lasts: Span, node: u32 },
+        /// A crash that damages data the disk had already synced.
         DamageDisk { at: Span, lasts: Span, node: u32, what: DiskDamage as frozen },
+        /// Some syncs fail. The disk still returns the data, and later syncs succeed, but the data never becomes durable.
         SyncErrors { at: Span, lasts: Span, node: u32, one_in: u32 },
+        /// Some reads fail. The errors are transient, and the records stay intact on disk.
         ReadErrors { at: Span, lasts: Span, node: u32, one_in: u32 },
+        /// Some writes fail with an I/O error, and have no effect.
         WriteErrors { at: Span, lasts: Span, node: u32, one_in: u32 },
+        /// Reads work, but all writes fail, even deletions.
         DiskFull { at: Span, lasts: Span, node: u32 },
+        /// A wall clock jumps by this many milliseconds. A negative value sets the clock back.
         ClockJump { at: Span, node: u32, by_ms: i64 },
+        /// An operator starts a spare node and adds it to the cluster.
         Join { at: Span, node: u32 },
+        /// An operator removes a running member from the cluster.
         Leave { at: Span, node: u32 },
+        /// An operator replaces a member with the spare node `with`. A member that is down is declared dead.
         Replace { at: Span, node: u32, with: u32 },
+        /// An operator sets properties of a bucket, retrying until that succeeds. `allow_mult = false` and `last_write_wins = true` lose acknowledged writes.
         #[strum(serialize = "set_props")]
         SetBucketProps {
             at: Span,
@@ -55,6 +85,7 @@ frozen_enum! {
             allow_mult: Option<bool>,
             last_write_wins: Option<bool>,
         },
+        /// [`Self::SetBucketProps`] without `n_val`. Files are always parsed as `SetBucketProps`.
         SetProps {
             at: Span,
             node: u32,
@@ -63,14 +94,23 @@ frozen_enum! {
             allow_mult: Option<bool>,
             last_write_wins: Option<bool>,
         },
+        /// A member and its disk are destroyed, and an operator declares the member dead.
         Remove { at: Span, node: u32 },
+        /// An operator changes a bucket type, retrying until that succeeds. No workload key has this type, but all nodes must learn about it.
         SetType { at: Span, node: u32, name: String, step: TypeStep, node_confirms: Option<u8> },
+        /// All nodes lose power at the same moment.
         PowerCut { at: Span, lasts: Span },
+        /// All nodes lose power, and an operator restores each from its backup. The nodes in `empty` have no backup. If `back` is 0, the backups are complete and no write is undone.
         RestoreCluster { at: Span, lasts: Span, back: Span, empty: Vec<u32> },
+        /// An operator stops `nodes` cleanly, and copies their disks. An empty list means all nodes.
         CopyStopped { at: Span, lasts: Span, nodes: Vec<u32> },
+        /// An operator stops `nodes` cleanly, and restores their last `copy_stopped` copies. An empty list means all nodes.
         RollBack { at: Span, lasts: Span, nodes: Vec<u32> },
+        /// Disk operations block until the fault ends, while the process keeps running.
         DiskStall { at: Span, lasts: Span, node: u32, what: Stall as frozen },
+        /// An operator changes a member's weight and zone. Zones are numbered from 1, and 0 means no zone.
         Reshare { at: Span, node: u32, weight: u16, zone: u32 },
+        /// An operator sets the quorums of a bucket, and how its gets treat "not found".
         SetQuorums {
             at: Span,
             node: u32,
@@ -83,9 +123,13 @@ frozen_enum! {
             notfound_ok: Option<bool>,
             basic_quorum: Option<bool>,
         },
+        /// An operator removes all properties of a bucket, so that the defaults apply again.
         ResetProps { at: Span, node: u32, bucket: u32 },
+        /// The faults in `then` wait for the first `event` after `at`, on `node` if given and on any node otherwise. Their own `at` is the delay after the event.
         After { at: Span, event: Trigger as frozen, node: Option<u32>, then: Vec<Fault> as frozen },
+        /// An operator raises N, as soon as the cluster has enough members.
         RaiseN { at: Span, n: u8 },
+        /// An operator cancels the next ring change that copies data. The nodes it was adding leave again, except that those in `dead` are destroyed.
         Cancel { at: Span, dead: Vec<u32> },
     }
 }
@@ -93,23 +137,23 @@ frozen_enum! {
 serde_as_open!(Fault);
 
 impl Fault {
-    /// Returns the variant's name as scenario files spell it, such as `wipe_disk`.
+    /// Returns the fault's name in scenario files, such as `wipe_disk`.
     pub fn name(&self) -> &'static str {
         self.into()
     }
 
-    /// Returns the time from the start of the run to the beginning of the fault.
+    /// Returns when the fault starts, relative to the start of the run.
     pub fn at(&self) -> Span {
         self.clone().into_open().at()
     }
 
-    /// Moves the beginning of the fault to `when`. Its duration stays the same.
+    /// Moves the start of the fault to `when`, keeping its duration.
     #[must_use]
     pub fn struck_at(self, when: Span) -> Self {
         Self::from_open(self.into_open().struck_at(when)).expect("the kind stays the same")
     }
 
-    /// Returns `None` for a fault without a duration, such as a clock jump or `join`.
+    /// Returns the fault's duration, or `None` if it has none, like a clock jump or `join`.
     pub fn lasts_mut(&mut self) -> Option<&mut Span> {
         match self {
             Self::Crash { lasts, .. }
@@ -145,18 +189,17 @@ impl Fault {
         }
     }
 
-    /// Returns the interval of a fault that repeats itself.
+    /// Returns the interval of a periodic fault.
     pub fn every(&self) -> Option<Span> {
         self.clone().into_open().every()
     }
 
-    /// Returns the time span in which the fault keeps its node down or paused. Faults that stop several nodes at once, or wait for
-    /// an event, have none.
+    /// Returns the start and end of the period in which the fault keeps its node down or paused. Returns `None` for faults that stop several nodes at once or wait for an event.
     pub fn downtime(&self) -> Option<(Span, Span)> {
         self.clone().into_open().downtime()
     }
 
-    /// Replaces the node numbers, or removes them where `rename` returns `None`. Returns whether an effect is left.
+    /// Renumbers the fault's nodes, dropping those for which `rename` returns `None`. Returns whether the fault still has an effect.
     pub fn retain_nodes(&mut self, rename: impl Fn(u32) -> Option<u32>) -> bool {
         let mut open = self.clone().into_open();
         let has_effect = open.retain_nodes(rename);
@@ -164,7 +207,7 @@ impl Fault {
         has_effect
     }
 
-    /// Returns the numbers of the named nodes. A number can occur twice. A fault of all nodes names none.
+    /// Returns the nodes that the fault lists, possibly with duplicates. Empty for a fault that hits all nodes.
     pub fn nodes(&self) -> Vec<u32> {
         self.clone().into_open().nodes()
     }
@@ -175,16 +218,46 @@ frozen_enum! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(rename_all = "snake_case")]
     pub enum Trigger for internal::Trigger {
-        Started, Acknowledged, Responded, Forwarded, Accepted, Agreed, Reaped, ChangedRing, ReportedRing,
-        Fetched, HandedOver, Healed,
+        /// The node started.
+        Started,
+        /// The node told a peer that it durably holds a state.
+        Acknowledged,
+        /// The node told a client, or the forwarding node, that a put succeeded.
+        Responded,
+        /// The node forwarded a put.
+        Forwarded,
+        /// The node told a peer that it will coordinate a forwarded put.
+        Accepted,
+        /// The node agreed to reap a tombstone.
+        Agreed,
+        /// The node reaped a tombstone.
+        Reaped,
+        /// The node switched to another ring.
+        ChangedRing,
+        /// The node told a peer that it has reached the current step of a ring change.
+        ReportedRing,
+        /// The node fetched a partition, as a new home or after losing its disk.
+        Fetched,
+        /// The node handed off a record, or delivered a hint.
+        HandedOver,
+        /// The cluster recovered from all data loss: all nodes are running, and each key has been equal on all its homes.
+        Healed,
     }
 }
 
 frozen_enum! {
-    /// The `what` of a `disk_stall` fault: the operations that wait.
+    /// The `what` of a `disk_stall` fault: the operations that block.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(rename_all = "snake_case")]
-    pub enum Stall for internal::Stall { #[default] Everything, Writes, Syncs }
+    pub enum Stall for internal::Stall {
+        /// Reads, writes and syncs block.
+        #[default]
+        Everything,
+        /// Writes and syncs block.
+        Writes,
+        /// Updates take effect, but do not become durable.
+        Syncs,
+    }
 }
 
 frozen_enum! {
@@ -192,30 +265,48 @@ frozen_enum! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(rename_all = "snake_case")]
     pub enum DiskDamage for internal::DiskDamage {
-        Page, Segment, BootFile, ClusterFile, PageBeforeRecovery, Block, Table,
+        /// A journal page: one bit is flipped, or the page is zeroed.
+        Page,
+        /// A whole journal file, plus the log of removals, so that the store cannot tell which keys were deleted.
+        Segment,
+        /// The boot count restarts at 0, and the store knows that it has lost data.
+        BootFile,
+        /// Both cluster state files.
+        ClusterFile,
+        /// A journal page, damaged right after a power cut, before a restart has repaired the end of the journal.
+        PageBeforeRecovery,
+        /// A block of a table. A range of keys disappears or reverts to older versions. Different nodes' ranges do not overlap.
+        Block,
+        /// The table with the latest changes to all keys, so that they revert to older versions.
+        Table,
     }
 }
 
 macro_rules! frozen_nemesis {
     ($($kind:ident $weight:ident,)*) => {
-        /// Faults at random times, within the budget that the cluster must survive. Each kind has a weight with its name.
+        /// Faults at random times, within the budget that the cluster must survive. Each kind of fault has a weight of the same name.
         #[derive(Clone, Copy, Debug, Default, PartialEq)]
         pub struct NemesisSpec {
             /// The average time between two faults.
             pub every: Span,
             /// The average duration of a fault.
             pub lasts: Span,
-            $(pub $weight: u32,)*
-            /// The probability that another fault affects the same node shortly after a fault.
+            $(
+                #[doc = concat!("The weight of [`Fault::", stringify!($kind), "`].")]
+                pub $weight: u32,
+            )*
+            /// The probability that a fault is followed shortly by another on the same node.
             pub follow_up: Probability,
-            /// Whether a loss of data for which the budget is used up waits until the cluster has healed.
+            /// Whether a data loss that would exceed the budget is postponed until the cluster has healed.
             pub losses_after_healing: bool,
         }
 
         frozen_enum! {
-            /// A kind of fault that the nemesis draws in proportion to its [weight](NemesisSpec::weights).
+            /// A kind of fault, which the nemesis picks in proportion to its [weight](NemesisSpec::weights).
             #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-            pub enum FaultKind for internal::FaultKind { $($kind,)* }
+            pub enum FaultKind for internal::FaultKind {
+                $(#[doc = concat!("See [`Fault::", stringify!($kind), "`].")] $kind,)*
+            }
         }
 
         impl NemesisSpec {
@@ -224,7 +315,7 @@ macro_rules! frozen_nemesis {
                 Self { every, lasts, $($weight,)* follow_up, losses_after_healing }
             }
 
-            /// Returns these settings, with the newer weights of `open`.
+            /// Returns these settings combined with the newer weights from `open`.
             pub(super) fn with_newer(self, mut open: internal::NemesisSpec) -> internal::NemesisSpec {
                 open.every = self.every;
                 open.lasts = self.lasts;
@@ -252,7 +343,7 @@ frozen_nemesis! {
 serde_as_open!(NemesisSpec);
 
 impl NemesisSpec {
-    /// Returns all kinds of faults, each with its name in scenario files and its weight.
+    /// Returns every kind of fault, with its name in scenario files and its weight.
     pub fn weights(&self) -> [(FaultKind, &'static str, u32); 38] {
         let weights = self.into_open().weights();
         std::array::from_fn(|index| {
@@ -274,12 +365,12 @@ impl Frozen for NemesisSpec {
     }
 }
 
-/// Describes a fault with its settings.
+/// Describes a fault, including its parameters.
 pub fn fault_in_words(fault: &Fault) -> String {
     internal::fault_in_words(&fault.clone().into_open())
 }
 
-/// Returns a short clause, such as `n2 crashes`.
+/// Describes a fault in a short clause, such as `n2 crashes`.
 pub fn fault_name(fault: &Fault) -> String {
     internal::fault_name(&fault.clone().into_open())
 }

@@ -1,5 +1,4 @@
-//! Keeps the names that public items had in earlier releases, so that programs for these releases still compile. New
-//! code uses the present names.
+//! Deprecated aliases, so that programs written for earlier releases still compile.
 
 use std::io::{self, Write};
 use std::sync::atomic::AtomicU64;
@@ -82,7 +81,7 @@ pub type Broken = crate::report::Violations;
 #[deprecated(note = "renamed to `FailurePolicy`")]
 pub use crate::fuzz::FailurePolicy as OnFailure;
 
-/// The name `Shown` had two meanings, so one of them needs a module.
+/// Two types were called `Shown`, so one alias needs its own module.
 pub mod museum {
     #[doc(hidden)]
     #[deprecated(note = "renamed to `PlantedBugResult`")]

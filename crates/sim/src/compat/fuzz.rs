@@ -1,4 +1,4 @@
-//! Runs many seeds on many threads.
+//! Runs many seeds in parallel.
 
 use std::collections::BTreeMap;
 
@@ -14,21 +14,24 @@ use crate::Report;
 pub use crate::internal::fuzz::{FailurePolicy, Shard};
 use crate::internal::{self, fuzz as open};
 
-/// The results of a campaign: the runs of many seeds.
+/// The combined results of running many seeds.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Campaign {
+    /// The number of seeds that were run.
     pub seeds: u64,
-    /// The sum over all runs.
+    /// The total simulated time, in nanoseconds.
     pub simulated_ns: u128,
+    /// The total number of simulated events.
     pub events: u64,
+    /// The total number of acknowledged writes.
     pub acked_writes: u64,
-    /// The sums of all counters of the reports.
+    /// The sum of each counter over all runs.
     pub happened: BTreeMap<Counter, u64>,
-    /// The cases that the guarantees had in all runs, and the uses of the exemptions.
+    /// The combined verdicts and exemption counts of all runs.
     pub judgement: Judgement,
-    /// The reports of failed runs, in which an expectation does not hold. They are ordered by seed.
+    /// The reports of the runs that failed an expectation, ordered by seed.
     pub failures: Vec<Report>,
-    /// The scenarios of failed runs that were mutants. A seed alone is not enough to repeat these runs.
+    /// The scenarios of the failed runs that were mutants, since a seed alone cannot reproduce those.
     pub mutants: BTreeMap<u64, Scenario>,
 }
 
@@ -41,20 +44,20 @@ impl Campaign {
         Self { seeds, simulated_ns, events, acked_writes, happened, judgement, failures, mutants }
     }
 
-    /// Returns the events that no run has reached.
+    /// Returns the events that did not occur in any run.
     pub fn never_happened(&self) -> impl Iterator<Item = Counter> {
         Counter::ALL.iter().copied().filter(|counter| !self.happened.contains_key(counter))
     }
 
-    /// Returns whether the campaign says nothing, although no seed has failed: it had no seed, or its clients made no request.
+    /// Returns `true` if the campaign passed vacuously: it ran no seeds, or its clients made no requests.
     pub fn has_checked_nothing(&self) -> bool {
         self.failures.is_empty() && self.judgement.guarantees.values().all(|ruling| ruling.cases() == 0)
     }
 }
 
-/// Calls `run` for each of `seeds`, on `threads` threads. The campaign ends when that returns `None`, and such a seed does not count.
+/// Calls `run` for each of `seeds`, on `threads` threads. If `run` returns `None`, the campaign stops and that seed is not counted.
 ///
-/// `progress` gets the report of each run, and returns whether to continue. The number of threads does not matter.
+/// `progress` receives the report of each run, and returns whether to continue. The results do not depend on the number of threads.
 ///
 /// ```no_run
 /// use cartwheel_sim::fuzz::{FailurePolicy, fuzz_by};
@@ -73,10 +76,9 @@ pub fn fuzz_by(
     Campaign::of(open::fuzz(seeds, threads, on_failure, run, progress))
 }
 
-/// Runs seeds like [`fuzz_by`], and learns from the runs. Also returns the whole scenarios of the failed mutants.
+/// Like [`fuzz_by`], but coverage-guided. Also returns the complete scenarios of the failed mutants.
 ///
-/// The seeds run in generations. For each seed, `corpus` provides a scenario: a new one from `fresh`, or a mutant of an earlier one.
-/// After each generation, the corpus keeps the scenarios that reached something new.
+/// Seeds run in batches, called generations. For each seed, `corpus` provides either a new scenario from `fresh` or a mutant of an earlier one. After each generation, it keeps the scenarios that reached something new.
 pub fn fuzz_files_with_corpus(
     seeds: impl Iterator<Item = u64>,
     threads: usize,
@@ -95,7 +97,7 @@ pub fn fuzz_files_with_corpus(
     (Campaign::of(campaign), mutants)
 }
 
-#[deprecated(since = "0.1.2", note = "runs without further keys; use `fuzz_by` with `ScenarioFile::run`")]
+#[deprecated(since = "0.1.2", note = "runs without additional keys; use `fuzz_by` with `ScenarioFile::run`")]
 pub fn fuzz(
     seeds: impl Iterator<Item = u64> + Send,
     threads: usize,
@@ -106,7 +108,7 @@ pub fn fuzz(
     fuzz_by(seeds, threads, on_failure, |seed| Some(scenario(seed).into_open().run(seed)), progress)
 }
 
-#[deprecated(since = "0.1.2", note = "runs without further keys; use `fuzz_files_with_corpus`")]
+#[deprecated(since = "0.1.2", note = "runs without additional keys; use `fuzz_files_with_corpus`")]
 pub fn fuzz_with_corpus(
     seeds: impl Iterator<Item = u64>,
     threads: usize,
@@ -120,7 +122,7 @@ pub fn fuzz_with_corpus(
 }
 
 #[doc(hidden)]
-#[deprecated(since = "0.1.2", note = "runs without further keys; use `fuzz_files_with_corpus`")]
+#[deprecated(since = "0.1.2", note = "runs without additional keys; use `fuzz_files_with_corpus`")]
 pub fn fuzz_with_corpus_by(
     seeds: impl Iterator<Item = u64>,
     threads: usize,

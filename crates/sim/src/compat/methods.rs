@@ -19,42 +19,42 @@ use crate::trace::Recording;
 use crate::{Report, internal};
 
 impl ScenarioFile {
-    /// Reads a file, and checks it like [`Self::parse`]. An unreadable file gives an error without a line or a key.
+    /// Reads and validates a file, like [`Self::parse`]. If the file cannot be read, the error has no line or key.
     pub fn load(path: &Path) -> Result<Self, ScenarioError> {
         internal::Scenario::load(path).map(Self::of)
     }
 
-    /// Reads and checks `text`, which is the content of `file`.
+    /// Parses and validates `text`. `file` is the file name used in errors.
     pub fn parse(file: &str, text: &str) -> Result<Self, ScenarioError> {
         internal::Scenario::parse(file, text).map(Self::of)
     }
 
-    /// Reads and checks a table that was read from `file` and then changed. Errors therefore contain no line numbers.
+    /// Parses and validates a table that was read from `file` and then modified. Errors have no line numbers.
     pub fn of_table(file: &str, table: &toml::Table) -> Result<Self, ScenarioError> {
         internal::Scenario::of_table(file, table).map(Self::of)
     }
 
-    /// Returns the text of the file. Reading it gives this scenario again, without `museum`.
+    /// Returns the scenario as TOML. Parsing it yields the same scenario, except for `museum`.
     pub fn to_file(&self) -> String {
         self.to_open().to_file()
     }
 
-    /// Returns the text like [`Self::to_file`], but also with the values that are defaults.
+    /// Like [`Self::to_file`], but includes the settings that have their default value.
     pub fn to_file_with_defaults(&self) -> String {
         self.to_open().to_file_with_defaults()
     }
 
-    /// Returns the text like [`Self::to_file`], with the seed and the origin of `report`, which must come from this scenario.
+    /// Like [`Self::to_file`], but records the seed and origin of `report`, which must come from this scenario.
     pub fn to_file_of(&self, report: &Report) -> String {
         self.to_open().to_file_of(report)
     }
 
-    /// Reads and runs `text`, which was written for the run of this scenario that gave `report`. An error says what differs.
+    /// Checks that `text`, saved from the run of this scenario that produced `report`, reproduces that run. The error says what differs.
     pub fn check_copy(&self, text: &str, report: &Report) -> Result<(), String> {
         self.to_open().check_copy(text, report)
     }
 
-    /// Returns a variant of this scenario with the same further keys, as far as `base` has their nodes and times.
+    /// Returns this scenario with `base` replaced. Additional keys are kept, unless they refer to nodes or times that `base` does not have.
     pub fn with_base(&self, base: Scenario) -> Self {
         let mut variant = Self { base, ..self.clone() };
         let nodes = variant.cluster.nodes + variant.cluster.spares;
@@ -65,27 +65,27 @@ impl ScenarioFile {
         Self::of(variant.to_open().into_variant())
     }
 
-    /// Plants a bug in all nodes, or removes it.
+    /// Enables a planted bug on all nodes, or disables it with `None`.
     pub fn with_bug(self, bug: Option<PlantedBug>) -> Self {
         Self::of(self.to_open().with_bug(bug))
     }
 
-    /// Plants a bug of the core in all nodes, or removes any bug.
+    /// Like [`Self::with_bug`], for a planted bug in the core.
     pub fn with_flaw(self, flaw: Option<Flaw>) -> Self {
         self.with_bug(flaw.map(PlantedBug::Core))
     }
 
-    /// Returns the bug that all nodes of a run have.
+    /// Returns the planted bug that is enabled, if any.
     pub fn bug(&self) -> Option<PlantedBug> {
         self.to_open().bug()
     }
 
-    /// Returns whether the scenario runs the design with a leader.
+    /// Returns whether the scenario uses leader-based replication.
     pub fn has_leader(&self) -> bool {
         self.to_open().has_leader()
     }
 
-    /// Sets the content of the file that `workload.file` names. An error says which key of the scenario does not fit it.
+    /// Supplies the contents of `workload.file`. The error says which key of the scenario conflicts with them.
     pub fn set_requests(&mut self, requests: RequestFile) -> Result<(), String> {
         let mut open = self.to_open();
         let result = open.set_requests(requests);
@@ -93,44 +93,42 @@ impl ScenarioFile {
         result
     }
 
-    /// Simulates the whole run. The same scenario and seed give the same report on every machine with the same build.
+    /// Runs the simulation. For a given build, the same scenario and seed produce the same report on every machine.
     pub fn run(&self, seed: u64) -> Report {
         self.to_open().run(seed)
     }
 
-    /// Runs the scenario like [`Self::run`], and calls the observers. A run [with a leader](Self::has_leader) makes no recording,
-    /// and has no steps of nodes.
+    /// Like [`Self::run`], but calls the observers. A run [with a leader](Self::has_leader) produces no recording and no node steps.
     ///
     /// # Panics
     ///
-    /// Panics if a scenario with a leader has a planted bug, or something that [`Self::parse`] refuses.
+    /// Panics if a scenario with a leader has a planted bug, or a setting that [`Self::parse`] rejects.
     pub fn run_observed<'a>(&'a self, seed: u64, observers: Observers<'a>) -> Report {
         self.to_open().run_observed(seed, Adapter::new(observers).observers())
     }
 
-    /// Runs the scenario, and returns the whole recording with the report.
+    /// Runs the scenario, and returns the report and the full recording.
     pub fn run_recorded(&self, seed: u64) -> (Report, Recording) {
         self.to_open().run_recorded(seed)
     }
 
-    /// Runs the scenario, and also returns an explicit one, which lists every visit and fault with its time. When that runs, only
-    /// the network, the disks and the nodes still use random numbers.
+    /// Runs the scenario, and also returns an explicit version of it that lists every visit and fault with its time. In that version, only the network, disks and nodes still use random numbers.
     pub fn run_and_spell_out(&self, seed: u64) -> (Report, Self) {
         let (report, explicit) = self.to_open().run_and_spell_out(seed);
         (report, Self::of(explicit))
     }
 
-    /// Runs the scenario until the time in `question`. Returns the state of its key and node, and the recording so far.
+    /// Runs the scenario up to the time in `question`. Returns the state of the requested key and node, and the recording so far.
     pub fn replay(&self, seed: u64, question: &Question) -> Result<(Situation, Recording), ReplayError> {
         self.to_open().replay(seed, question)
     }
 
-    /// Runs the scenario of a planted bug without the bug and with it. Returns `None` if the scenario names no planted bug.
+    /// Runs the scenario without and with its planted bug. Returns `None` if it has no `[museum]` section.
     pub fn show_planted_bug(&self) -> Option<PlantedBugResult> {
         self.to_open().show_planted_bug()
     }
 
-    /// Explains the run that gave `report`. Returns `None` if nothing is broken.
+    /// Explains why the run that produced `report` failed. Returns `None` if nothing was violated.
     pub fn explain(&self, report: &Report, effort: &Effort<'_>) -> Option<Cause> {
         self.to_open().explain(report, effort)
     }
@@ -152,12 +150,12 @@ impl ScenarioFile {
 }
 
 impl Scenario {
-    /// Reads a file like [`ScenarioFile::load`], but refuses the keys that this type cannot hold.
+    /// Like [`ScenarioFile::load`], but rejects the keys that this type cannot hold.
     pub fn load(path: &Path) -> Result<Self, ScenarioError> {
         Self::parse(&path.display().to_string(), &read(path)?)
     }
 
-    /// Reads `text` like [`ScenarioFile::parse`], but refuses the keys that this type cannot hold.
+    /// Like [`ScenarioFile::parse`], but rejects the keys that this type cannot hold.
     pub fn parse(file: &str, text: &str) -> Result<Self, ScenarioError> {
         let scenario: Self =
             cartwheel_toml::parse(text).map_err(|mistake| ScenarioError::of_mistake(file, text, mistake))?;
@@ -165,18 +163,18 @@ impl Scenario {
         Ok(scenario)
     }
 
-    /// Reads a table like [`ScenarioFile::of_table`], but refuses the keys that this type cannot hold.
-    #[expect(clippy::needless_pass_by_value, reason = "callers of earlier releases pass the table itself")]
+    /// Like [`ScenarioFile::of_table`], but rejects the keys that this type cannot hold.
+    #[expect(clippy::needless_pass_by_value, reason = "the released signature takes the table by value")]
     pub fn of_table(file: &str, table: toml::Table) -> Result<Self, ScenarioError> {
         Self::parse(file, &table.to_string()).map_err(ScenarioError::without_line)
     }
 
-    /// Returns the text of a scenario file. Reading it gives this scenario again, without `museum`.
+    /// Returns the scenario as TOML. Parsing it yields the same scenario, except for `museum`.
     pub fn to_file(&self) -> String {
         self.to_open().to_file()
     }
 
-    /// Returns the listed faults. Those in `then` take the place of their `after` fault, and their `at` is a delay.
+    /// Returns the listed faults, with each `after` fault replaced by the faults in its `then`. For those, `at` is a delay.
     pub fn all_faults(&self) -> impl Iterator<Item = &Fault> {
         self.fault.iter().flat_map(|fault| match fault {
             Fault::After { then, .. } => then,
@@ -184,17 +182,17 @@ impl Scenario {
         })
     }
 
-    /// Returns whether a fault that needs an old copy of a running node's disk is listed, or can be drawn by the nemesis.
+    /// Returns whether any listed or random fault may need an earlier snapshot of a running node's disk.
     pub fn may_restore_disks(&self) -> bool {
         self.to_open().may_restore_disks()
     }
 
-    /// Returns the ring that the founders create.
+    /// Returns the ring that the founding members create.
     pub fn first_ring(&self) -> Result<Ring, RingError> {
         self.to_open().first_ring()
     }
 
-    /// Returns the weight and the zone of each node.
+    /// Returns the weight and zone of each node.
     pub fn shares(&self) -> Vec<Share> {
         self.to_open().shares()
     }

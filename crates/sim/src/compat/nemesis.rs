@@ -1,4 +1,4 @@
-//! Chooses random faults that the cluster must survive.
+//! Generates random faults that the cluster must survive.
 
 use cartwheel_core::internal::Frozen;
 
@@ -8,7 +8,7 @@ use crate::internal::nemesis;
 use crate::scenario::ClusterSpec;
 use crate::streams::Streams;
 
-/// Draws random faults within a [`Budget`]. The caller has to inject them.
+/// Generates random faults within a [`Budget`]. The caller injects them.
 #[derive(Debug)]
 pub struct Nemesis(nemesis::Nemesis);
 
@@ -18,45 +18,44 @@ impl Nemesis {
         Self(nemesis::Nemesis::new(spec.into_open(), cluster, keys, streams))
     }
 
-    /// Adapts the limits to the buckets of `scenario`, which can have fewer homes than N.
+    /// Adapts the budget to the buckets of `scenario`, which may have fewer than N replicas.
     #[must_use]
     pub fn against(self, scenario: &Scenario) -> Self {
         Self(self.0.against(&scenario.to_open()))
     }
 
-    /// Draws the time until the next fault, in nanoseconds.
+    /// Samples the time until the next fault, in nanoseconds.
     pub fn pause(&mut self) -> u64 {
         self.0.pause()
     }
 
-    /// Draws the next fault, which begins now. Returns `None` if the budget does not allow it. `up` lists the running nodes,
-    /// counted from 1. `down` is the number of other nodes, which will run again.
+    /// Generates a fault that starts now, or `None` if the budget does not allow it. `up` lists the running nodes, numbered from 1. `down` is the number of nodes that are down but will restart.
     pub fn strike(&mut self, up: &[u32], down: usize) -> Option<Fault> {
         self.0.strike(up, down).and_then(Fault::from_open)
     }
 }
 
-/// The faults that a cluster must survive with its N, R and W. Within this budget, every red verdict is a bug.
+/// The faults that a cluster must survive, given its N, R and W. Within this budget, every failing run is a bug.
 #[derive(Clone, Debug)]
 pub struct Budget(nemesis::Budget);
 
 impl Budget {
-    /// Returns the budget of a cluster in which all buckets have N homes.
+    /// Returns the budget of a cluster in which all buckets have N replicas.
     pub fn new(cluster: &ClusterSpec) -> Self {
         Self(nemesis::Budget::new(cluster))
     }
 
-    /// Returns the budget of a scenario, in which some buckets can have fewer homes than N, or a lower W.
+    /// Returns the budget of a scenario, whose buckets may have fewer than N replicas or a lower W.
     pub fn of(scenario: &Scenario) -> Self {
         Self(nemesis::Budget::of(&scenario.to_open()))
     }
 
-    /// Returns whether `node` may lose data. If so, the budget counts it as a node that has.
+    /// Returns whether `node` may lose data, and if so, charges that loss to the budget.
     pub fn may_lose_data(&mut self, node: u32) -> bool {
         self.0.may_lose_data(node)
     }
 
-    /// Returns whether another node may go down while `down` nodes are.
+    /// Returns whether another node may go down while `down` nodes are already down.
     pub fn may_go_down(&self, down: usize) -> bool {
         self.0.may_go_down(down)
     }

@@ -1,4 +1,4 @@
-//! The observers of a run, as programs set them.
+//! The public callbacks for observing a run.
 
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
@@ -10,7 +10,7 @@ use super::scenario::Scenario;
 use crate::trace::Recording;
 use crate::{OperationRow, internal};
 
-/// No observer changes a run. Start with `default()`, and set the fields that you need.
+/// Callbacks and flags for observing a run. Observing never changes the course of a run. Start from `default()`, and set the fields you need.
 ///
 /// ```
 /// # let scenario = cartwheel_sim::ScenarioFile::parse("calm.toml", r#"
@@ -32,64 +32,87 @@ use crate::{OperationRow, internal};
 #[derive(Default)]
 #[non_exhaustive]
 pub struct Observers<'a> {
-    /// The run regularly stores its simulated time here, in nanoseconds.
+    /// Updated regularly with the simulated time, in nanoseconds.
     pub now_ns: Option<&'a AtomicU64>,
-    /// The run ends soon after this has become true. Its report then says nothing.
+    /// Set this to `true` to abort the run. The report of an aborted run is meaningless.
     pub is_stopped: Option<&'a AtomicBool>,
-    /// This gets each operation when it ends.
+    /// Called when each operation ends.
     pub on_operation: Option<&'a mut dyn FnMut(&OperationRow<'_>)>,
-    /// This gets the recording in consecutive parts, for a [`TraceWriter`](crate::trace::TraceWriter).
+    /// Called with consecutive parts of the recording, for a [`TraceWriter`](crate::trace::TraceWriter).
     pub on_recording: Option<&'a mut dyn FnMut(Recording)>,
-    /// The recording comes in one part at the end, as a page needs it. Its memory then grows with the run.
+    /// Whether to deliver the recording in one part at the end, as the HTML report requires. Memory use then grows with the run.
     pub wants_whole_recording: bool,
-    /// This gets every start and every input of every node, with its outputs. That is enough to execute a node again.
+    /// Called for every start and every input of every node, with the outputs. This is enough to replay a node.
     pub on_node_step: Option<&'a mut dyn FnMut(NodeStep<'_>)>,
-    /// This gets the same steps, as far as [`Config`] and [`Input`] can express them.
+    /// Like `on_node_step`, but only for the steps that [`Config`] and [`Input`] can express.
     pub on_node_event: Option<&'a mut dyn FnMut(NodeEvent<'_>)>,
-    /// This gets the [explicit scenario](crate::ScenarioFile::run_and_spell_out) at the end. Its memory grows with the run.
+    /// Called at the end with the [explicit scenario](crate::ScenarioFile::run_and_spell_out). Memory use then grows with the run.
     pub on_explicit_scenario: Option<&'a mut dyn FnMut(Scenario)>,
 }
 
-/// One call of a node's core.
+/// One call into a node's core.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct NodeStep<'a> {
-    /// Nodes are counted from 0.
+    /// The node, numbered from 0.
     pub node: u32,
+    /// The node's clocks at the time of the call.
     pub now: Now,
+    /// What triggered the call.
     pub cause: StepCause<'a>,
+    /// What the core returned.
     pub outputs: &'a [Output],
-    /// The node wants its next timeout at this time.
+    /// When the node wants its next timeout.
     pub next: Option<Instant>,
 }
 
+/// What triggered a [`NodeStep`].
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum StepCause<'a> {
+    /// The node started with this configuration and boot state.
     Start(&'a NodeConfig, &'a Boot),
+    /// The node received this input.
     Input(&'a NodeInput),
 }
 
-/// An event of a node, with its time, its outputs, and the next timeout. Nodes are counted from 0.
+/// An event at a node, with its time, its outputs, and the next timeout. Nodes are numbered from 0.
 #[derive(Clone, Copy, Debug)]
 pub enum NodeEvent<'a> {
-    /// This is the first event after each start of the node.
+    /// The node started. This is the first event after each start.
     Born {
+        /// The node, numbered from 0.
         node: u32,
+        /// The node's configuration.
         config: &'a Config,
+        /// The state that the node booted from.
         boot: &'a Boot,
+        /// The node's clocks.
         now: Now,
+        /// What the core returned.
         outputs: &'a [Output],
+        /// When the node wants its next timeout.
         next: Option<Instant>,
     },
-    /// The input can be a message, a request, a result of the store, or a timeout.
-    Heard { node: u32, now: Now, input: &'a Input, outputs: &'a [Output], next: Option<Instant> },
+    /// The node received an input: a message, a request, a storage result, or a timeout.
+    Heard {
+        /// The node, numbered from 0.
+        node: u32,
+        /// The node's clocks.
+        now: Now,
+        /// What the node received.
+        input: &'a Input,
+        /// What the core returned.
+        outputs: &'a [Output],
+        /// When the node wants its next timeout.
+        next: Option<Instant>,
+    },
 }
 
 type OnStep<'a> = Box<dyn FnMut(internal::NodeStep<'_>) + 'a>;
 type OnScenario<'a> = Box<dyn FnMut(internal::Scenario) + 'a>;
 
-/// Owns the callbacks that convert for a program's [`Observers`], while a run borrows them.
+/// Owns the closures that adapt the caller's [`Observers`] to the internal types, so that a run can borrow them.
 pub(super) struct Adapter<'a> {
     observers: Observers<'a>,
     on_step: Option<OnStep<'a>>,
@@ -127,7 +150,7 @@ impl<'a> Adapter<'a> {
     }
 }
 
-/// Leaves out the inputs and outputs that have no released form.
+/// Converts a step to its released form, omitting the inputs and outputs that have none.
 fn with_released_step(step: internal::NodeStep<'_>, observe: impl FnOnce(NodeStep<'_>)) {
     let internal::NodeStep { node, now, cause, outputs, next } = step;
     let outputs: Vec<Output> = outputs.iter().cloned().filter_map(Output::from_open).collect();

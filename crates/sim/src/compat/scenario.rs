@@ -1,4 +1,4 @@
-//! The scenario as programs write it, and its conversion to and from the one that the simulator runs.
+//! The public scenario types, and conversions to and from the internal one that the simulator runs.
 
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
@@ -17,107 +17,105 @@ use crate::scenario::{
     NetworkSpec, Origin, Probability, Span, VisitSpec, WorkloadSpec, ZoneSpec,
 };
 
-/// The whole content of a scenario file. The fields of [`Scenario`] can be used like its own.
+/// The full contents of a scenario file. Dereferences to [`Scenario`].
 ///
 /// ```
-/// // Each seed of the swarm draws a scenario, which can be saved as a file.
-/// let drawn = cartwheel_sim::swarm::file(7);
-/// let saved = cartwheel_sim::ScenarioFile::parse("drawn.toml", &drawn.to_file())?;
-/// assert_eq!(saved.cluster.nodes, drawn.cluster.nodes);
+/// // Each swarm seed generates a scenario, which can be saved as a file.
+/// let generated = cartwheel_sim::swarm::file(7);
+/// let saved = cartwheel_sim::ScenarioFile::parse("seed-7.toml", &generated.to_file())?;
+/// assert_eq!(saved.cluster.nodes, generated.cluster.nodes);
 /// # Ok::<(), cartwheel_sim::ScenarioError>(())
 /// ```
 #[derive(Clone, Debug, PartialEq)]
 pub struct ScenarioFile {
     /// The keys that [`Scenario::parse`] accepts.
     pub base: Scenario,
-    /// The other keys, which a file has in the same sections.
+    /// The additional keys, which appear in the same sections of the file.
     pub further: FurtherKeys,
-    /// The build and the run from which a command has written the file.
+    /// The build and run that the file was saved from, if a command wrote it.
     pub origin: Option<Origin>,
     pub(super) newer: Newer,
 }
 
-/// The parts of a scenario that name a fault or a counter without a released form.
+/// The parts of a scenario that refer to a fault or counter without a released form.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Newer {
-    /// Each fault has its index among all faults, because their order decides the run.
+    /// Each fault with its index among all faults, because their order affects the run.
     pub faults: Vec<(usize, internal::Fault)>,
-    /// The released settings are 0 here.
+    /// The newer weights. The released ones are 0 here.
     weights: internal::NemesisSpec,
     happened: BTreeMap<internal::Counter, u64>,
 }
 
-/// The keys and sections that scenario files have had in all releases. A [`ScenarioFile`] has these and all others.
+/// The keys and sections of a scenario file that every release supports. [`ScenarioFile`] adds the newer ones.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Scenario {
-    /// By convention, this is the name of the file without `.toml`.
+    /// The scenario's name. By convention, the file name without `.toml`.
     pub name: String,
-    /// The purpose of the scenario. The list of scenarios and the HTML report show it.
+    /// The purpose of the scenario, shown in the scenario list and the HTML report.
     pub about: String,
     /// The seed for all random choices. The command line can override it.
     pub seed: Option<u64>,
-    /// The time during which clients work and faults happen.
+    /// How long clients work and faults are injected.
     pub duration: Span,
-    /// The time within which the cluster must converge after all faults have ended.
+    /// How long the cluster has to converge after all faults have ended.
     pub settle: Span,
-    /// After the cluster has converged, its nodes must find nothing to do for this time, although all keys are read.
+    /// How long the converged cluster must stay idle while all keys are read again.
     pub rest: Span,
-    /// At this interval, the judges rule on the writes that no node holds any more, and the run forgets them. With 0, it
-    /// remembers all writes until its end.
+    /// How often the writes that no node holds any more are checked and then forgotten. With 0, all writes are kept until the end of the run.
     pub judge_every: Span,
-    /// Only `nodes` is required in this section. All other settings have defaults.
+    /// The `[cluster]` section. Only `nodes` is required.
     pub cluster: ClusterSpec,
-    /// Without `[[zone]]` sections, all nodes are equally far from each other, and every client reaches every node.
+    /// The `[[zone]]` sections. Without any, all nodes are equidistant, and every client reaches every node.
     pub zone: Vec<ZoneSpec>,
-    /// By default, links have a median latency of 0.5 ms, and lose no messages.
+    /// The `[network]` section. By default, links have a median latency of 0.5 ms and lose no messages.
     pub network: NetworkSpec,
-    /// The same settings apply to all nodes.
+    /// The `[disk]` section, which applies to all nodes.
     pub disk: DiskSpec,
-    /// By default, all clocks are exact.
+    /// The `[clock]` section. By default, all clocks are exact.
     pub clock: ClockSpec,
-    /// The name of this section includes the kind of the workload, such as `[workload.cart]`.
+    /// The workload. Its section is named after its kind, such as `[workload.cart]`.
     pub workload: WorkloadSpec,
-    /// If this list is empty, the visits are chosen at random, as `workload` describes.
+    /// Client actions at fixed times. If empty, visits are generated at random from `workload`.
     pub visit: Vec<VisitSpec>,
-    /// These are the visits of a shrunk application. Only its own test can run them.
+    /// The visits of a shrunk application test. Only that test can run them.
     pub app_visit: Vec<AppVisit>,
-    /// Each `[[fault]]` section of the file adds one fault at a fixed time.
+    /// Faults at fixed times, one per `[[fault]]` section.
     pub fault: Vec<Fault>,
-    /// Without this section, no faults happen at random times.
+    /// The `[nemesis]` section, which injects faults at random times.
     pub nemesis: Option<NemesisSpec>,
-    /// Without this section, no client lists keys or buckets while faults happen.
+    /// The `[listing]` section, which makes clients list keys and buckets during the faults.
     pub listing: Option<ListingSpec>,
-    /// Without this section, no value of the workload expires.
+    /// The `[expiry]` section. Without it, the workload's values never expire.
     pub expiry: Option<ExpirySpec>,
-    /// By default, no acknowledged write may be lost, and all replicas must converge.
+    /// The `[expect]` section. By default, no acknowledged write may be lost, and all replicas must converge.
     pub expect: ExpectSpec,
-    /// The planted bug that this scenario must detect. Without the bug, no promise may be broken.
+    /// The planted bug that this scenario must detect. Without the bug, no invariant may be violated.
     pub museum: Option<MuseumSpec>,
-    /// The planted bug that all nodes of this run have. Only `--flaw` sets this.
+    /// The planted bug that is enabled on all nodes. Set by `--flaw`, never by a file.
     pub flaw: Option<Flaw>,
-    /// A program can set a read policy of its own here. It replaces `cluster.read_policy`.
+    /// A custom read policy, which overrides `cluster.read_policy`.
     pub custom_read_policy: Option<CustomReadPolicy>,
 }
 
 serde_as_open!(Scenario);
 
-/// The section `[expect]`. By default, no acknowledged write may be lost, and the replicas of each key must be equal
-/// at the end.
+/// The `[expect]` section. By default, no acknowledged write may be lost, and the replicas of each key must be equal at the end.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ExpectSpec {
-    /// Only acknowledged writes count. Scenarios that study how writes are lost set this.
+    /// The minimum number of acknowledged writes that must be lost, for scenarios that demonstrate data loss.
     pub lost_writes_min: u64,
-    /// Only acknowledged writes count. The default is 0, or unlimited if `lost_writes_min` is set.
+    /// The maximum number of acknowledged writes that may be lost. Defaults to 0, or unlimited if `lost_writes_min` is set.
     pub lost_writes_max: Option<u64>,
-    /// A key counts if its replicas differ at the end of the run.
+    /// The maximum number of keys whose replicas differ at the end of the run.
     pub diverged_keys_max: u64,
-    /// The maximum number of gets that miss a write which was acknowledged before they began. The default is unlimited.
+    /// The maximum number of gets that miss a write acknowledged before they started. Unlimited by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stale_reads_max: Option<u64>,
-    /// The minimum share of successful requests.
+    /// The minimum fraction of requests that must succeed.
     pub availability_min: Probability,
-    /// The minimum number of events of each kind. A run without hints, for example, proves nothing about hint delivery.
+    /// The minimum count of each event. For example, a run without hints proves nothing about hint delivery.
     pub happened: BTreeMap<Counter, u64>,
 }
 
@@ -239,7 +237,7 @@ impl Frozen for Scenario {
     }
 }
 
-/// Leaves the further keys at their defaults.
+/// Leaves the additional keys at their defaults.
 impl From<Scenario> for ScenarioFile {
     fn from(base: Scenario) -> Self {
         Self { base, further: FurtherKeys::default(), origin: None, newer: Newer::default() }

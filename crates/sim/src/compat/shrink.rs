@@ -1,4 +1,4 @@
-//! Turns a failing run into the smallest scenario that fails in the same way.
+//! Reduces a failing run to the smallest scenario that fails in the same way.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -16,44 +16,47 @@ use super::scenario::{Scenario, ScenarioFile};
 use crate::Report;
 use crate::internal::shrink as open;
 
-/// Runs a candidate with a seed, and returns whether it fails like the first run.
+/// Runs a candidate scenario with a seed. Returns whether it fails like the original run, and its report.
 pub type Trial<'a> = &'a mut dyn FnMut(&Scenario, u64) -> (bool, Report);
 
-/// The smallest run that was found for a [`Symptom`].
+/// The smallest run found for a [`Symptom`].
 #[derive(Clone, Debug)]
 pub struct ShrinkResult {
-    /// The smallest scenario that was found, with its seed.
+    /// The smallest scenario found, with its seed.
     pub scenario: Scenario,
+    /// The report of that scenario's run.
     pub report: Report,
-    /// The symptom that it shares with the first run.
+    /// The symptom that it shares with the original run.
     pub symptom: Symptom,
+    /// The number of runs that shrinking took.
     pub runs: u64,
 }
 
-/// The smallest run that was found.
+/// The smallest run found for a [`Failure`].
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ShrunkRun {
-    /// The whole scenario, with its seed. Run this one.
+    /// The complete scenario, with its seed. Use this to reproduce the failure.
     pub file: ScenarioFile,
     /// The base of `file`.
     pub scenario: Scenario,
+    /// The report of that scenario's run.
     pub report: Report,
-    /// The failure that it shares with the first run.
+    /// The failure that it shares with the original run.
     pub failure: Failure,
+    /// The number of runs that shrinking took.
     pub runs: u64,
 }
 
 impl ScenarioFile {
-    /// Shrinks like [`Self::shrink_failure`], but only a run that has a [`Symptom`].
+    /// Like [`Self::shrink_failure`], but returns `None` unless the run has a [`Symptom`].
     pub fn shrink(&self, seed: u64, may_continue: &dyn Fn() -> bool) -> Option<ShrinkResult> {
         let symptom = Symptom::of(&self.run(seed))?;
         let ShrunkRun { scenario, report, runs, .. } = self.shrink_failure(seed, may_continue)?;
         Some(ShrinkResult { scenario, report, symptom, runs })
     }
 
-    /// Shrinks the scenario, which fails with `seed`, until nothing more can be removed or `may_continue` returns false. Returns
-    /// the smallest scenario found so far, or `None` if the run has a leader or no [`Failure`].
+    /// Shrinks a scenario that fails with `seed`, until nothing more can be removed or `may_continue` returns `false`. Returns the smallest scenario found, or `None` if the run has a leader or no [`Failure`].
     pub fn shrink_failure(&self, seed: u64, may_continue: &dyn Fn() -> bool) -> Option<ShrunkRun> {
         let open::ShrunkRun { scenario, report, failure, runs } =
             self.to_open().shrink_failure(seed, may_continue)?;
@@ -69,23 +72,26 @@ impl ScenarioFile {
 }
 
 frozen_enum! {
-    /// The ways in which a run can break a promise, the most serious one first. A [`Failure`] can also name a newer promise.
+    /// The ways in which a run can violate an invariant, most serious first. [`Failure`] also covers newer invariants.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub enum Symptom for open::Symptom {
         /// An acknowledged write was lost.
         LostWrite,
+        /// An oracle found a violation of this invariant.
         Broken(promise: Promise as frozen),
-        /// A judge has found a violation. `Writable` stands for all judges of availability, which [`Symptom::judge`] tells apart.
+        /// A checker found a violation of this guarantee. `Writable` covers all availability checkers; use [`Symptom::judge`] to tell them apart.
         Guarantee(guarantee: Guarantee),
-        /// At the end of the run, the replicas of more keys differ than the scenario allows.
+        /// More keys have diverged replicas at the end of the run than the scenario allows.
         Diverged,
+        /// Hints were still undelivered at the end of the run.
         HintsLeft,
+        /// The cluster still had unfinished work at the end of the run.
         Unfinished,
     }
 }
 
 impl Symptom {
-    /// Returns the most serious symptom of `report` that this type can name.
+    /// Returns the most serious symptom in `report` that this type can represent.
     pub fn of(report: &Report) -> Option<Self> {
         open::Symptom::all().into_iter().filter(|symptom| symptom.is_in(report)).find_map(Self::from_open)
     }
@@ -95,22 +101,22 @@ impl Symptom {
         self.into_open().is_in(report)
     }
 
-    /// Returns the name of the oracle that finds this symptom.
+    /// Returns the name of the oracle that detects this symptom.
     pub fn oracle(self) -> String {
         self.into_open().oracle()
     }
 
-    /// Returns the names of all oracles and judges.
+    /// Returns the names of all oracles and checkers.
     pub fn oracles() -> BTreeSet<String> {
         Promise::oracles()
     }
 
-    /// Returns the names of the oracles and judges that report a problem in `report`.
+    /// Returns the names of the oracles and checkers that found a problem in `report`.
     pub fn seen_by(report: &Report) -> BTreeSet<String> {
         open::Symptom::seen_by(report)
     }
 
-    /// Returns the first judge that has found this symptom in `report`.
+    /// Returns the first checker that found this symptom in `report`.
     pub fn judge(self, report: &Report) -> Option<Judge> {
         self.into_open().judge(report)
     }
@@ -131,12 +137,13 @@ impl fmt::Display for Symptom {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Failure {
+    /// An invariant or guarantee was violated.
     Symptom(Symptom),
     /// More gets were stale than `stale_reads_max` allows.
     StaleReads,
-    /// Fewer requests succeeded than `availability_min` demands.
+    /// Fewer requests succeeded than `availability_min` requires.
     LowAvailability,
-    /// A failure that none of the other variants can name. [`Failure::check`] does.
+    /// A failure that the other variants cannot represent. [`Failure::check`] returns its name.
     Other(OtherFailure),
 }
 
@@ -145,7 +152,7 @@ pub enum Failure {
 pub struct OtherFailure(open::Failure);
 
 impl Failure {
-    /// Returns the most serious failure of `report`. An event that did not happen as expected is none.
+    /// Returns the most serious failure in `report`. An expected event that did not occur does not count.
     pub fn of(report: &Report) -> Option<Self> {
         open::Failure::of(report).map(Self::from_open)
     }
@@ -155,17 +162,17 @@ impl Failure {
         self.into_open().is_in(report)
     }
 
-    /// Returns the name of the check that has found the failure in `report`.
+    /// Returns the name of the check that found the failure in `report`.
     pub fn check(self, report: &Report) -> String {
         self.into_open().check(report)
     }
 
-    /// Says in one sentence what went wrong in `report`, with an example.
+    /// Describes what went wrong in `report` in one sentence, with an example.
     pub fn summary(self, report: &Report) -> String {
         self.into_open().summary(report)
     }
 
-    /// Returns the first cases of the failure in `report`.
+    /// Returns the first violations behind this failure in `report`.
     pub fn violations(self, report: &Report) -> impl Iterator<Item = &Violation> {
         self.into_open().violations(report)
     }

@@ -1,4 +1,4 @@
-//! The released entry points of traces, pages and clients that take a frozen type.
+//! The released entry points for traces, HTML reports and clients that take a frozen type.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -25,25 +25,25 @@ impl TraceDigest {
     }
 }
 
-/// Returns the approximate size of `message` on the network: its data without encoding, and a small frame.
+/// Returns the approximate size of `message` on the wire: its unencoded data plus a small frame.
 pub fn size(message: &Message) -> u64 {
     message_size(&message.clone().into_open())
 }
 
 impl TraceMerger {
-    /// Adds an input that `node` has got.
+    /// Adds an input that `node` received.
     pub fn add_input(&mut self, at_ns: u64, node: NodeId, input: &Input) {
         self.push_input(at_ns, node, &input.clone().into_open());
     }
 
-    /// Adds an output of `node`.
+    /// Adds an output that `node` produced.
     pub fn add_output(&mut self, at_ns: u64, node: NodeId, output: &Output) {
         self.push_output(at_ns, node, &output.clone().into_open());
     }
 }
 
 impl View {
-    /// Returns what `node` knows of the cluster.
+    /// Returns `node`'s view of the cluster.
     pub fn of(node: &Node) -> Self {
         Self::of_status(node.status())
     }
@@ -56,7 +56,7 @@ impl PageHead {
     }
 }
 
-/// Writes the page of a run. The page of a failure opens at the chain of events that led to it.
+/// Writes the HTML report of a run. For a failing run, it opens at the chain of events that led to the failure.
 pub fn write(
     scenario: &Scenario,
     report: &Report,
@@ -78,13 +78,12 @@ pub fn write_with_cause(
 }
 
 impl Clients {
-    /// Creates the clients of `file`, in their zones. They send no conditions, and [list](Self::visits) only the visits that are in
-    /// flight, so that their memory does not grow.
+    /// Creates the clients of `file` in their zones. They send no conditional requests, and [list](Self::visits) only the visits in flight, so that their memory use stays bounded.
     pub fn of_file(file: &ScenarioFile, streams: Streams) -> Self {
         Self::for_scenario(&file.to_open(), streams)
     }
 
-    /// Returns the clients' share of the report's counters, such as missed visits.
+    /// Returns the report counters that the clients maintain, such as missed visits.
     pub fn counters(&self) -> &BTreeMap<Counter, u64> {
         self.released_counters.get_or_init(|| released_entries(self.counts()))
     }

@@ -1,11 +1,8 @@
-//! Lets a long run judge its old writes early and forget them, so that its memory does not grow with its duration.
+//! Checkpoints let a long run check old writes early and forget them, so that its memory use stays bounded.
 //!
-//! A checkpoint notes for each key the oldest write that any disk, journal or backup holds. Older ones can then only be in messages,
-//! or in requests that nodes still work on. Once all of those are over, and none has reached a disk, their fate is decided. The
-//! judges rule on the history with and without them, and take the versions on the disks for the final reads. The difference between
-//! the two rulings belongs to the old writes, and is added to the final one.
+//! A checkpoint records, for each key, the oldest write held by any disk, journal or backup. Older writes can then exist only in messages or in requests that nodes are still processing. Once all of those have finished without reaching a disk, the fate of those writes is decided. The checkers run on the history with and without them, using the versions on disk as the final reads. The difference between the two verdicts belongs to the old writes, and is added to the final verdict.
 //!
-//! A forgotten write that turns up on a disk breaks `NoResurrect`. Checkpoints draw no random numbers and schedule no events.
+//! A forgotten write that turns up on a disk violates `NoResurrect`. Checkpoints use no random numbers and schedule no events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -26,20 +23,20 @@ use crate::simulator::agenda::Event;
 use crate::simulator::ending::final_reads::FinalReads;
 use crate::simulator::workload::{Clients, Obsolete, Truth};
 
-/// Nodes finish what a late message has caused within this time.
+/// How long nodes may take to finish the work that a late message triggers.
 const MARGIN_NS: u64 = 3_000_000_000;
 
-/// After this many visits, and at least one for each key, a checkpoint does not wait for `judge_every`.
+/// After this many visits, and at least one per key, a checkpoint does not wait for `judge_every`.
 const VISITS_MAX: u64 = 20_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct Checkpoints {
-    /// This many visits had ended when the last checkpoint was opened.
+    /// The number of visits that had ended when the last checkpoint was opened.
     visits: u64,
     open: Option<Checkpoint>,
-    /// The longest time that a node may work on a request whose client has given up.
+    /// The longest a node may keep working on a request that its client has abandoned.
     abandoned_ns_max: u64,
-    /// The rulings on the forgotten writes.
+    /// The verdicts for the forgotten writes.
     judgement: Judgement,
     pub acked_writes: u64,
     pub lost: Violations,
@@ -49,26 +46,26 @@ pub(crate) struct Checkpoints {
 #[derive(Debug)]
 struct Checkpoint {
     at_ns: u64,
-    /// The messages and pauses of that time end by this time, unless a later fault or a queue delays them.
+    /// When the messages and pauses in progress at `at_ns` will have ended, unless a later fault or a queue delays them.
     quiet_ns: u64,
     requests_begun: Vec<u64>,
-    /// For each key, the place of the oldest write whose fate is open.
+    /// For each key, the position of the oldest write whose fate is undecided.
     floors: BTreeMap<usize, usize>,
-    /// The changes of data types that all copies contained.
+    /// The data type updates that all copies contained.
     settled_changes: BTreeSet<RequestId>,
 }
 
 impl Checkpoint {
     fn new(run: &Evidence<'_>) -> Self {
         let truth = run.clients.truth();
-        let is_under_way = |event: &Event| {
+        let is_in_flight = |event: &Event| {
             matches!(event, Event::Deliver { .. } | Event::Request { .. } | Event::Storage { .. })
         };
-        let arrivals = run.agenda.iter().filter(|(_, event)| is_under_way(event)).map(|(due_ns, _)| due_ns);
+        let arrivals = run.agenda.iter().filter(|(_, event)| is_in_flight(event)).map(|(due_ns, _)| due_ns);
         let waits =
-            run.nodes.iter().map(|it| it.downtime.paused_until_ns.max(it.disk_errors.stalled_until(None)));
+            run.nodes.iter().map(|process| process.downtime.paused_until_ns.max(process.disk_errors.stalled_until(None)));
         let mut states: BTreeMap<&Key, Vec<&Siblings>> = BTreeMap::new();
-        for (key, state) in run.nodes.iter().flat_map(|it| it.disks()).flat_map(|disk| disk.states()) {
+        for (key, state) in run.nodes.iter().flat_map(|process| process.disks()).flat_map(|disk| disk.states()) {
             states.entry(key).or_default().push(state);
         }
         let mut checkpoint = Self {
@@ -81,10 +78,10 @@ impl Checkpoint {
         run.clients.pending_writes().for_each(|write| checkpoint.keep(truth, write.id));
         for (key, states) in &states {
             let held: BTreeSet<WriteId> = states.iter().flat_map(|state| truth.of_siblings(state)).collect();
-            // An unacknowledged version may be all that carries an acknowledged one.
+            // An unacknowledged version may be the only one that carries an acknowledged write.
             let carried = held.iter().filter_map(|write| truth.latest_acknowledged_in(*write));
             held.iter().copied().chain(carried).for_each(|write| checkpoint.keep(truth, write));
-            // If one version wins, the writes that only its rivals have seen are lost.
+            // If a single version wins, the writes that only the losers had seen are lost.
             if run.oracle.findings.one_value.period(key).is_some() {
                 truth.first_disputed(&held).into_iter().for_each(|write| checkpoint.keep(truth, write));
             }
@@ -94,7 +91,7 @@ impl Checkpoint {
                 checkpoint.keep(truth, write);
             }
         }
-        // The last write of a reaped key may have lost by its time against an earlier delete, which no disk shows any more.
+        // The last write to a reaped key may have lost on timestamp to an earlier delete that is no longer on any disk.
         checkpoint.floors.retain(|key, _| {
             let key = &run.clients.keys()[*key];
             states.contains_key(key) || run.oracle.findings.one_value.period(key).is_none()
@@ -106,13 +103,13 @@ impl Checkpoint {
         checkpoint
     }
 
-    /// Returns whether the nodes are done with all requests that had begun. A write that is still on its way to a disk stays open.
+    /// Returns whether the nodes have finished all requests that had started by the checkpoint. A write still in flight to a disk stays undecided.
     fn try_close(&mut self, run: &Evidence<'_>, timeout_ns: u64, every_ns: u64) -> bool {
         let now_ns = run.agenda.now();
-        // A node that is paused before the timeout of a request goes on with it afterwards.
+        // A node that is paused before a request times out resumes that request afterwards.
         if now_ns <= self.quiet_ns.saturating_add(timeout_ns) {
             self.quiet_ns =
-                run.nodes.iter().map(|it| it.downtime.paused_until_ns).fold(self.quiet_ns, u64::max);
+                run.nodes.iter().map(|process| process.downtime.paused_until_ns).fold(self.quiet_ns, u64::max);
         }
         let due_ns = self.quiet_ns.saturating_add(timeout_ns + MARGIN_NS);
         if now_ns < due_ns.max(self.at_ns + every_ns) || run.clients.waits_for_any(&self.requests_begun) {
@@ -150,7 +147,7 @@ impl Checkpoints {
         self.abandoned_ns_max = self.abandoned_ns_max.max(timeout_ns);
     }
 
-    /// The disk of `node` holds `state` after an update.
+    /// Records that `node`'s disk holds `state` after an update.
     pub fn note_stored_state(
         &mut self,
         now_ns: u64,
@@ -174,13 +171,13 @@ impl Checkpoints {
                     .at_ns(now_ns);
                 oracle.findings.add(Promise::NoResurrect, facts, || {
                     let at = seconds(now_ns);
-                    format!("{write} of {key} came to {node} at {at}, long after it had left all disks")
+                    format!("{write} of {key} reached {node} at {at}, long after it had left all disks")
                 });
             }
         }
     }
 
-    /// The rulings on forgotten writes count on a final check of the writes that have replaced them.
+    /// Takes the verdicts for forgotten writes. Passing ones are valid only if the writes that superseded them get a final check.
     pub fn take_judgement(&mut self, reads: &FinalReads) -> Judgement {
         let mut judgement = mem::take(&mut self.judgement);
         let is_read = reads.are_complete();
@@ -189,7 +186,7 @@ impl Checkpoints {
         judgement
     }
 
-    /// A run with listed visits has checkpoints too, so that an explicit scenario is judged like the run that it repeats.
+    /// Runs with listed visits have checkpoints too, so that an explicit scenario is checked exactly like the run it reproduces.
     pub fn forget_old_writes(&mut self, run: &mut Evidence<'_>) {
         let every_ns = run.scenario.judge_every.ns();
         if every_ns == 0 || !run.agenda.is_fault_phase() {
@@ -200,7 +197,7 @@ impl Checkpoints {
         let every_ns = if is_crowded { every_ns.min(MARGIN_NS) } else { every_ns };
         let timeout_ns = self.abandoned_ns_max.max(run.scenario.cluster.request_timeout.ns());
         if let Some(checkpoint) = self.open.take_if(|open| open.try_close(run, timeout_ns, every_ns)) {
-            self.judge_and_forget(run, checkpoint);
+            self.check_and_forget(run, checkpoint);
         }
         let has_use = (is_crowded || run.agenda.now() >= every_ns)
             && run.agenda.now() + every_ns < run.scenario.duration.ns();
@@ -210,7 +207,7 @@ impl Checkpoints {
         }
     }
 
-    fn judge_and_forget(&mut self, run: &mut Evidence<'_>, checkpoint: Checkpoint) {
+    fn check_and_forget(&mut self, run: &mut Evidence<'_>, checkpoint: Checkpoint) {
         let Checkpoint { at_ns, requests_begun, mut floors, settled_changes, .. } = checkpoint;
         let undone = run.clients.undo(&run.faults.undone_periods());
         let truth = run.clients.truth();
@@ -223,10 +220,10 @@ impl Checkpoints {
         let states = states.into_keys().map(|key| (key, run.state_on_disks(key))).collect();
 
         self.check_obsolete_writes(run, &obsolete, &states, &undone);
-        let with_old_writes = run.judge_keys(&states);
+        let with_old_writes = run.check_keys(&states);
         let is_old = |request| has_begun(&requests_begun, request);
         run.clients.forget(&obsolete, is_old);
-        let without_them = run.judge_keys(&states);
+        let without_them = run.check_keys(&states);
         self.judgement.add(&difference(&with_old_writes, &without_them));
 
         run.oracle.forget(run.clients.truth(), run.clients.keys(), &obsolete, is_old);
@@ -263,7 +260,7 @@ impl Checkpoints {
         run.oracle.count_cases(&history);
         self.acked_writes += history.acked().count() as u64;
         self.deletes +=
-            history.writes().filter(|it| it.deletes && it.outcome == Outcome::Acked).count() as u64;
+            history.writes().filter(|write| write.deletes && write.outcome == Outcome::Acked).count() as u64;
         run.note_lost(&lost);
         self.lost.count += lost.len() as u64;
         self.lost.examples.extend(lost.into_iter().map(|lost| lost.why));
@@ -275,12 +272,12 @@ fn has_begun(requests_begun: &[u64], RequestId(id): RequestId) -> bool {
     requests_begun.get((id >> 64) as usize).is_some_and(|begun| id as u64 <= *begun)
 }
 
-/// Returns the cases, violations and exemptions that `whole` has beyond `part`.
+/// Returns the cases, violations and exemptions that are in `whole` but not in `part`.
 fn difference(whole: &Judgement, part: &Judgement) -> Judgement {
     let mut rest = Judgement::default();
-    rest.violations.extend(whole.violations.iter().filter(|it| !part.violations.contains(it)).cloned());
+    rest.violations.extend(whole.violations.iter().filter(|violation| !part.violations.contains(violation)).cloned());
     for ((guarantee, whole), part) in whole.guarantees.iter().zip(part.guarantees.values()) {
-        let examples = whole.examples().iter().filter(|it| !part.examples().contains(it)).cloned().collect();
+        let examples = whole.examples().iter().filter(|example| !part.examples().contains(example)).cloned().collect();
         let violations = Violations { count: whole.violations().saturating_sub(part.violations()), examples };
         let ruling: Ruling = violations.ruling(whole.cases().saturating_sub(part.cases()), "");
         rest.guarantees.insert(*guarantee, ruling);

@@ -1,9 +1,6 @@
-//! Measures the real queues of the disks, and decides whether they have a cause.
+//! Measures disk queues, and decides whether a long one has an external cause.
 //!
-//! Beside each disk runs an *ideal* one. It gets only the work that clients ask for: one read or update at each home, and a third on
-//! top for syncs and background work. A fault may fill its queue, but never beyond `request_timeout`, because nobody waits for older
-//! work. The cluster is under *strain* from the moment at which an ideal queue is long until it is empty. At other times, a long real
-//! queue is the cluster's own work.
+//! Each disk has an *ideal* twin that gets only the work clients ask for: one read or update at each home, plus a third for syncs and background work. A fault may fill its queue, but never beyond `request_timeout`, because nobody waits for older work. The cluster is under *strain* from when an ideal queue becomes long until it drains. At any other time, a long real queue is self-inflicted.
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
@@ -23,12 +20,12 @@ pub enum Access {
 #[derive(Debug, Default)]
 pub struct DiskQueues {
     timeout_ns: u64,
-    /// A queue is long if a request waits for this time. No node may refuse work before that.
+    /// The wait at which a queue counts as long. No node may reject work before that.
     long_ns: u64,
-    /// Otherwise, only updates wait for each other.
+    /// Whether all operations share one queue. Otherwise only updates wait for each other.
     is_one_device: bool,
     disks: Vec<Queue>,
-    /// The recent mean time of each kind of [`Access`].
+    /// A moving average of the duration of each kind of [`Access`].
     costs_ns: [u64; 2],
     strains: Vec<RangeInclusive<u64>>,
     times: Peaks,
@@ -69,7 +66,7 @@ impl DiskQueues {
         let Some((_, since_ns)) = completed else { return };
         self.times.note(since_ns, long_ns.min(now_ns - since_ns));
         if now_ns - since_ns >= long_ns {
-            // Peers remember a refusal for a moment.
+            // Peers remember a rejection for a short while.
             add_period(&mut queue.long, since_ns, now_ns + long_ns);
         }
     }
@@ -80,7 +77,7 @@ impl DiskQueues {
         }
     }
 
-    /// `None` stands for a sync.
+    /// Records a disk operation. `access` is `None` for a sync.
     pub fn on_work(&mut self, now_ns: u64, node: NodeIndex, access: Option<Access>, takes_ns: u64) {
         self.times.note(now_ns, takes_ns);
         if let Some(cost_ns) = access.map(|access| &mut self.costs_ns[access as usize]) {
@@ -91,7 +88,7 @@ impl DiskQueues {
         }
     }
 
-    /// A client asks for one `access` at `home`.
+    /// Records that a client request needs one `access` at `home`.
     pub fn on_demand(&mut self, now_ns: u64, home: NodeIndex, access: Access) {
         if self.is_one_device || matches!(access, Access::Update) {
             let begins_ns = self.disks[home.position()].ideal_empty_ns.max(now_ns);
@@ -117,7 +114,7 @@ impl DiskQueues {
         }
     }
 
-    pub fn tell(&self, now_ns: u64, internals: &mut Internals) {
+    pub fn add_to(&self, now_ns: u64, internals: &mut Internals) {
         for (node, queue) in NodeIndex::all(self.disks.len()).zip(&self.disks) {
             let lasting = queue.waiting.front().filter(|(_, since_ns)| now_ns - since_ns >= self.long_ns);
             let periods = queue.long.iter().cloned().chain(lasting.map(|(_, since_ns)| *since_ns..=now_ns));
@@ -151,7 +148,7 @@ mod tests {
 
     const MS: u64 = 1_000_000;
 
-    /// Returns when the strain ends, in seconds, if clients ask for a read of 3 ms at each interval for 20 s.
+    /// Returns when the strain ends, in seconds, if clients request a 3 ms read every `interval_ms` for 20 s.
     fn end_of_strain(interval_ms: usize, fault_ms: Option<u64>) -> Option<u64> {
         let mut queues = DiskQueues {
             timeout_ns: 1_000 * MS,
@@ -169,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn strain_lasts_as_long_as_too_much_load_or_the_work_that_a_fault_has_left() {
+    fn strain_lasts_as_long_as_the_overload_or_the_backlog_of_a_fault() {
         assert_eq!(end_of_strain(8, None), None);
         assert_eq!(end_of_strain(2, None), Some(20));
         assert_eq!(end_of_strain(8, Some(1_500)), Some(3));

@@ -1,4 +1,4 @@
-//! Collects the facts that can excuse a failed request: what really happened on the disks, and which messages really arrived.
+//! The facts that can excuse a failed request: what actually happened on the disks, and which messages actually arrived.
 
 use std::ops::Range;
 
@@ -21,12 +21,12 @@ pub(crate) struct Facts {
     pub queues: DiskQueues,
     pub hint_room: HintRoom,
     pub service: ServiceRecord,
-    /// The last time at which each thing happened to each key.
+    /// For each key, when each [`KeyFact`] last occurred.
     keys: Lookup<Key, Vec<(KeyFact, u64)>>,
-    /// The last time at which each write was too large for a disk.
+    /// When each write was last too large for a disk.
     pub too_large: Lookup<RequestId, u64>,
     nodes: Vec<NodeFacts>,
-    /// A single access that the scenario makes longer than this is a stall of its disk.
+    /// A single access that the scenario makes longer than this counts as a disk stall.
     hang_ns: u64,
     disk_faults: Vec<Outage>,
     suspicions: Vec<Outage>,
@@ -34,31 +34,31 @@ pub(crate) struct Facts {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyFact {
-    /// The first node told the second one to coordinate a write.
+    /// The first node told the second to coordinate a write.
     PassedOn(NodeIndex, NodeIndex),
     /// The node refused a hint for which it had no room.
     NoRoom(NodeIndex),
-    /// The disk of the node got a copy where it had none.
+    /// The node's disk stored a copy of a key it did not have.
     NewCopy(NodeIndex),
-    /// The digest of a copy arrived at the node.
+    /// The node received the digest of a copy.
     Digest(NodeIndex),
 }
 
 #[derive(Clone, Debug, Default)]
 struct NodeFacts {
     peers: Vec<PeerFacts>,
-    /// The last time at which the node had yet to fetch data that it had lost.
+    /// When the node was last seen still recovering lost data.
     recovering_ns: Option<u64>,
-    /// The last stall of the disk. Stalls that follow each other at once count as one.
+    /// The disk's last stall. Back-to-back stalls count as one.
     stall: Option<Range<u64>>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 struct PeerFacts {
     suspected_since_ns: Option<u64>,
-    /// The peer's state of the cluster has arrived since the start. Before that, the node may be an old copy for all it knows.
+    /// Whether the peer's cluster state has arrived since the node started. Until then, the node cannot rule out that its disk is stale.
     is_compared: bool,
-    /// The last time at which the node's data could not count at the peer: one of them had yet to compare, or the node took no part.
+    /// When the node's data last could not count at the peer, because one of them had not compared states yet or the node was not serving.
     withheld_ns: Option<u64>,
 }
 
@@ -85,17 +85,17 @@ impl Facts {
     pub fn has_happened(&self, since_ns: u64, key: &Key, fact: KeyFact) -> bool {
         self.keys
             .get(key)
-            .is_some_and(|facts| facts.iter().any(|(it, at_ns)| *it == fact && *at_ns >= since_ns))
+            .is_some_and(|facts| facts.iter().any(|(other, at_ns)| *other == fact && *at_ns >= since_ns))
     }
 
     pub fn had_disk_fault(&self, since_ns: u64, node: NodeIndex) -> bool {
-        self.disk_faults.iter().any(|it| it.part == Part::Node(node.number()) && *it.period.end() >= since_ns)
+        self.disk_faults.iter().any(|outage| outage.part == Part::Node(node.number()) && *outage.period.end() >= since_ns)
     }
 
-    /// Returns the beginning of a stall whose requests the disk may still work off, or else `now_ns`.
+    /// Returns the start of a stall whose backlog the disk may still be processing, or `now_ns` if there is none.
     pub fn stall_began_ns(&self, now_ns: u64, node: NodeIndex) -> u64 {
         let stall = self.nodes[node.position()].stall.as_ref();
-        stall.filter(|it| it.end.saturating_add(self.hang_ns) >= now_ns).map_or(now_ns, |it| it.start)
+        stall.filter(|stall| stall.end.saturating_add(self.hang_ns) >= now_ns).map_or(now_ns, |stall| stall.start)
     }
 
     pub fn was_recovering(&self, since_ns: u64, node: NodeIndex) -> bool {
@@ -106,7 +106,7 @@ impl Facts {
         self.nodes[node.position()].peers[from.position()].withheld_ns >= Some(since_ns)
     }
 
-    /// All faults end at `end_ns`.
+    /// Records a fault. `end_ns` is when all faults end at the latest.
     pub fn on_fault(&mut self, now_ns: u64, fault: &Fault, end_ns: u64) {
         let lasts_ns = fault.clone().lasts_mut().map_or(0, |lasts| lasts.ns());
         let until_ns = now_ns.saturating_add(lasts_ns).min(end_ns).max(now_ns);
@@ -120,13 +120,13 @@ impl Facts {
         self.on_disturbance(now_ns, until_ns);
     }
 
-    /// The disk needs `takes_ns` for `op` itself, without any queue. `None` stands for a sync.
+    /// Records that `op` takes `takes_ns`, excluding time in the queue. `op` is `None` for a sync.
     pub fn on_disk_work(&mut self, now_ns: u64, node: NodeIndex, op: Option<&StorageOp>, takes_ns: u64) {
         let access = match op {
             Some(StorageOp::Read { .. }) => Some(Access::Read),
             Some(StorageOp::Apply { .. }) => Some(Access::Update),
             None | Some(StorageOp::SaveCluster { .. }) => None,
-            // The cluster itself chooses how much it scans.
+            // Scans are the cluster's own choice, so they excuse nothing.
             Some(_) => return,
         };
         if takes_ns > self.hang_ns {
@@ -139,7 +139,7 @@ impl Facts {
     fn on_stall(&mut self, node: NodeIndex, now_ns: u64, until_ns: u64) {
         let began_ns = self.stall_began_ns(now_ns, node);
         let stall = &mut self.nodes[node.position()].stall;
-        *stall = Some(began_ns..stall.as_ref().map_or(until_ns, |it| it.end.max(until_ns)));
+        *stall = Some(began_ns..stall.as_ref().map_or(until_ns, |previous| previous.end.max(until_ns)));
         self.on_disk_fault(node, now_ns, until_ns);
     }
 
@@ -157,12 +157,12 @@ impl Facts {
         self.service.on_fault(now_ns, until_ns);
     }
 
-    /// A fault lasts until its node takes part again, and until the data has moved that it makes move.
+    /// Extends a fault until its node is serving again and the data movement it caused has finished.
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) {
         let now_ns = snapshot.at_ns;
-        let is_disturbed = snapshot.processes.iter().filter(|it| !it.is_gone()).any(|process| {
+        let is_disturbed = snapshot.processes.iter().filter(|process| !process.is_gone()).any(|process| {
             let moves_data =
-                process.status().is_some_and(|it| it.recovering() > 0 || it.cluster().ring.phase().is_some());
+                process.status().is_some_and(|status| status.recovering() > 0 || status.cluster().ring.phase().is_some());
             moves_data || process.up_since(now_ns).is_none() || !process.takes_part(now_ns)
         });
         if is_disturbed && self.service.has_had_fault() {
@@ -186,7 +186,7 @@ impl Facts {
         }
         let Input::Peer { from, message } = input else { return };
         let from = NodeIndex::from_id(*from);
-        // The node's own link reports under the name of the peer.
+        // Link events come from the node's own link layer, although they carry the peer's ID.
         if !matches!(message, Message::Link(_)) {
             self.end_suspicion(now_ns, node, from);
         }
@@ -234,7 +234,7 @@ impl Facts {
             Output::Event(Event::Alive { node: peer }) => {
                 self.end_suspicion(now_ns, node, NodeIndex::from_id(*peer));
             }
-            // The node begins as after a start.
+            // The node starts over, as after a restart.
             Output::Event(Event::OldDataKept | Event::OldCopy { .. }) => {
                 self.nodes[node.position()].peers.iter_mut().for_each(|peer| peer.is_compared = false);
             }
@@ -259,10 +259,10 @@ impl Facts {
         let all = || NodeIndex::all(self.nodes.len());
         for (node, facts) in all().zip(&self.nodes) {
             let lasting =
-                |(peer, it): (_, &PeerFacts)| Some(suspicion(node, peer, it.suspected_since_ns?, now_ns));
+                |(peer, peer_facts): (_, &PeerFacts)| Some(suspicion(node, peer, peer_facts.suspected_since_ns?, now_ns));
             internals.suspicions.extend(all().zip(&facts.peers).filter_map(lasting));
         }
-        self.queues.tell(now_ns, &mut internals);
+        self.queues.add_to(now_ns, &mut internals);
         internals
     }
 

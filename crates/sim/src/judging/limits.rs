@@ -1,4 +1,4 @@
-//! Measures on the disks whether a limit that a node cites was really reached.
+//! Verifies against the disks that a limit cited by a node was actually reached.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::node_index::NodeIndex;
 use crate::scenario::ClusterSpec;
 use crate::simulator::nodes::disk::Disk;
 
-/// Applies `update` without its limit, and compares the result with the limits of the scenario.
+/// Returns whether `update`, applied without its limit, would exceed the scenario's size limits.
 pub fn is_too_large(cluster: &ClusterSpec, disk: &Disk, key: &Key, update: &Update) -> bool {
     let mut unlimited = disk.limits.of_records;
     let deferred_max = std::mem::replace(&mut unlimited.deferred_max, usize::MAX);
@@ -36,7 +36,7 @@ pub fn is_too_large(cluster: &ClusterSpec, disk: &Disk, key: &Key, update: &Upda
             .any(|version| matches!(&version.value, Value::DataType(value) if exceeds(value)));
     }
     let before = disk.read(key);
-    let count = |state: &Siblings| state.versions().iter().filter(|it| it.value != Value::Tombstone).count();
+    let count = |state: &Siblings| state.versions().iter().filter(|version| version.value != Value::Tombstone).count();
     let bytes_max = cluster.siblings_bytes_max.unwrap_or(u64::MAX).max(before.value_bytes());
     count(&after) > SIBLINGS_MAX.max(count(before)) || (count(&after) > 1 && after.value_bytes() > bytes_max)
 }
@@ -49,15 +49,14 @@ fn without_size_limit(update: &Update) -> Update {
     }
 }
 
-/// The bytes of the hints that each disk has taken for each home since it last had none. A node measures a hint when it stores it,
-/// so the present sizes would not do.
+/// The hint bytes that each disk has accepted for each home since it last had none. Nodes measure a hint when they store it, so current sizes would not match.
 #[derive(Debug, Default)]
 pub struct HintRoom(BTreeMap<(NodeIndex, NodeId), u64>);
 
 impl HintRoom {
     pub fn on_start(&mut self, node: NodeIndex, disk: &Disk) {
         self.0.retain(|(of, _), _| *of != node);
-        self.0.extend(disk.hint_totals().into_iter().map(|(home, it)| ((node, home), it.bytes.max(it.keys))));
+        self.0.extend(disk.hint_totals().into_iter().map(|(home, total)| ((node, home), total.bytes.max(total.keys))));
     }
 
     pub fn on_update(&mut self, node: NodeIndex, change: &Change) {
@@ -66,7 +65,7 @@ impl HintRoom {
         }
     }
 
-    /// A node learns that its last hint is gone while it delivers hints.
+    /// Resets the total for each home whose hints are gone. The node itself notices that only during hint delivery.
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) {
         self.0.retain(|(node, home), _| {
             snapshot.disk(node.id()).hint_index.get(home).is_some_and(|keys| !keys.is_empty())

@@ -1,7 +1,6 @@
-//! Oracles check the cluster's promises while a simulation runs. They can look inside the nodes and their disks.
+//! Oracles check the cluster's invariants while a simulation runs. They can see inside the nodes and their disks.
 //!
-//! The simulator tells the [`Oracle`] about every input and output of a node, every update of a disk, and every fault.
-//! Each promise is checked in its own file. The oracles also help `cartwheel-check` to explain what it finds.
+//! The simulator reports every node input and output, every disk update, and every fault to the [`Oracle`]. Each invariant is checked in its own file. The oracles also help `cartwheel-check` explain what it finds.
 
 mod application;
 mod at_rest;
@@ -122,11 +121,11 @@ use crate::simulator::nodes::disk::Loss;
 
 const INSPECTION_INTERVAL_NS: u64 = 250_000_000;
 
-/// Passes the events of a run on to the oracles, and collects the violations that they find.
+/// Dispatches the events of a run to the oracles, and collects the violations they find.
 #[derive(Debug, Default)]
 pub(crate) struct Oracle {
     pub findings: Findings,
-    /// The facts of the first lost writes.
+    /// Details of the first lost writes.
     pub lost: Vec<Violation>,
     pub request_samples: RequestSamples,
     pub node_outages: NodeOutages,
@@ -148,7 +147,7 @@ pub(crate) struct Oracle {
     retention: RetentionOracle,
     hints: HintOracle,
     pub data_types: DataTypeOracle,
-    /// Only the data types of an application have logs.
+    /// Kept only for an application's data types.
     change_logs: BTreeMap<Key, ChangeLog>,
     pub siblings: SiblingOracle,
     pub undo: UndoOracle,
@@ -163,26 +162,26 @@ pub(crate) struct Oracle {
     fences: FenceOracle,
     deadlines: DeadlineOracle,
     codecs: CodecOracle,
-    /// The node is handling an operator's cancel.
+    /// Whether the current input is an operator's cancel.
     pub is_cancelling: bool,
-    /// A fault has restored an older copy of these disks, or has destroyed synced updates on them.
+    /// The disks that a fault restored from a snapshot, or on which it destroyed synced updates.
     outdated_disks: BTreeSet<NodeId>,
-    /// The writes that each old copy held when it was restored.
+    /// The writes that each restored disk held when it was restored.
     restored_writes: BTreeMap<NodeIndex, BTreeSet<WriteId>>,
-    /// These nodes were restored, or started again without a saved state of the cluster, so they cannot know what they lack.
+    /// The nodes that were restored, or restarted without a saved cluster state, and so cannot know what they are missing.
     pub in_doubt: BTreeSet<NodeId>,
     pub rest: RestOracle,
-    /// The keys of which a fault has just destroyed copies. `None` stands for all keys.
+    /// The keys whose copies a fault has just destroyed. `None` means all keys.
     new_losses: Vec<Option<Key>>,
-    /// The writes of plain values whose last copy a fault has destroyed.
+    /// The plain writes whose last copy a fault destroyed.
     destroyed: BTreeSet<WriteId>,
-    /// The node that is about to put its store aside. This is its own choice, and no fault.
+    /// The nodes that are about to quarantine their store. That is their own decision, not a fault.
     starting_over: BTreeSet<NodeId>,
     /// The request that carried out each write.
     requests: Lookup<WriteId, RequestId>,
-    /// Reads of a node's own disk for its clients, each with its time and key.
+    /// The reads that a node made from its own disk for its clients, with their time and key.
     local_reads: Lookup<(NodeId, Ticket), (u64, Key)>,
-    /// The node is handling a request of a peer. Its reads are then not for its own clients.
+    /// Whether the current input is a peer's request, in which case reads are not for the node's own clients.
     is_serving_peer: bool,
     last_inspection_ns: u64,
     inspections: usize,
@@ -227,7 +226,7 @@ impl Oracle {
         self.ring_converge.on_start(start.store);
     }
 
-    /// The disk of `node` is already in its state after the power cut.
+    /// Called once `node`'s disk is already in its post-crash state.
     pub fn on_crash(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         let id = node.id();
         self.node_outages.on_stop(snapshot.at_ns, node);
@@ -240,7 +239,7 @@ impl Oracle {
         self.contexts.on_crash(id);
         self.listing.on_crash(id);
         self.listing.on_disk_changed(snapshot, id);
-        self.local_reads.retain(|(at, _), _| *at != id);
+        self.local_reads.retain(|(reader, _), _| *reader != id);
         self.check_trees(snapshot, node, "after a crash");
     }
 
@@ -269,20 +268,20 @@ impl Oracle {
         self.outdated_disks.insert(node.id());
     }
 
-    /// The store of `node` has detected that it lacks data, and continues with a new store id.
+    /// Called when `node`'s store detects that it is missing data, and continues with a new store ID.
     pub fn on_store_renewed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         self.known.losses.on_disk_damaged(node.id());
         self.recovery.on_store_renewed(snapshot, node.id());
     }
 
-    /// The disk of `node` has lost synced data, or reports a loss, although no fault has taken anything from it.
+    /// Called when `node`'s disk has lost synced data, or reports a loss, although no fault damaged it.
     pub fn on_unexplained_loss(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, loss: &Loss) {
         let at = seconds(snapshot.at_ns);
         let node = node.id();
         let facts = found(ViolationKind::Other, node, snapshot.at_ns);
         self.findings.add(Promise::DurableAck, facts, || {
             let keys = join(&loss.synced, " ");
-            format!("the sound disk of {node} lacked what it had synced at {at}: [{keys}]")
+            format!("the undamaged disk of {node} was missing synced data at {at}: [{keys}]")
         });
     }
 
@@ -301,7 +300,7 @@ impl Oracle {
         }
     }
 
-    /// A fault has taken a synced record, or its latest state, from the disk of `node`.
+    /// Called when a fault removes a synced record, or its latest state, from `node`'s disk.
     pub fn on_key_lost(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, key: &Key) {
         self.outdated_disks.insert(node.id());
         self.growth.on_record_lost(node, key);
@@ -313,7 +312,7 @@ impl Oracle {
         self.check_trees(snapshot, node, "after a key was wiped");
     }
 
-    /// A node was removed from the cluster permanently, together with its disk.
+    /// Called when a node is permanently removed from the cluster, together with its disk.
     pub fn on_node_destroyed(&mut self) {
         self.new_losses.push(None);
     }
@@ -361,7 +360,7 @@ impl Oracle {
         self.watch_input(snapshot, node, input);
         match input {
             Input::GetForWrite(_) | Input::Clock(_) => unreachable!("oracles get the traced form of inputs"),
-            Input::Client(request) if self.ledger.judges(&request.key) => {
+            Input::Client(request) if self.ledger.owns(&request.key) => {
                 self.findings.one_value.on_use(snapshot, node, &request.key);
             }
             Input::Client(request) => {
@@ -372,7 +371,7 @@ impl Oracle {
                 self.quorums.on_request(snapshot, node, id, request);
                 self.findings.one_value.on_use(snapshot, node, &request.key);
                 self.expiry.on_request(snapshot, node, request);
-                // This check takes longer with each write, and the run of an application forgets none.
+                // This check gets slower with each write, and application runs never forget writes.
                 if !self.data_types.is_of_application {
                     self.contexts.on_request(node, request.call, &request.key);
                 }
@@ -389,10 +388,10 @@ impl Oracle {
                     matches!(message, ReplicaMessage::Read { .. } | ReplicaMessage::ReadDigest { .. });
                 self.on_replica_message(snapshot.at_ns, node, *from, message);
             }
-            // After a change of the cluster's state, a node may continue requests of its own clients.
+            // After a cluster state change, a node may resume its own clients' requests.
             Input::Peer { message: Message::Membership(_), .. } => {}
             Input::Peer { message, .. } => {
-                // The coordinator of a forwarded change may begin with a get of its own.
+                // The coordinator of a forwarded data type update may start with a get of its own.
                 self.is_serving_peer = !matches!(message, Message::Forward(_));
                 if let Message::Forward(
                     ForwardMessage::Request { request, value, .. }
@@ -457,7 +456,7 @@ impl Oracle {
                         ForwardMessage::Request { op, request, key, value, needs, .. }
                         | ForwardMessage::Offer { op, request, key, value, needs, .. },
                     ),
-            } if !self.ledger.judges(key) => {
+            } if !self.ledger.owns(key) => {
                 let total = usize::from(needs.total);
                 let homes = usize::from(needs.homes);
                 let needs = QuorumNeeds { n: needs.n, total, homes, sloppy: needs.sloppy };
@@ -505,7 +504,7 @@ impl Oracle {
             Output::StartOver { .. } => {
                 self.starting_over.insert(node);
                 let has_lost = self.known.losses.has_lost(node);
-                self.ring_converge.on_store_set_aside(snapshot, node, has_lost, &mut self.findings);
+                self.ring_converge.on_store_quarantined(snapshot, node, has_lost, &mut self.findings);
             }
             Output::AdminReply(reply) => self.operator_acts.on_reply(snapshot, node, reply),
             Output::Send { .. } | Output::Event(_) | Output::Contact { .. } => {}
@@ -550,7 +549,7 @@ impl Oracle {
         if let Some(op) = message.acknowledges()
             && let Some(request) = self.known.replica_requests.get(to, op)
             && let Some(state) = &request.state
-            && !self.ledger.judges(&request.key)
+            && !self.ledger.owns(&request.key)
         {
             let key = &request.key;
             let since_ns = request.at_ns;
@@ -569,7 +568,7 @@ impl Oracle {
         }
     }
 
-    /// Returns whether a read of a majority can be stale, because an old disk or a split has brought a second ring.
+    /// Returns whether a majority read can be stale, because a stale disk or a network partition produced a second ring.
     pub fn has_rival_rings(&self) -> bool {
         self.overlap.is_contested()
     }
@@ -586,7 +585,7 @@ impl Oracle {
             }
             self.on_put_acknowledged(snapshot, node, put, answer);
         }
-        // Only an application can ask for a number of homes.
+        // Only an application can request a specific number of homes.
         if let Err(error @ ClientError::Invalid(InvalidRequest::Replicas { .. })) = &reply.result
             && !self.data_types.is_of_application
         {
@@ -617,7 +616,7 @@ impl Oracle {
         let Some(PendingPut { at_ns: since_ns, request, key, .. }) = &put else { return };
         let by = &answer.by[..];
         let Some(write) = snapshot.truth.of_request(*request) else { return };
-        // A copy does not count if a fault has destroyed it since its node acknowledged the write.
+        // A copy does not count if a fault destroyed it after its node acknowledged the write.
         let still_holds = |node: &&NodeId| !self.known.losses.is_lost_since(*since_ns, **node, key);
         let by: Cow<'_, [NodeId]> = if by.iter().all(|node| still_holds(&node)) {
             by.into()
@@ -630,8 +629,7 @@ impl Oracle {
         self.handoff.on_write_acknowledged(snapshot, key, write);
     }
 
-    /// Inspects the disks if an inspection is due: all disks for hints, and the next disk for its hash trees. It
-    /// returns whether an inspection was due.
+    /// If an inspection is due, checks the hints on all disks and the Merkle trees on the next disk in turn. Returns whether one was due.
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) -> bool {
         if !self.new_losses.is_empty() {
             self.assess_losses(snapshot);
@@ -652,14 +650,13 @@ impl Oracle {
         self.hints_suffice.finish_old_puts(snapshot);
         self.ring_converge.record_departures(snapshot);
         let node = NodeIndex::from_position(self.inspections % snapshot.processes.len());
-        self.check_trees(snapshot, node, "in passing");
+        self.check_trees(snapshot, node, "during a periodic check");
         self.ring_converge.check_node(snapshot, node.id(), &mut self.findings);
         true
     }
 }
 
-/// A superseded write may return if its client has repeated it and it was done twice, if its dot was pruned,
-/// or if a node had to keep an old copy of it.
+/// A superseded write may reappear if it was retried and applied twice, if its dot was pruned, or if a node had to keep a stale copy of it.
 fn may_return<'a>(
     requests: &'a Lookup<WriteId, RequestId>,
     once_per_request: &'a OncePerRequestOracle,

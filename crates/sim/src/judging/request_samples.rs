@@ -1,4 +1,4 @@
-//! Keeps the requests that can explain why a run has missed `stale_reads_max` or `availability_min`.
+//! Sample requests that can explain why a run missed `stale_reads_max` or `availability_min`.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,13 @@ use crate::simulator::workload::{Clients, FinishedRequest};
 #[derive(Debug, Default)]
 pub(crate) struct RequestSamples {
     first_stale_read: Option<Violation>,
-    /// The number of failures for each reason, and the first, second, fourth, eighth one and so on.
+    /// For each reason, the number of failures and samples of the 1st, 2nd, 4th, 8th and so on.
     failures: BTreeMap<&'static str, (u64, Vec<Violation>)>,
     slowest: Option<(u64, Violation)>,
 }
 
 impl RequestSamples {
-    /// `missed` is the oldest acknowledged write that a get lacks.
+    /// Records a finished request. `missed` is the oldest acknowledged write that a get did not return.
     pub fn add(
         &mut self,
         expect: &ExpectSpec,
@@ -60,8 +60,7 @@ impl RequestSamples {
         }
     }
 
-    /// Returns the first stale read, and a failure from the middle of those with the most frequent reason. If more visits were
-    /// missed, the slowest request stands for what has kept their clients busy.
+    /// Returns the first stale read, and a mid-run failure with the most frequent reason. If missed visits outnumber those failures, returns the slowest request instead, as an example of what kept the clients busy.
     pub fn violations(&self, clients: &Clients) -> impl Iterator<Item = Violation> {
         let missed = clients.counts().get(&Counter::MissedVisits).copied().unwrap_or(0);
         let frequent = self.failures.iter().max_by_key(|(_, (count, _))| *count);

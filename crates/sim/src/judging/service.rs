@@ -1,11 +1,11 @@
-//! Records the gets of the clients, and their load before and after the faults, for the judges of the service.
+//! Records the clients' gets, and their load before and after the faults, for the service checkers.
 
 use cartwheel_check::{Load, ServiceLog};
 
 use crate::internal::Scenario;
 use crate::scenario::ArrivalSpec;
 
-/// After a fault, a cluster has this many times `request_timeout` to get back to its load: 15 s with the defaults of real nodes.
+/// How long a cluster has to recover its load after a fault, in multiples of `request_timeout`. That is 15 s with a real node's defaults.
 const RECOVERY_TIMEOUTS: u64 = 3;
 
 #[derive(Debug, Default)]
@@ -13,7 +13,7 @@ pub(crate) struct ServiceRecord {
     pub log: ServiceLog,
     timeout_ns: u64,
     has_had_fault: bool,
-    /// The beginning and the end of a spike of load that is still to come.
+    /// The start and end of an upcoming load spike.
     spike: Option<(u64, u64)>,
 }
 
@@ -39,7 +39,7 @@ impl ServiceRecord {
         self.has_had_fault = true;
         let Some([before, after]) = &mut self.log.loads else { return };
         before.until_ns = before.until_ns.min(now_ns);
-        // For a shorter time, queues can hide a load that is too high.
+        // Over a shorter period, queues can hide an unsustainable load.
         if before.until_ns < self.timeout_ns {
             before.attempts = 0;
         }
@@ -60,7 +60,7 @@ impl ServiceRecord {
         }
     }
 
-    /// Removes the failed gets that ended before `at_ns`, and returns a log of them alone.
+    /// Removes the failed gets that ended before `at_ns`, and returns them as a separate log.
     pub fn take_gets_before(&mut self, at_ns: u64) -> ServiceLog {
         let mut log = ServiceLog::default();
         log.failed_gets = self.log.failed_gets.extract_if(.., |get| get.attempt.ended_ns < at_ns).collect();
@@ -68,8 +68,7 @@ impl ServiceRecord {
     }
 }
 
-/// Returns the time in which the load is above the one with which the run begins, if it comes back. A cluster must recover from that as
-/// from a fault.
+/// Returns the period in which the load exceeds its initial rate, if it later drops back. The cluster must recover from that as from a fault.
 fn spike(scenario: &Scenario) -> Option<(u64, u64)> {
     let ArrivalSpec::Open { rate } = scenario.workload.arrivals else { return None };
     let changes = scenario.further.workload.rate_changes.as_deref()?;

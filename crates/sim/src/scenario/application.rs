@@ -1,4 +1,4 @@
-//! Adapts a scenario to the visits of an application.
+//! Adapts a scenario for running an application.
 
 use cartwheel_core::Config;
 use cartwheel_core::id::NodeId;
@@ -10,31 +10,30 @@ use toml::{Table, Value};
 use super::{ClusterSpec, KindSpec, Probability, RequestMix, ScenarioError, Span};
 use crate::internal::{ExpectSpec, Scenario};
 
-/// A real node adds these two defaults to those of the core.
+/// Two defaults that a real node sets on top of the core's.
 const SIBLINGS_BYTES_MAX: u64 = 16 << 20;
 const TOMBSTONE_RETENTION: Span = Span::from_ms(7 * 24 * 60 * 60 * 1_000);
 
-/// An `[[app_visit]]` section. If the client is still busy at that time, it makes the visit as soon as it is free.
+/// An `[[app_visit]]` section: one action of an application's client. If the client is still busy at that time, the visit starts as soon as it is free.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct AppVisit {
-    /// The time counts from the start of the run.
+    /// When the visit is due, relative to the start of the run.
     pub at: Span,
-    /// Clients are counted from 1.
+    /// The client, numbered from 1.
     pub client: u32,
-    /// The application has a function for each name.
+    /// The name of the application's function to call.
     pub name: String,
-    /// No other visit of the run should have this number.
+    /// The visit's ID, which should be unique within the run.
     pub id: u64,
-    /// This determines the random numbers of the visit.
+    /// The seed for the visit's random numbers.
     #[serde(default)]
     pub seed: u32,
 }
 
 impl ClusterSpec {
-    /// Returns the defaults for applications. Timeouts and limits are those of a real node. Background work keeps the pace of the
-    /// simulator, for which the `settle` of scenarios is meant.
+    /// Returns the defaults for applications. Timeouts and limits are those of a real node. Background work keeps the simulator's pace, which the `settle` times of scenarios assume.
     pub(crate) fn of_application(nodes: u32) -> Self {
         let real = Config::new(NodeId(1), Ring::new(&[NodeId(1)], 64, 1).expect("one node makes a ring"));
         Self {
@@ -56,7 +55,7 @@ fn cluster_defaults() -> Table {
 }
 
 impl Scenario {
-    /// Works like [`Self::parse`] and [`Scenario::for_application`], with the timeouts and limits of a real node as defaults.
+    /// Like [`Self::parse`] followed by [`Scenario::for_application`], but with a real node's timeouts and limits as defaults.
     pub fn parse_for_application(file: &str, text: &str) -> Result<Self, ScenarioError> {
         #[derive(Deserialize)]
         struct Named {
@@ -84,7 +83,7 @@ impl Scenario {
             data_type_bytes_max,
             digest_reply_bytes_min
         );
-        // A real node too retains no tombstones if it is told when to reap them.
+        // Like a real node, retain no tombstones if `reap_after` is set explicitly.
         let retention = if named.contains_key("reap_after") { Span::default() } else { TOMBSTONE_RETENTION };
         scenario.further.cluster.tombstone_retention.get_or_insert(retention);
         let workload = &mut scenario.further.workload;
@@ -93,15 +92,14 @@ impl Scenario {
         Ok(scenario.for_application())
     }
 
-    /// Returns the text from which [`Self::parse_for_application`] reads this scenario again.
+    /// Returns text that [`Self::parse_for_application`] parses back into this scenario.
     pub fn to_file_for_application(&self) -> String {
         let mut defaults = self.default_values();
         defaults.insert("cluster".into(), Value::Table(cluster_defaults()));
         self.text(&defaults)
     }
 
-    /// Keeps the cluster, the faults, and the number and the pauses of the clients. Everything that is about the built-in workload
-    /// goes.
+    /// Keeps the cluster, the faults, and the clients' number and pacing. Drops everything specific to the built-in workload.
     pub fn for_application(mut self) -> Self {
         let never = Probability::default();
         if let KindSpec::Ycsb { .. } | KindSpec::DataTypes { .. } = self.workload.kind {

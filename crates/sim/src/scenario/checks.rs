@@ -1,4 +1,4 @@
-//! Refuses values that are out of range or contradict each other. An error names the key and the allowed values.
+//! Validation of values that are out of range or contradict each other. Each error gives the key and the allowed values.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -14,7 +14,7 @@ use crate::internal::{Fault, Promise, Scenario};
 const NODES_MAX: u32 = 1_000;
 
 impl Scenario {
-    /// Returns the highest N that the cluster can get.
+    /// Returns the highest N that the cluster can reach.
     pub(crate) fn n_max(&self) -> u8 {
         let raised = self
             .all_faults()
@@ -55,7 +55,7 @@ impl Scenario {
         positive("settle", self.settle)
     }
 
-    /// Reports print these names, and a line break in one could forge a line.
+    /// Rejects control characters in names. Reports print names, so a line break could forge a report line.
     pub(crate) fn check_names(&self) -> Result<(), (String, String)> {
         let zones =
             self.zone.iter().enumerate().map(|(index, zone)| (format!("zone[{index}].name"), &zone.name));
@@ -209,7 +209,7 @@ impl Scenario {
             )?;
         }
         let visits: BTreeSet<_> = self.visit.iter().map(|visit| (visit.at, visit.client)).collect();
-        match workload.requests.listed.iter().position(|it| !visits.contains(&(it.at, it.client))) {
+        match workload.requests.listed.iter().position(|unusual| !visits.contains(&(unusual.at, unusual.client))) {
             Some(index) => {
                 let key = format!("workload.{}.requests.listed[{index}]", workload.kind.name());
                 Err((key, "no `[[visit]]` has this `at` and this `client`".into()))
@@ -218,10 +218,10 @@ impl Scenario {
         }
     }
 
-    /// Removes what `requests.listed` says about visits that the scenario no longer lists.
+    /// Removes the `requests.listed` entries for visits that the scenario no longer lists.
     pub(crate) fn forget_removed_visits(&mut self) {
         let visits: BTreeSet<_> = self.visit.iter().map(|visit| (visit.at, visit.client)).collect();
-        self.workload.requests.listed.retain(|it| visits.contains(&(it.at, it.client)));
+        self.workload.requests.listed.retain(|unusual| visits.contains(&(unusual.at, unusual.client)));
     }
 
     fn check_faults(&self) -> Result<(), (String, String)> {
@@ -245,13 +245,13 @@ impl Scenario {
             return Err((".after.then".into(), "allowed: one or more faults other than `after`".into()));
         }
         faults.iter().enumerate().try_for_each(|(index, fault)| {
-            // A delay may reach beyond the run. The report then says that the fault never struck.
+            // A delay may extend past the end of the run. The report then says that the fault was never injected.
             let checked = self.check_fault(&fault.clone().struck_at(Span::default()));
             checked.map_err(|(key, message)| (format!(".after.then[{index}]{key}"), message))
         })
     }
 
-    /// The key of an error is relative to the fault.
+    /// Validates one fault. The key in an error is relative to the fault.
     fn check_fault(&self, fault: &Fault) -> Result<(), (String, String)> {
         let wrong = |key: &str, message: String| Err((key.to_owned(), message));
         let nodes = self.cluster.nodes + self.cluster.spares;
@@ -334,7 +334,7 @@ fn check_nonzero(key: &str, value: u64) -> Result<(), (String, String)> {
     if value == 0 { Err((key.into(), "0; allowed: 1 or more".into())) } else { Ok(()) }
 }
 
-/// Refuses intervals so short that a run would hardly make progress.
+/// Rejects intervals so short that a run would barely make progress.
 fn check_interval(key: &str, span: Span) -> Result<(), (String, String)> {
     const MIN: Span = Span::from_us(1);
     if span < MIN { Err((key.into(), format!("{span}; allowed: {MIN} or more"))) } else { Ok(()) }

@@ -1,4 +1,4 @@
-//! Defines the keys of `[network]` with which messages cross the links of real nodes.
+//! The `[network]` keys that route messages through the same link layer as real nodes.
 
 use cartwheel_link::{Limits, VERSIONS};
 use serde::{Deserialize, Serialize};
@@ -7,23 +7,23 @@ use super::Probability;
 use super::checks::check_range;
 use crate::internal::Scenario;
 
-/// The further keys of the section `[network]`.
+/// The additional keys of the `[network]` section.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct FurtherNetworkKeys {
-    /// If `true`, nodes queue and encode their messages as real ones do, and send them over ordered byte streams. The keys of the peer protocol need this.
+    /// Whether nodes queue and encode messages as real ones do, and send them over ordered byte streams. Required for the peer protocol keys below.
     pub connections: Option<bool>,
-    /// If `true`, no message overtakes an earlier one on its link. This applies to both designs, and needs no `connections`.
+    /// Whether messages on a link arrive in order. Applies with or without a leader, and does not require `connections`.
     pub ordered: Option<bool>,
-    /// The version of the peer protocol. The default is the latest one.
+    /// The peer protocol version. Defaults to the latest.
     pub connection_version: Option<u32>,
     /// The probability that a write breaks its connection.
     pub reset: Option<Probability>,
-    /// The messages that wait for one peer. The default is that of a real node.
+    /// The maximum number of messages queued for one peer. Defaults to that of a real node.
     pub peer_queue_max: Option<u32>,
-    /// The bytes of values that wait for one peer. Real nodes have the highest value.
+    /// The maximum bytes of values queued for one peer. Cannot exceed a real node's limit.
     pub peer_queue_bytes_max: Option<u32>,
-    /// Larger messages are cut into chunks. Real nodes have the highest value.
+    /// The size above which messages are split into chunks. Cannot exceed a real node's limit.
     pub small_message_bytes_max: Option<u32>,
 }
 
@@ -63,7 +63,7 @@ impl Scenario {
             let set = numbers.iter().find_map(|(key, value, _)| value.map(|_| *key));
             return set.or(keys.reset.map(|_| "network.reset")).map_or(Ok(()), |key| refuse(key, "with"));
         }
-        // A byte stream has one latency, and delivers nothing twice.
+        // A byte stream has a single latency, and never delivers duplicates.
         let network = &self.network;
         let of_single_messages = [
             ("network.ordered", keys.ordered == Some(false)),

@@ -1,9 +1,9 @@
-//! Defines the events that a run counts. Scenarios can require them, and reports list them.
+//! The events that a run counts. Scenarios can require them, and reports list them.
 
 use serde::{Deserialize, Serialize};
 use strum::{Display, VariantArray};
 
-/// Scenario files and reports spell these names in snake case, such as `hints_refused`.
+/// An event counted during a run. Scenario files and reports use snake case, such as `hints_refused`.
 #[allow(missing_docs, reason = "the other names say what is counted")]
 #[derive(
     VariantArray, Display, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
@@ -12,7 +12,7 @@ use strum::{Display, VariantArray};
 #[strum(serialize_all = "snake_case")]
 pub enum Counter {
     HintsStored,
-    /// A node refused to store a hint, because the hints for that home have reached their maximum size.
+    /// A node refused to store a hint, because the hints for that home had reached their size limit.
     HintsRefused,
     HintsDelivered,
     /// A put reached its quorum with the help of a fallback.
@@ -24,9 +24,9 @@ pub enum Counter {
     SiblingReads,
     Suspicions,
     Forwards,
-    /// A node repeated its earlier response to a repeated request.
+    /// A node answered a retry with its earlier response.
     RequestsRepeated,
-    /// A node began to throttle its background work, because client requests had become slow.
+    /// A node started throttling its background work, because client requests had become slow.
     BackgroundThrottles,
     Crashes,
     /// A crash lost updates that had been applied but not synced.
@@ -35,13 +35,13 @@ pub enum Counter {
     OneWayCuts,
     /// Some pairs of nodes could no longer communicate.
     PartialPartitions,
-    /// The replies on a link began to get lost.
+    /// A link started dropping replies.
     AckDrops,
     SlowNodes,
     LateLinks,
     DiskWipes,
     Restarts,
-    /// A node restarted with an old copy of its disk.
+    /// A node restarted from a stale copy of its disk.
     DiskRestores,
     /// A second process was started on a copy of a running node's disk.
     CopiesBeside,
@@ -51,17 +51,17 @@ pub enum Counter {
     Pauses,
     Suspends,
     CrashLoops,
-    /// A partition began to appear and disappear repeatedly.
+    /// A network partition started flapping.
     Flappings,
     RollingRestarts,
-    /// A disk began to confirm syncs without carrying them out.
+    /// A disk started acknowledging syncs without performing them.
     LyingSyncs,
-    /// A crash lost an update that the disk had confirmed as synced.
+    /// A crash lost an update that the disk had acknowledged as synced.
     SyncedUpdatesLost,
-    /// At a start, the last batch in the journal was incomplete.
+    /// On startup, the last batch in the journal was incomplete.
     TornBatches,
     DamagedDisks,
-    /// At its start, a store detected that it had lost data, and continued with a new store id.
+    /// On startup, a store detected that it had lost data, and continued with a new store ID.
     StoresRenewed,
     SyncErrors,
     ReadErrors,
@@ -72,18 +72,18 @@ pub enum Counter {
     /// A hint was redirected to the new homes of its key.
     HintsRedirected,
     RingChanges,
-    /// A node had used a ring version that lost against another one.
+    /// A node had used a ring version that lost to another one.
     RingsSuperseded,
-    /// A new home has received all records of a partition.
+    /// A new home received all records of a partition.
     PartitionsReceived,
-    /// A home that had lost its disk has fetched a partition again.
+    /// A home that had lost its disk fetched a partition again.
     PartitionsRecovered,
-    /// A node handed a record over to its homes, and dropped it.
+    /// A node handed a record off to its homes, and dropped it.
     RecordsHandedOver,
     RecordsDamaged,
     /// A node rebuilt a damaged record from the state of the other homes.
     RecordsMended,
-    /// A node detected that its disk was an old copy.
+    /// A node detected that its disk was a stale copy.
     Amnesias,
     TombstonesReaped,
     Joins,
@@ -96,11 +96,10 @@ pub enum Counter {
     MessagesDelayed,
     /// Several dots were issued for one request, by several coordinators or by one that had restarted.
     RequestsDoneTwice,
-    /// At the end, a superseded version had returned harmlessly: the causal history of a version was pruned, or a request
-    /// was done twice.
+    /// At the end, a superseded version had reappeared harmlessly, because a causal history was pruned or a request was applied twice.
     FalseSiblingsExplained,
     Deletes,
-    /// A get returned neither a write that had been acknowledged to its client before it began, nor a version that had seen it.
+    /// A get returned neither a write acknowledged before it started, nor a version that had seen that write.
     StaleReads,
     ClientCrashes,
     /// A visit began late, because its client was still busy with an earlier visit.
@@ -114,60 +113,60 @@ pub enum Counter {
     /// A client listed all keys of a bucket, or all buckets.
     Listings,
     ListingsFailed,
-    /// A write was refused, because the siblings of its key have reached their maximum size.
+    /// A write was refused, because its key's siblings had reached their size limit.
     SiblingsRefused,
-    /// A node replied to a get of another node with a digest.
+    /// A node answered another node's read with a digest.
     DigestReplies,
     /// A visit arrived during the run, but its client was busy with earlier visits until the end.
     MissedVisits,
     /// A process was killed, but its machine kept running.
     Kills,
-    /// The power of all nodes failed.
+    /// All nodes lost power.
     PowerCuts,
     ClusterRestores,
     /// An operator copied the disks of stopped nodes.
     StoppedCopies,
-    /// An operator put such copies back.
+    /// An operator restored those copies.
     Rollbacks,
     DiskStalls,
-    /// A member got another weight or zone.
+    /// A member's weight or zone changed.
     Reshares,
-    /// The event came for which an `after` fault had waited.
+    /// The event that an `after` fault was waiting for occurred.
     AimedFaults,
     /// A store refused an update, because the record would have exceeded a limit.
     RecordsTooLarge,
-    /// A node kept the data of an old or damaged disk, because too few other nodes had all of theirs.
+    /// A node kept the data on a stale or damaged disk, because too few other nodes had all of theirs.
     OldDataKept,
-    /// Deleted values that damage had uncovered, and that the repair of the store has removed again.
+    /// Deleted values that damage had uncovered, and that the store's repair removed again.
     UncoveredValuesRemoved,
-    /// A client has removed one item from a cart, and got an acknowledgement.
+    /// A client removed an item from a cart, and got an acknowledgement.
     ItemsRemoved,
-    /// Such an item was back in the union of a later get, although the get had seen the removal.
+    /// A removed item reappeared in the merged result of a later get that had seen the removal.
     RemovalsUndone,
-    /// A get returned a version beside another one whose writer had seen it.
+    /// A get returned a version alongside another whose writer had seen it.
     FalseConflicts,
     /// A request or a response was lost, because a fault had cut the client off from the node.
     ClientMessagesLost,
-    /// The judges have ruled on old writes, and the run has forgotten them.
+    /// Old writes were checked and then forgotten.
     Checkpoints,
-    /// An operator has committed a higher N.
+    /// An operator committed a higher N.
     NRaises,
-    /// An operator has cancelled a change.
+    /// An operator cancelled a ring change.
     Cancellations,
     /// A disk or a response showed a write as expired. Each write counts once.
     ValuesExpired,
-    /// A connection between two nodes has broken, or its sender has given it up.
+    /// A connection between two nodes broke, or its sender closed it.
     ConnectionsClosed,
-    /// The queue for a peer has dropped a message, because it was full.
+    /// The queue for a peer was full and dropped a message.
     QueueOverflows,
-    /// The nemesis has drawn a fault because a rare state of the protocol had just begun.
+    /// The nemesis injected a fault because a rare protocol state had just been entered.
     CoincidingFaults,
 }
 
 impl Counter {
-    /// Campaigns use these as the rare events that a run can reach.
+    /// All counters. Campaigns use them to measure coverage.
     pub const ALL: &'static [Self] = <Self as VariantArray>::VARIANTS;
-    /// The counters of injected faults and of the losses that they cause, rather than of reactions of the cluster.
+    /// The counters for injected faults and the losses they cause, as opposed to the cluster's reactions.
     pub const FAULTS: &'static [Self] = &[
         Self::Crashes,
         Self::UnsyncedUpdatesLost,

@@ -1,22 +1,22 @@
-//! Defines the times to live that buckets and writes have in a scenario.
+//! Times to live for a scenario's buckets and writes.
 
 use serde::{Deserialize, Serialize};
 
 use super::checks::check_range;
 use crate::internal::Scenario;
 
-/// The section `[expiry]`. All times are whole seconds, and 0 stands for ever.
+/// The `[expiry]` section. All times are whole seconds, and 0 means no expiry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ExpirySpec {
-    /// An operator sets this `ttl` for all buckets of the workload, when the run begins.
+    /// The `ttl` that an operator sets on all the workload's buckets at the start of the run.
     pub bucket_ttl: u32,
-    /// Writes take these times in turns. After each round, one write has no time of its own.
+    /// The times to live that writes cycle through. After each cycle, one write specifies none.
     pub write_ttls: Vec<u32>,
 }
 
 impl ExpirySpec {
-    /// Returns the time to live that the write with this number asks for.
+    /// Returns the time to live requested by write number `write`.
     pub(crate) fn ttl_of(&self, write: u64) -> Option<u32> {
         self.write_ttls.get((write % (self.write_ttls.len() as u64 + 1)) as usize).copied()
     }
@@ -30,7 +30,7 @@ impl Scenario {
         let check = |key, ttl| check_range(key, ttl, 0..=most, Some("half of settle"));
         check("expiry.bucket_ttl", expiry.bucket_ttl)?;
         expiry.write_ttls.iter().try_for_each(|ttl| check("expiry.write_ttls", *ttl))?;
-        // The oracles know the tombstone of an expired value only by the id of its request.
+        // The oracles can identify an expired value's tombstone only by its request ID.
         let requests = &self.workload.requests;
         if requests.reuse_id.value() > 0.0 || requests.listed.iter().any(|visit| visit.reuse_id) {
             return Err((

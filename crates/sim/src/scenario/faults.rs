@@ -1,4 +1,4 @@
-//! Defines the faults that a scenario can contain.
+//! The faults that a scenario can inject.
 
 use std::cell::RefCell;
 
@@ -7,15 +7,15 @@ use serde::{Deserialize, Serialize};
 use super::count;
 use super::units::{QuorumSpec, Span};
 
-/// A fault at a fixed time. Nodes are numbered from 1, and keys from 0.
+/// A fault injected at a fixed time. Nodes are numbered from 1, and keys from 0.
 ///
-/// The same fields have the same meaning in all faults:
+/// Fields with the same name have the same meaning in all faults:
 ///
-/// - `at` is the time at which the fault begins, and `lasts` the time until it ends, or until a stopped node restarts.
-/// - `node` is the affected node. In an operator's action, it is the node that the operator adds, changes or asks.
-/// - `back` is the age of an old copy of a disk, rounded up to whole seconds. It is limited to the age of the run.
-/// - `every` is the time between the beginnings of two repetitions.
-/// - `one_in` is the share of the disk's operations that fail, at random: one in this many.
+/// - `at` is when the fault starts, and `lasts` is the time until it ends or until a stopped node restarts.
+/// - `node` is the affected node. For an operator action, it is the node that the operator adds, changes or contacts.
+/// - `back` is the age of a disk snapshot, rounded up to whole seconds and capped at the age of the run.
+/// - `every` is the period of a repeating fault.
+/// - `one_in` makes one in this many disk operations fail, at random.
 #[allow(missing_docs, reason = "the fields are described above")]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, strum::IntoStaticStr)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
@@ -26,12 +26,11 @@ pub enum Fault {
     /// The process is killed, as by `kill -9`. The node loses its memory, but the disk keeps everything that was written,
     /// synced or not. A later power failure can still lose the part that was not synced.
     Kill { at: Span, lasts: Span, node: u32 },
-    /// A clean restart: the node drops its running requests, syncs everything, and stops.
+    /// A clean restart: the node drops its in-flight requests, syncs everything, and stops.
     Restart { at: Span, lasts: Span, node: u32 },
-    /// A crash after which the node has an old copy of its disk.
+    /// A crash after which the node has a stale copy of its disk.
     RestoreDisk { at: Span, lasts: Span, node: u32, back: Span },
-    /// The node restarts as in `restore_disk`, but the copy was started `starts` times, and may have a higher boot
-    /// number.
+    /// Like `restore_disk`, but the copy has been started `starts` times, so it may have a higher boot count.
     StartCopy { at: Span, lasts: Span, node: u32, back: Span, starts: u32 },
     /// While the node runs, a second process runs under the same name, on a copy of the node's disk.
     CopyBeside { at: Span, lasts: Span, node: u32, back: Span },
@@ -59,24 +58,23 @@ pub enum Fault {
     PartialPartition { at: Span, lasts: Span, pairs: Vec<[u32; 2]> },
     /// Replies to reads and writes are lost. All other messages arrive.
     DropAcks { at: Span, lasts: Span, from: Vec<u32>, to: Vec<u32> },
-    /// Messages between this node and the others take `factor` times as long.
+    /// Messages to and from this node take `factor` times as long.
     SlowNode { at: Span, lasts: Span, node: u32, factor: u32 },
-    /// `percent` of the messages are late, by `by` on average, as on a connection that has to resend data.
+    /// `percent` of the messages are delayed by `by` on average, as on a connection that has to retransmit.
     LateLink { at: Span, lasts: Span, from: Vec<u32>, to: Vec<u32>, percent: u32, by: Span },
-    /// The process stops while its clocks continue, as after `SIGSTOP`. Messages to it wait until it continues.
+    /// The process is paused while its clocks keep running, as after `SIGSTOP`. Messages to it are queued until it resumes.
     Pause { at: Span, lasts: Span, node: u32 },
-    /// The machine sleeps. This is the same as `pause`, but the monotonic clock stops too. The wall clock continues.
+    /// The machine sleeps. Like `pause`, but the monotonic clock stops too. The wall clock keeps running.
     Suspend { at: Span, lasts: Span, node: u32 },
     /// The power fails repeatedly, and is off for half of each interval.
     CrashLoop { at: Span, lasts: Span, node: u32, every: Span },
-    /// A partition that appears and disappears repeatedly. It exists for half of each interval.
+    /// A network partition that comes and goes, and is active for half of each interval.
     Flapping { at: Span, lasts: Span, side: Vec<u32>, every: Span },
-    /// An operator restarts all members one after the other, as for an upgrade. Each is down for `lasts`.
+    /// An operator restarts the members one at a time, as for an upgrade. Each is down for `lasts`.
     RollingRestart { at: Span, lasts: Span, every: Span },
-    /// The disk confirms syncs without carrying them out. If the power fails before a later sync succeeds, a part of
-    /// the data since then is lost. The disk is not empty afterwards, so the node has no obvious sign of the loss.
+    /// The disk acknowledges syncs without performing them. If the power fails before a later sync succeeds, some of that data is lost. The disk is not empty afterwards, so the node has no obvious sign of the loss.
     LyingSync { at: Span, lasts: Span, node: u32 },
-    /// A crash that damages data which the disk had synced.
+    /// A crash that damages data the disk had already synced.
     DamageDisk { at: Span, lasts: Span, node: u32, what: DiskDamage },
     /// Some syncs fail. The disk still returns the data, and later syncs succeed, but the data never becomes durable.
     SyncErrors {
@@ -86,7 +84,7 @@ pub enum Fault {
         #[serde(default = "count::<1>")]
         one_in: u32,
     },
-    /// The errors are temporary: the records stay intact on the disk.
+    /// Some reads fail. The errors are transient, and the records stay intact on disk.
     ReadErrors {
         at: Span,
         lasts: Span,
@@ -94,7 +92,7 @@ pub enum Fault {
         #[serde(default = "count::<1>")]
         one_in: u32,
     },
-    /// A write that fails with an I/O error changes nothing.
+    /// Some writes fail with an I/O error, and have no effect.
     WriteErrors {
         at: Span,
         lasts: Span,
@@ -102,7 +100,7 @@ pub enum Fault {
         #[serde(default = "count::<1>")]
         one_in: u32,
     },
-    /// Reads work, but no write does, not even a deletion.
+    /// Reads work, but all writes fail, even deletions.
     DiskFull { at: Span, lasts: Span, node: u32 },
     /// A wall clock jumps by this many milliseconds. A negative value sets the clock back.
     ClockJump { at: Span, node: u32, by_ms: i64 },
@@ -110,10 +108,9 @@ pub enum Fault {
     Join { at: Span, node: u32 },
     /// An operator removes a running member from the cluster.
     Leave { at: Span, node: u32 },
-    /// An operator replaces a member by the spare node `with`. A member that is down is declared dead for good.
+    /// An operator replaces a member with the spare node `with`. A member that is down is declared dead.
     Replace { at: Span, node: u32, with: u32 },
-    /// An operator sets properties of a bucket, and repeats the request until it succeeds. `allow_mult = false` and
-    /// `last_write_wins = true` lose acknowledged writes.
+    /// An operator sets properties of a bucket, retrying until that succeeds. `allow_mult = false` and `last_write_wins = true` lose acknowledged writes.
     #[serde(rename = "set_props")]
     #[strum(serialize = "set_props")]
     SetBucketProps {
@@ -127,7 +124,7 @@ pub enum Fault {
         allow_mult: Option<bool>,
         last_write_wins: Option<bool>,
     },
-    /// A variant of [`Self::SetBucketProps`] without `n_val`, for programs. Files are always read as `SetBucketProps`.
+    /// [`Self::SetBucketProps`] without `n_val`, for the released API. Files are always parsed as `SetBucketProps`.
     #[serde(rename = "set_props", skip_deserializing)]
     SetProps {
         at: Span,
@@ -140,13 +137,11 @@ pub enum Fault {
     },
     /// A member and its disk are destroyed, and an operator declares the member dead.
     Remove { at: Span, node: u32 },
-    /// An operator changes a bucket type, and repeats the request until it succeeds. No key of the workload has the type, but all nodes
-    /// must learn of it.
+    /// An operator changes a bucket type, retrying until that succeeds. No workload key has this type, but all nodes must learn about it.
     SetType { at: Span, node: u32, name: String, step: TypeStep, node_confirms: Option<u8> },
-    /// The power of all nodes fails at the same moment.
+    /// All nodes lose power at the same moment.
     PowerCut { at: Span, lasts: Span },
-    /// The power of all nodes fails, and an operator restores each from its backup. The nodes in `empty` have none. If
-    /// `back` is 0, the backups contain everything, and no write is undone.
+    /// All nodes lose power, and an operator restores each from its backup. The nodes in `empty` have no backup. If `back` is 0, the backups are complete and no write is undone.
     RestoreCluster {
         at: Span,
         lasts: Span,
@@ -162,14 +157,14 @@ pub enum Fault {
         #[serde(default)]
         nodes: Vec<u32>,
     },
-    /// An operator stops `nodes` cleanly, and puts their last copies of `copy_stopped` back. An empty list means all nodes.
+    /// An operator stops `nodes` cleanly, and restores their last `copy_stopped` copies. An empty list means all nodes.
     RollBack {
         at: Span,
         lasts: Span,
         #[serde(default)]
         nodes: Vec<u32>,
     },
-    /// Operations of the disk wait until the fault ends, while the process runs.
+    /// Disk operations block until the fault ends, while the process keeps running.
     DiskStall {
         at: Span,
         lasts: Span,
@@ -177,7 +172,7 @@ pub enum Fault {
         #[serde(default)]
         what: Stall,
     },
-    /// An operator gives a member another weight and zone. Zones are numbered from 1, and 0 is no particular zone.
+    /// An operator changes a member's weight and zone. Zones are numbered from 1, and 0 means no zone.
     Reshare {
         at: Span,
         node: u32,
@@ -206,12 +201,11 @@ pub enum Fault {
         #[serde(default)]
         bucket: u32,
     },
-    /// The faults in `then` wait for the first `event` since `at`: that of `node`, or else of any node. Their own `at`
-    /// is the delay after the event.
+    /// The faults in `then` wait for the first `event` after `at`, on `node` if given and on any node otherwise. Their own `at` is the delay after the event.
     After { at: Span, event: Trigger, node: Option<u32>, then: Vec<Fault> },
     /// An operator raises N, as soon as the cluster has enough members.
     RaiseN { at: Span, n: u8 },
-    /// An operator cancels the next change that copies data. The nodes that it adds leave again, but those in `dead` are destroyed.
+    /// An operator cancels the next ring change that copies data. The nodes it was adding leave again, except that those in `dead` are destroyed.
     Cancel {
         at: Span,
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -219,100 +213,100 @@ pub enum Fault {
     },
 }
 
-/// Scenario files write this as the `event` of an `after` fault.
+/// The `event` of an `after` fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Trigger {
-    /// The node has started.
+    /// The node started.
     Started,
-    /// The node has told a peer that it durably holds a state.
+    /// The node told a peer that it durably holds a state.
     Acknowledged,
-    /// The node has told a client, or the node that forwarded a put, that the put has succeeded.
+    /// The node told a client, or the forwarding node, that a put succeeded.
     Responded,
-    /// The node has forwarded a put.
+    /// The node forwarded a put.
     Forwarded,
-    /// The node has told a peer that it coordinates a forwarded put.
+    /// The node told a peer that it will coordinate a forwarded put.
     Accepted,
-    /// The node has agreed to the reaping of a tombstone.
+    /// The node agreed to reap a tombstone.
     Agreed,
-    /// The node has reaped a tombstone.
+    /// The node reaped a tombstone.
     Reaped,
-    /// The node has begun to use another ring.
+    /// The node switched to another ring.
     ChangedRing,
-    /// The node has told a peer that it knows the present step of a ring change.
+    /// The node told a peer that it has reached the current step of a ring change.
     ReportedRing,
-    /// The node has fetched a partition, as a new home or after the loss of its disk.
+    /// The node fetched a partition, as a new home or after losing its disk.
     Fetched,
-    /// The node has handed a record over, or has delivered a hint.
+    /// The node handed off a record, or delivered a hint.
     HandedOver,
-    /// The cluster has made up for all losses of data: all nodes run, and each key has been equal on all its homes.
+    /// The cluster recovered from all data loss: all nodes are running, and each key has been equal on all its homes.
     Healed,
 }
 
-/// Scenario files write this as the `what` of a `disk_stall` fault.
+/// The `what` of a `disk_stall` fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Stall {
-    /// Reads, writes and syncs wait.
+    /// Reads, writes and syncs block.
     #[default]
     Everything,
-    /// Writes and syncs wait.
+    /// Writes and syncs block.
     Writes,
     /// Updates take effect, but do not become durable.
     Syncs,
 }
 
-/// Scenario files write this as the `step` of a `set_type` fault.
+/// The `step` of a `set_type` fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TypeStep {
-    /// The new type is not active yet.
+    /// Creates the type, initially inactive.
     Create,
-    /// This step cannot be undone.
+    /// Activates the type. This cannot be undone.
     Activate,
-    /// The operator changes the properties of an existing type.
+    /// Changes the properties of an existing type.
     Update,
 }
 
-/// Scenario files write this as the `what` of a `damage_disk` fault. Syncing does not protect these parts.
+/// The `what` of a `damage_disk` fault. Syncing does not protect against this damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DiskDamage {
-    /// A page of the store's journal: one bit is flipped, or the page contains only zeros.
+    /// A journal page: one bit is flipped, or the page is zeroed.
     Page,
-    /// A whole file of the store's journal, and its log of removals. The store cannot tell then which keys were deleted.
+    /// A whole journal file, plus the log of removals, so that the store cannot tell which keys were deleted.
     Segment,
-    /// The count of boots starts again at 0, and the store knows that it has lost data.
+    /// The boot count restarts at 0, and the store knows that it has lost data.
     BootFile,
-    /// Both files with the state of the cluster.
+    /// Both cluster state files.
     ClusterFile,
-    /// A page of the journal, as the power cut has left it. No start has repaired the end of the journal before.
+    /// A journal page, damaged right after a power cut, before a restart has repaired the end of the journal.
     PageBeforeRecovery,
-    /// A block of a table. A range of keys is gone, or has older versions. The ranges of different nodes do not overlap.
+    /// A block of a table. A range of keys disappears or reverts to older versions. Different nodes' ranges do not overlap.
     Block,
-    /// A table with the latest changes of all keys. Older versions take their place.
+    /// The table with the latest changes to all keys, so that they revert to older versions.
     Table,
 }
 
 impl Fault {
-    /// Returns the variant's name as scenario files spell it, such as `wipe_disk`.
+    /// Returns the fault's name in scenario files, such as `wipe_disk`.
     pub fn name(&self) -> &'static str {
         self.into()
     }
 
-    /// Returns the time from the start of the run to the beginning of the fault.
+    /// Returns when the fault starts, relative to the start of the run.
     pub fn at(&self) -> Span {
         *self.clone().times().0
     }
 
-    /// Moves the beginning of the fault to `when`. Its duration stays the same.
+    /// Moves the start of the fault to `when`, keeping its duration.
     #[must_use]
     pub fn struck_at(mut self, when: Span) -> Self {
         *self.times().0 = when;
         self
     }
 
-    /// Returns `None` for a fault without a duration, such as a clock jump or `join`.
+    /// Returns the fault's duration, or `None` if it has none, like a clock jump or `join`.
     pub fn lasts_mut(&mut self) -> Option<&mut Span> {
         self.times().1
     }
@@ -367,7 +361,7 @@ impl Fault {
         }
     }
 
-    /// Returns the interval of a fault that repeats itself.
+    /// Returns the interval of a periodic fault.
     pub fn every(&self) -> Option<Span> {
         match self {
             Self::CrashLoop { every, .. }
@@ -377,7 +371,7 @@ impl Fault {
         }
     }
 
-    /// Returns the shorter faults of which a repeated one consists. Their `at` counts from its beginning.
+    /// Expands a periodic fault into its individual faults, whose `at` is relative to its start.
     pub(crate) fn repetitions(&self, members: impl Iterator<Item = u32>) -> Vec<Self> {
         let Some(every) = self.every() else { return Vec::new() };
         let times = (0..).map(|turn| Span::from_ns(turn * every.ns()));
@@ -397,13 +391,12 @@ impl Fault {
         }
     }
 
-    /// Returns the faults that an `after` fault contains, or else the fault itself.
+    /// Returns the faults inside an `after` fault, or otherwise the fault itself.
     pub(crate) fn parts(&self) -> &[Self] {
         if let Self::After { then, .. } = self { then } else { std::slice::from_ref(self) }
     }
 
-    /// Returns the time span in which the fault keeps its node down or paused. Faults that stop several nodes at once, or
-    /// wait for an event, have none.
+    /// Returns the start and end of the period in which the fault keeps its node down or paused. Returns `None` for faults that stop several nodes at once or wait for an event.
     pub fn downtime(&self) -> Option<(Span, Span)> {
         match self {
             Self::CopyStopped { nodes, .. } | Self::RollBack { nodes, .. } if nodes.len() != 1 => None,
@@ -415,7 +408,7 @@ impl Fault {
         }
     }
 
-    /// Returns whether the fault stops the nodes that it names once, and starts them again after `lasts`.
+    /// Returns whether the fault stops its nodes once, and restarts them after `lasts`.
     pub(crate) fn stops_nodes(&self) -> bool {
         matches!(
             self,
@@ -437,7 +430,7 @@ impl Fault {
         Some((*at, Span::from_ns(at.ns().saturating_add(lasts?.ns()))))
     }
 
-    /// Replaces the node numbers, or removes them where `rename` returns `None`. It returns whether an effect is left.
+    /// Renumbers the fault's nodes, dropping those for which `rename` returns `None`. Returns whether the fault still has an effect.
     pub fn retain_nodes(&mut self, rename: impl Fn(u32) -> Option<u32>) -> bool {
         self.rename_nodes(&rename)
     }
@@ -502,7 +495,7 @@ impl Fault {
         }
     }
 
-    /// Returns the numbers of the named nodes, counted from 1. A number can occur twice. A fault of all nodes names none.
+    /// Returns the nodes that the fault lists, numbered from 1 and possibly with duplicates. Empty for a fault that hits all nodes.
     pub fn nodes(&self) -> Vec<u32> {
         let node_list = RefCell::new(Vec::new());
         self.clone().retain_nodes(|node| {

@@ -1,8 +1,6 @@
-//! Creates the ring of a new simulated cluster.
+//! The initial ring of a simulated cluster.
 //!
-//! Scripted scenarios name nodes and keys, so they need to know the homes of a key. Therefore the founders take turns as
-//! the owners of the partitions, in every release. Changes of the members use the claim of the protocol core, and so do
-//! founders with zones or weights. A scenario can also list the homes.
+//! Scripted scenarios refer to specific nodes and keys, so the homes of a key must be predictable. In every release, partitions are therefore assigned to the founding members round-robin. Membership changes use the core's claim algorithm, as do founding members with zones or weights. A scenario can also list the homes explicitly.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,11 +14,11 @@ use crate::node_index::NodeIndex;
 use crate::simulator::streams::Streams;
 
 impl Scenario {
-    /// Returns the ring with which the founders begin. The id of each node is its number.
+    /// Returns the ring that the founding members start with. Each node's ID is its number.
     ///
     /// # Errors
     ///
-    /// The number of partitions or of homes is not allowed. That cannot happen in a scenario that was read from a file.
+    /// Fails if the number of partitions or homes is invalid, which cannot happen in a scenario parsed from a file.
     pub fn first_ring(&self) -> Result<Ring, RingError> {
         let ClusterSpec { nodes, partitions, n, ref homes, old_ring, .. } = self.cluster;
         if !homes.is_empty() {
@@ -43,7 +41,7 @@ impl Scenario {
         Ring::from_homes(RingEpoch::FIRST, partitions, homes, None)
     }
 
-    /// Returns [`Self::first_ring`] with the founders in other places, if the scenario has `shuffle_homes`.
+    /// Returns [`Self::first_ring`], with the founding members shuffled if the scenario sets `shuffle_homes`.
     pub(crate) fn first_ring_of_run(&self, streams: Streams) -> Ring {
         let ring = self.first_ring().expect("a checked scenario has a first ring");
         if self.further.cluster.shuffle_homes != Some(true) {
@@ -73,7 +71,7 @@ impl Scenario {
         Ok(())
     }
 
-    /// The result is empty in a cluster without zones and weights.
+    /// Returns each founding member's weight and zone, or an empty map if the cluster uses neither.
     pub(crate) fn founders_shares(&self) -> BTreeMap<NodeId, Share> {
         let cluster = &self.cluster;
         let is_plain = cluster.zones == 0 && cluster.weights.is_empty() && self.zone.is_empty();
@@ -81,7 +79,7 @@ impl Scenario {
         founders.map(NodeId).zip(self.shares()).collect()
     }
 
-    /// Returns the weight and the zone with which each founder and each spare node becomes a member.
+    /// Returns the weight and zone that each founding member and spare node joins with.
     pub fn shares(&self) -> Vec<Share> {
         let cluster = &self.cluster;
         let nodes = self.cluster.nodes + self.cluster.spares;
@@ -106,10 +104,10 @@ impl ClusterSpec {
         if let Some(homes) = homes.iter().find(|homes| !is_valid(homes)) {
             return wrong(format!("{homes:?}; allowed: {n} (cluster.n) different nodes of 1 to {nodes}"));
         }
-        // The cluster would at once give such a member its share.
+        // The cluster would immediately rebalance to give such a member its share.
         let listed: BTreeSet<&u32> = homes.iter().flatten().collect();
         if let Some(node) = (1..=nodes).find(|node| !homes.is_empty() && !listed.contains(node)) {
-            return wrong(format!("node {node} is in no list; allowed: each founder in at least one"));
+            return wrong(format!("node {node} is in no list; allowed: each founding member in at least one"));
         }
         if homes.len() > partitions as usize {
             return wrong(format!(
@@ -127,13 +125,12 @@ impl ClusterSpec {
     }
 }
 
-/// The zone 0 is no particular zone.
+/// Creates a share. Zone 0 means no zone.
 pub(crate) fn share(weight: u16, zone: u32) -> Share {
     Share { weight, zone: if zone == 0 { String::new() } else { format!("z{zone}") } }
 }
 
-/// Returns the owner of each partition. Each round names every node once, in the same order. If the partitions do not
-/// suffice for full rounds, some rounds leave out one or more nodes. These rounds are evenly distributed.
+/// Returns the owner of each partition. Each round lists every node once, in the same order. If there are too few partitions for full rounds, evenly spaced rounds skip one or more nodes.
 fn owners(nodes: u32, partitions: u32) -> Vec<NodeId> {
     let rounds = partitions.div_ceil(nodes);
     let surplus = rounds * nodes - partitions;
@@ -168,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn founders_take_turns() {
+    fn partitions_are_assigned_round_robin() {
         let names =
             |nodes, partitions| owners(nodes, partitions).iter().map(|node| node.0).collect::<Vec<_>>();
         assert_eq!(names(3, 8), [2, 3, 1, 2, 3, 1, 2, 3]);

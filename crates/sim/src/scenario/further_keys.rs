@@ -10,125 +10,120 @@ use super::{
 #[cfg(doc)]
 use crate::ScenarioFile;
 
-/// The keys for which [`Scenario`](crate::Scenario) has no field. Each is `None` if the file does not set it.
+/// The additional keys of a scenario file, for which [`Scenario`](crate::Scenario) has no field. Each is `None` unless the file sets it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct FurtherKeys {
-    /// These settings apply to all nodes.
+    /// Settings for all nodes.
     pub cluster: FurtherClusterKeys,
-    /// These settings apply to every kind of workload.
+    /// Settings for every kind of workload.
     pub workload: FurtherWorkloadKeys,
-    /// These settings apply to single disks.
+    /// Settings for individual disks.
     pub disk: FurtherDiskKeys,
-    /// These settings apply to all links between nodes.
+    /// Settings for all links between nodes.
     pub network: FurtherNetworkKeys,
-    /// These settings apply to the clients of an application.
+    /// Settings for the clocks of an application's clients.
     pub clock: FurtherClockKeys,
-    /// These expectations apply to both designs.
+    /// Expectations that apply with or without a leader.
     pub expect: FurtherExpectKeys,
-    /// [`ScenarioFile::with_bug`] sets this for a bug that is no `Flaw`.
+    /// Set by [`ScenarioFile::with_bug`] for a bug that is not a `Flaw`.
     #[serde(skip)]
     pub(crate) bug: Option<PlantedBug>,
 }
 
-/// The further keys of the section `[clock]`.
+/// The additional keys of the `[clock]` section.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct FurtherClockKeys {
-    /// The maximum error of the wall clock of each client of an application, in either direction.
+    /// The maximum error of each application client's wall clock, in either direction.
     pub client_offset_max: Option<Span>,
-    /// The mean time after which the clock of a client jumps to another such error.
+    /// The mean interval at which a client's clock jumps to a new offset.
     pub client_jump_every: Option<Span>,
 }
 
-/// The further keys of the section `[expect]`.
+/// The additional keys of the `[expect]` section.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct FurtherExpectKeys {
-    /// The maximum number of keys that do not behave like linearizable registers. By default, only a run with a leader checks that, and
-    /// allows none.
+    /// The maximum number of keys that do not behave like linearizable registers. By default, this is checked only in runs with a leader, where the limit is 0.
     pub nonlinearizable_keys_max: Option<u64>,
 }
 
-/// The further keys of the section `[disk]`.
+/// The additional keys of the `[disk]` section.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct FurtherDiskKeys {
-    /// These disks take longer than the others.
+    /// The disks that are slower than the others.
     pub slow: Option<Vec<SlowDisk>>,
 }
 
-/// The further keys of the section `[workload]`.
+/// The additional keys of the `[workload]` section.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct FurtherWorkloadKeys {
-    /// One in this many puts and deletes has the condition that the key is as its client knows it. With 0, none has.
+    /// Makes one in this many puts and deletes conditional on the key being as its client last saw it. 0 disables this.
     pub conditional_every: Option<u32>,
-    /// Beside the workload, further keys get requests of every kind, with exports and imports. This is the mean pause between
-    /// two tasks on one of them. With 0, there are no such keys.
+    /// Enables the ledger: extra keys, next to the workload, that get requests of every kind, including exports and imports. The value is the mean pause between two tasks on one key. 0 disables the ledger.
     pub ledger_every: Option<Span>,
-    /// By default, any node of the client's zone gets the first attempt of a request.
+    /// Which node gets the first attempt of a request. Defaults to any node in the client's zone.
     pub routing: Option<Routing>,
-    /// A client waits up to this long before its first retry, and up to twice as long before each further one.
+    /// The maximum wait before the first retry. It doubles with each subsequent retry.
     pub backoff: Option<Span>,
-    /// No pause before a retry is longer. The default is 32 times `backoff`.
+    /// The upper limit on the wait before a retry. Defaults to 32 times `backoff`.
     pub backoff_max: Option<Span>,
-    /// Values are padded to this size.
+    /// The size to which values are padded.
     pub value_bytes: Option<u32>,
-    /// Sizes are log-normal with this sigma, and `value_bytes` is their median.
+    /// If set, sizes are log-normal with this sigma and a median of `value_bytes`.
     pub value_bytes_sigma: Option<f64>,
-    /// The `rate` of an open loop holds until the first of these.
+    /// Changes to the rate of an open loop. `rate` applies until the first one.
     pub rate_changes: Option<Vec<RateChange>>,
-    /// The requests come from this CSV or Parquet file.
+    /// A CSV or Parquet file to read the requests from.
     pub file: Option<String>,
-    /// [`ScenarioFile::set_requests`] sets this.
+    /// Set by [`ScenarioFile::set_requests`].
     #[serde(skip)]
     pub(crate) requests: Option<RequestFile>,
 }
 
-/// The further keys of the section `[cluster]`.
+/// The additional keys of the `[cluster]` section.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct FurtherClusterKeys {
-    /// By default, fallbacks without the key fill the quorum of a get whose other homes cannot be reached.
+    /// Whether fallbacks without the key count towards the quorum of a get whose other homes are unreachable (a sloppy read). Defaults to `true`.
     pub fallbacks_fill_reads: Option<bool>,
-    /// A node refuses new work while its store has a queue of this length. With 0, there is no such limit. The default is
-    /// that of a real node.
+    /// The storage queue delay at which a node rejects new work. 0 means no limit. Defaults to that of a real node.
     pub storage_wait_max: Option<Span>,
-    /// Tombstones stay this long after all nodes have agreed on them. The default is 0.
+    /// How long tombstones are retained after all nodes have agreed on them. Defaults to 0.
     pub tombstone_retention: Option<Span>,
-    /// The number of keys in a round of reaping, and in a page of tombstones or expired values. Real nodes have the highest value.
+    /// The number of keys per reaping round, and per page of tombstones or expired values. Cannot exceed a real node's limit.
     pub reap_batch_max: Option<u32>,
-    /// The number of tombstones that a node is reaping at a time. Real nodes have the highest value.
+    /// The number of tombstones that a node reaps concurrently. Cannot exceed a real node's limit.
     pub reap_candidates_max: Option<u32>,
-    /// A node pauses reaping while it has yet to delete or stamp this many tombstones. Real nodes have the highest value.
+    /// The backlog of tombstones to delete or timestamp at which a node pauses reaping. Cannot exceed a real node's limit.
     pub reap_waiting_drops_max: Option<u32>,
-    /// The only founder keeps its configuration, and listens this long before it founds a cluster on an empty disk. By default it does
-    /// not wait, and an operator lists the other members in its configuration.
+    /// If set, a sole founding member keeps its configuration, and listens this long before it bootstraps a cluster on an empty disk. By default it does not wait, and an operator adds the other members to its configuration.
     pub founding_wait: Option<Span>,
-    /// If `true`, operators neither commit nor cancel while that would need a node which cannot be reached, and restart a
-    /// node only if `ok-to-stop` agrees.
+    /// Whether operators avoid commits and cancels that would need an unreachable node, and restart a node only if `ok-to-stop` allows it.
     pub careful_operators: Option<bool>,
-    /// If `true`, a new node takes the name and the address of one that has gone.
+    /// Whether a joining node reuses the name and address of one that has left.
     pub reuses_names: Option<bool>,
-    /// The default is `leaderless`.
+    /// The replication design. Defaults to `leaderless`.
     pub replication: Option<Replication>,
-    /// A group elects another leader after 1 to 1.5 times this long without a heartbeat of its leader. The default is 500 ms.
+    /// A group elects a new leader after 1 to 1.5 times this long without a heartbeat. Defaults to 500 ms.
     pub election_timeout: Option<Span>,
-    /// The default is `log`.
+    /// How a leader serves gets. Defaults to `log`.
     pub leader_reads: Option<LeaderReads>,
-    /// The names of increments that a counter remembers for each node. Real nodes have the highest value.
+    /// The number of increment request IDs that a counter remembers per node. Cannot exceed a real node's limit.
     pub counter_names_max: Option<u32>,
-    /// The numbered retries that a key remembers. By default, it has as many as on a real node.
+    /// The number of numbered retries that a key remembers. Defaults to that of a real node.
     pub retries_remembered_max: Option<u32>,
-    /// The removes of one value that can wait for changes. Real nodes have the highest value.
+    /// The number of removes in one value that can wait for updates they have seen. Cannot exceed a real node's limit.
     pub deferred_removes_max: Option<u32>,
-    /// The ended puts that a node remembers. By default, it has as many as a real node.
+    /// The number of completed puts that a node remembers. Defaults to that of a real node.
     pub puts_remembered_max: Option<u32>,
-    /// The probability that a get repairs the outdated homes that it has found. A get that needs all homes always does. The default is 1.
+    /// The probability that a get repairs the stale homes it finds. A get that needs all homes always does. Defaults to 1.
     pub read_repair_chance: Option<Probability>,
-    /// If `true`, each seed gives the founders other places in the first ring, so that a fault of certain nodes strikes random places.
+    /// Whether each seed shuffles the founding members in the first ring, so that a fault on fixed nodes hits random ring positions.
     pub shuffle_homes: Option<bool>,
 }
 
@@ -152,7 +147,7 @@ impl FurtherClusterKeys {
 }
 
 impl FurtherKeys {
-    /// Each key is listed with its section. The reader refuses a key that is missing here.
+    /// Every additional key, with its section. The parser rejects a key that is missing here.
     pub(super) const PATHS: &[(&str, &str)] = &[
         ("cluster", "fallbacks_fill_reads"),
         ("cluster", "storage_wait_max"),

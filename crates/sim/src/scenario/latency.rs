@@ -1,18 +1,18 @@
-//! Defines distributions of durations, for networks, disks and clients.
+//! Latency distributions for networks, disks and clients.
 
-#![allow(missing_docs, reason = "fields without a comment contain what their names say")]
+#![allow(missing_docs, reason = "the undocumented fields are self-explanatory")]
 
 use serde::{Deserialize, Serialize};
 
 use super::{Span, millis};
 
-/// The simulator draws a new duration from this distribution for each message, disk operation or pause of a client.
+/// A distribution of durations, sampled for each message, disk operation or client pause.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Latency {
-    /// Sampling draws no random number.
+    /// A constant. Sampling it consumes no random number.
     Fixed { value: Span },
-    /// `max` must not be below `min`.
+    /// Uniform between `min` and `max`. `max` must not be below `min`.
     Uniform { min: Span, max: Span },
     /// A minimum plus an exponentially distributed (memoryless) part with this mean.
     Exponential {
@@ -23,8 +23,7 @@ pub enum Latency {
     /// The logarithm of the duration is normally distributed, with the standard deviation `sigma`. This gives a long
     /// tail, like that of real networks and disks. With a `sigma` of 0.5, the 99th percentile is 3.2 times the median.
     LogNormal { median: Span, sigma: f64 },
-    /// A heavy tail: twice a duration is exceeded 2^-alpha times as often as the duration itself. Samples above `max` are
-    /// cut to this length. Without this limit, the distribution would have no mean at an `alpha` of 1 or less.
+    /// A heavy tail: doubling a duration makes it 2^-alpha times as likely to be exceeded. Samples are capped at `max`, since the distribution would otherwise have no mean for an `alpha` of 1 or less.
     Pareto {
         min: Span,
         alpha: f64,
@@ -33,11 +32,11 @@ pub enum Latency {
     },
     /// Each sample comes from one of several distributions, for example the hits and misses of a cache.
     Mixture { of: Vec<Share> },
-    /// A recorded histogram, with rising buckets. Within a bucket, all durations are equally likely.
+    /// A recorded histogram, with buckets in ascending order. Within a bucket, all durations are equally likely.
     Histogram { buckets: Vec<Bucket> },
 }
 
-/// A [`Latency::Mixture`] draws from each share in proportion to its weight.
+/// One component of a [`Latency::Mixture`], sampled in proportion to its weight.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Share {
@@ -45,22 +44,22 @@ pub struct Share {
     pub latency: Latency,
 }
 
-/// A [`Latency::Histogram`] draws from each bucket in proportion to its count.
+/// One bucket of a [`Latency::Histogram`], sampled in proportion to its count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Bucket {
-    /// The longest duration in this bucket. The bucket begins above the limit of the bucket before it.
+    /// The longest duration in this bucket. The bucket starts just above the previous one's limit.
     pub up_to: Span,
     pub count: u64,
 }
 
 impl Latency {
-    /// `key` is the name of the setting, for the error.
+    /// Validates the parameters. `key` is the setting's name in the error.
     pub(super) fn check(&self, key: &str) -> Result<(), (String, String)> {
         self.problem().map_or(Ok(()), |(name, message)| Err((format!("{key}.{name}"), message)))
     }
 
-    /// Returns the name of a wrong parameter, and a message that says what is allowed.
+    /// Returns the name of an invalid parameter, and a message with the allowed values.
     fn problem(&self) -> Option<(&'static str, String)> {
         match self {
             Self::LogNormal { sigma, .. } if !(0.0..=3.0).contains(sigma) => {
@@ -81,7 +80,7 @@ impl Latency {
             }
             Self::Histogram { buckets } => {
                 let falls = buckets.windows(2).find(|pair| pair[1].up_to <= pair[0].up_to)?;
-                let message = format!("{} after {}; allowed: rising", falls[1].up_to, falls[0].up_to);
+                let message = format!("{} after {}; allowed: ascending order", falls[1].up_to, falls[0].up_to);
                 Some(("buckets", message))
             }
             _ => None,
@@ -105,7 +104,7 @@ mod tests {
         assert_eq!(problem(empty).unwrap(), "of: no weight; allowed: at least one above 0");
         let bucket = |up_to| Bucket { up_to: ms(up_to), count: 1 };
         let falling = Latency::Histogram { buckets: vec![bucket(2), bucket(1)] };
-        assert_eq!(problem(falling).unwrap(), "buckets: 1ms after 2ms; allowed: rising");
+        assert_eq!(problem(falling).unwrap(), "buckets: 1ms after 2ms; allowed: ascending order");
         assert!(problem(Latency::Pareto { min: ms(1), alpha: 0.0, max: ms(2) }).is_some());
     }
 }

@@ -1,4 +1,4 @@
-//! Defines the settings of the design with a leader, and refuses what it does not model.
+//! Settings for leader-based replication, and validation that rejects what it does not model.
 
 use cartwheel_core::Quorum;
 use serde::{Deserialize, Serialize};
@@ -29,7 +29,7 @@ const ELECTION_TIMEOUT_MIN: Span = Span::from_ms(1);
 
 const WITH_LEADER: &str = "with `replication = \"leader\"`";
 
-/// Scenario files write this as `cluster.replication`.
+/// The value of `cluster.replication`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -41,17 +41,17 @@ pub enum Replication {
     Leader,
 }
 
-/// Scenario files write this as `cluster.leader_reads`.
+/// The value of `cluster.leader_reads`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum LeaderReads {
-    /// A get is an entry of the log, like a put.
+    /// A get is a log entry, like a put.
     #[default]
     Log,
-    /// The leader answers from its own state. It has no lease, so its answer is stale if another one has been elected.
+    /// The leader answers from its own state. It has no lease, so the answer may be stale if another leader has been elected.
     Local,
-    /// The leader answers from its own state, after a majority has confirmed that it still leads. That takes a round trip, but no sync.
+    /// The leader answers from its own state once a majority confirms that it is still the leader. This takes a round trip, but no sync.
     Confirmed,
 }
 
@@ -70,7 +70,7 @@ impl Scenario {
         self.further.cluster.election_timeout.unwrap_or(ELECTION_TIMEOUT)
     }
 
-    /// Each design accepts the settings that only tune the other one, so that a sweep can run one file with both.
+    /// Each design accepts the other's tuning settings, so that a sweep can run one file with both.
     pub(crate) fn check_leader(&self) -> Result<(), (String, String)> {
         let timeout = self.election_timeout();
         if timeout < ELECTION_TIMEOUT_MIN {
@@ -81,7 +81,7 @@ impl Scenario {
             if self.checks_linearizability() && matches!(self.workload.kind, KindSpec::DataTypes { .. }) {
                 return Err((
                     "expect.nonlinearizable_keys_max".into(),
-                    "data types are no registers; remove it, or choose another workload".into(),
+                    "data types are not registers; remove it, or choose another workload".into(),
                 ));
             }
             return Ok(());
@@ -95,9 +95,9 @@ impl Scenario {
         if let Some((key, _)) =
             [("cluster.r", self.cluster.r), ("cluster.w", self.cluster.w)].into_iter().find(is_no_majority)
         {
-            return Err((key.into(), format!("this is no majority of {n}; allowed {WITH_LEADER}: quorum")));
+            return Err((key.into(), format!("this is not a majority of {n}; allowed {WITH_LEADER}: quorum")));
         }
-        let listed = self.fault.iter().enumerate().map(|(index, it)| (format!("fault[{index}]"), it.name()));
+        let listed = self.fault.iter().enumerate().map(|(index, fault)| (format!("fault[{index}]"), fault.name()));
         let weights =
             self.nemesis.iter().flat_map(|nemesis| nemesis.weights()).filter(|(.., weight)| *weight > 0);
         let mut faults = listed.chain(weights.map(|(_, name, _)| (format!("nemesis.{name}"), name)));

@@ -1,4 +1,4 @@
-//! Defines the further keys that shape the load: where clients send, how long they back off, sizes, rates, and slow disks.
+//! The additional keys that shape the load: routing, backoff, value sizes, rates and slow disks.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,20 +6,20 @@ use super::checks::check_range;
 use super::{ArrivalSpec, FurtherWorkloadKeys, KindSpec, RequestFile, Span, TypeSpec};
 use crate::internal::Scenario;
 
-/// A real node accepts no larger key with all its siblings.
+/// A real node's limit for a key with all its siblings.
 pub(crate) const VALUE_BYTES_MAX: u32 = 16 << 20;
 
-/// Scenario files write this as `workload.routing`. It decides which node gets the first attempt of a request.
+/// The value of `workload.routing`: which node gets the first attempt of a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Routing {
-    /// Any node gets it, as behind a load balancer.
+    /// A random node, as behind a load balancer.
     #[default]
     Random,
-    /// A client stays with one node, until another one has to answer for it.
+    /// The same node each time, until the client has to fail over to another.
     Sticky,
-    /// The client knows the ring, and asks a home of the key.
+    /// A home (primary replica) of the key, as for a ring-aware client.
     Ring,
 }
 
@@ -28,17 +28,17 @@ pub enum Routing {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RateChange {
-    /// The change begins at this time.
+    /// When the change starts.
     pub at: Span,
-    /// Afterwards, this many visits arrive each second.
+    /// The new rate, in visits per second.
     pub rate: f64,
-    /// The rate changes evenly during this time. With 0, it jumps.
+    /// The duration of a linear ramp to the new rate. With 0, the change is instant.
     #[serde(default, skip_serializing_if = "Span::is_zero_ref")]
     pub over: Span,
 }
 
 impl RateChange {
-    /// [`ScenarioFile::parse`](crate::ScenarioFile::parse) checks the values.
+    /// Creates a rate change. The values are not validated until [`ScenarioFile::parse`](crate::ScenarioFile::parse).
     pub fn new(at: Span, rate: f64, over: Span) -> Self {
         Self { at, rate, over }
     }
@@ -49,19 +49,19 @@ impl RateChange {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct SlowDisk {
-    /// Nodes are counted from 1.
+    /// The node, numbered from 1.
     pub node: u32,
-    /// Everything that the disk does takes this many times as long.
+    /// How many times longer every disk operation takes.
     pub factor: u32,
-    /// The disk becomes slow at this time.
+    /// When the disk becomes slow.
     #[serde(default, skip_serializing_if = "Span::is_zero_ref")]
     pub at: Span,
-    /// Like every fault, this one ends with `duration` at the latest.
+    /// How long it stays slow. Like every fault, this ends with the scenario's `duration` at the latest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lasts: Option<Span>,
 }
 
-/// Knows how much longer each disk takes at each time.
+/// The slowdown of each disk over time.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DiskSpeeds {
     slow: Vec<SlowDisk>,
@@ -73,8 +73,7 @@ impl DiskSpeeds {
         Self { slow: slow.unwrap_or_default().to_vec(), end_ns: duration.ns() }
     }
 
-    /// Returns the time for work that begins at `now_ns`, and takes `usual_ns` on a sound disk. `node` is counted from 1.
-    /// Work that outlasts the slow time goes on at the usual speed.
+    /// Returns the duration of work that starts at `now_ns` and takes `usual_ns` on a healthy disk. Work that outlasts the slow period continues at normal speed. `node` is numbered from 1.
     #[inline]
     pub fn took_ns(&self, node: u32, now_ns: u64, usual_ns: u64) -> u64 {
         let took_ns = |disk: &SlowDisk| {
@@ -89,7 +88,7 @@ impl DiskSpeeds {
 }
 
 impl Scenario {
-    /// Attaches the content of `workload.file`, whose keys become those of the workload. Without it, a run of such a scenario is red.
+    /// Attaches the contents of `workload.file`, whose keys become the workload's. A scenario with `workload.file` fails if it is run without them.
     pub fn set_requests(&mut self, requests: RequestFile) -> Result<(), String> {
         let keys = requests.key_count();
         let listed = self.visit.iter().map(|visit| visit.cart + 1).max();
@@ -98,7 +97,7 @@ impl Scenario {
         self.check().map_err(|(key, message)| format!("{key}: {message}"))
     }
 
-    /// An error consists of the key, and a message with the allowed values.
+    /// Errors are `(key, message)` pairs, where the message gives the allowed values.
     pub(super) fn check_load(&self) -> Result<(), (String, String)> {
         let FurtherWorkloadKeys { value_bytes, value_bytes_sigma, backoff, backoff_max, .. } =
             self.further.workload;

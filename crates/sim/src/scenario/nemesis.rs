@@ -1,4 +1,4 @@
-//! Defines the section `[nemesis]`: faults at random times.
+//! The `[nemesis]` section: faults at random times.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,10 +6,10 @@ use super::units::{Probability, Span};
 #[cfg(doc)]
 use crate::internal::Fault;
 
-/// Defines the faults that the nemesis can draw. Each has a kind, and a weight with the name of the fault.
+/// Defines the faults that the nemesis can generate. Each has a kind, and a weight named after the fault.
 macro_rules! random_faults {
     ($($kind:ident $weight:ident,)*) => {
-        /// Faults at random times. They stay within the budget that the cluster must survive with its N, R and W.
+        /// Faults at random times, within the budget that the cluster must survive given its N, R and W.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
         #[serde(deny_unknown_fields)]
         pub struct NemesisSpec {
@@ -22,24 +22,24 @@ macro_rules! random_faults {
                 #[serde(default)]
                 pub $weight: u32,
             )*
-            /// The probability that another fault affects the same node shortly after a fault.
+            /// The probability that a fault is followed shortly by another on the same node.
             #[serde(default)]
             pub follow_up: Probability,
-            /// If `true`, a loss of data for which the budget is used up waits until the cluster has healed.
+            /// Whether a data loss that would exceed the budget is postponed until the cluster has healed.
             #[serde(default)]
             pub losses_after_healing: bool,
-            /// The probability that a fault strikes a node or its peer just when a rare state of the protocol begins there.
+            /// The probability of injecting a fault at a node or its peer just as the node enters a rare protocol state.
             #[serde(default, skip_serializing_if = "is_zero")]
             pub coincide: Probability,
         }
 
-        /// The nemesis draws each kind in proportion to its weight (see [`NemesisSpec::weights`]).
-        #[allow(missing_docs, reason = "they are named as the faults are")]
+        /// A kind of fault, which the nemesis picks in proportion to its [weight](NemesisSpec::weights).
+        #[allow(missing_docs, reason = "the variants are named after the faults")]
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum FaultKind { $($kind,)* }
 
         impl NemesisSpec {
-            /// Returns all kinds of faults, each with its name in scenario files and its weight.
+            /// Returns every kind of fault, with its name in scenario files and its weight.
             pub fn weights(&self) -> Vec<(FaultKind, &'static str, u32)> {
                 vec![$((FaultKind::$kind, stringify!($weight), self.$weight)),*]
             }
@@ -47,8 +47,7 @@ macro_rules! random_faults {
     };
 }
 
-// The draws of all seeds depend on the order, so a new kind goes last.
-// `Replace` removes a node if there is no spare node left. `SetProps` sets `node_confirms` of the first bucket.
+// Every seed's faults depend on this order, so add new kinds at the end. `Replace` removes a node if no spare is left. `SetProps` sets `node_confirms` on the first bucket.
 random_faults! {
     Crash crash, Partition partition, OneWay one_way, WipeDisk wipe_disk, WipeKey wipe_key,
     PartialPartition partial_partition, DropAcks drop_acks, SlowNode slow_node, ClockJump clock_jump,
@@ -62,12 +61,12 @@ random_faults! {
 }
 
 impl NemesisSpec {
-    /// Returns whether faults strike at random times.
+    /// Returns whether any fault is injected at random times.
     pub(crate) fn has_weights(&self) -> bool {
         self.weights().iter().any(|(.., weight)| *weight > 0)
     }
 
-    /// Returns whether no fault can strike.
+    /// Returns whether the nemesis can never inject a fault.
     pub(crate) fn is_idle(&self) -> bool {
         !self.has_weights() && is_zero(&self.coincide)
     }

@@ -1,4 +1,4 @@
-//! Defines the section `[network]`, and the latencies that "Probabilistically Bounded Staleness" has published.
+//! The `[network]` section, and the latencies published in "Probabilistically Bounded Staleness" (PBS).
 
 use serde::{Deserialize, Serialize};
 
@@ -9,31 +9,31 @@ use super::{Latency, Probability, Span};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct NetworkSpec {
-    /// The latency of one message in one direction, unless its kind has a latency of its own.
+    /// The one-way latency of a message, unless its kind has a specific latency below.
     pub latency: Latency,
-    /// This time is added to each message from one zone to another.
+    /// The latency added to each message that crosses zones.
     pub between_zones: Option<Latency>,
-    /// The set gives the defaults of `write`, `ack`, `read` and `response`.
+    /// A published set of latencies that provides the defaults for `write`, `ack`, `read` and `response`.
     pub published: Option<PublishedLatencies>,
-    /// The latency of a write to a replica: the W of PBS.
+    /// The latency of a write to a replica: W in the PBS paper.
     pub write: Option<Latency>,
-    /// The latency of a replica's reply to a write: the A of PBS.
+    /// The latency of a replica's reply to a write: A in the PBS paper.
     pub ack: Option<Latency>,
-    /// The latency of a read from a replica: the R of PBS.
+    /// The latency of a read from a replica: R in the PBS paper.
     pub read: Option<Latency>,
-    /// The latency of a replica's reply to a read: the S of PBS.
+    /// The latency of a replica's reply to a read: S in the PBS paper.
     pub response: Option<Latency>,
     /// The latency of a client's request, and of its response.
     pub client: Option<Latency>,
-    /// Only messages between nodes are lost. The default is 0.
+    /// The probability that a message between nodes is lost. Defaults to 0.
     pub loss: Probability,
     /// The probability that a message between nodes arrives twice.
     pub duplication: Probability,
     /// The probability that a message between nodes is delayed, so that later messages overtake it.
     pub reordering: Probability,
-    /// This time is added to `latency`. The default is 20 ms on average.
+    /// The delay added to `latency` for a reordered message. The default averages 20 ms.
     pub reordering_delay: Latency,
-    /// The capacity of a link in one direction, in KiB per second. Messages queue for it. With 0 there is no limit.
+    /// The one-way capacity of a link, in KiB per second. Messages queue for it. 0 means unlimited.
     pub bandwidth_kib: u64,
 }
 
@@ -82,12 +82,12 @@ impl NetworkSpec {
             ("reordering_delay", Some(&self.reordering_delay)),
         ];
         let check =
-            |(key, latency): (&str, Option<&Latency>)| latency.map(|it| it.check(&format!("network.{key}")));
+            |(key, latency): (&str, Option<&Latency>)| latency.map(|latency| latency.check(&format!("network.{key}")));
         latencies.into_iter().filter_map(check).collect()
     }
 }
 
-/// The fits of table 3 in Bailis et al., VLDB 2012. They include the time of the disks.
+/// The fitted distributions in table 3 of Bailis et al., VLDB 2012. They include disk time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, strum::Display, strum::EnumString)]
 #[serde(rename_all = "kebab-case")]
 #[strum(serialize_all = "kebab-case")]
@@ -104,7 +104,7 @@ pub enum PublishedLatencies {
 }
 
 impl PublishedLatencies {
-    /// The order is that of the paper.
+    /// All sets, in the paper's order.
     pub const ALL: [Self; 4] = [Self::LnkdSsd, Self::LnkdDisk, Self::Ymmr, Self::Wan];
 
     /// Returns the latencies of writes, acks, reads and responses.
@@ -113,19 +113,19 @@ impl PublishedLatencies {
         let (write, others) = match self {
             Self::LnkdSsd => (ssd.clone(), ssd),
             Self::LnkdDisk | Self::Wan => (fit(3_800, 1_050, 1.51, 0.183), ssd),
-            // The table prints an alpha of 3.35. The authors' code has 3.5, and only that gives their results.
+            // The table lists an alpha of 3.35, but the authors' code uses 3.5, and only that reproduces their results.
             Self::Ymmr => (fit(9_390, 3_000, 3.5, 0.002_8), fit(9_820, 1_500, 3.8, 0.021_7)),
         };
         [write, others.clone(), others.clone(), others]
     }
 
-    /// Returns the time that is added to each message between two sites.
+    /// Returns the latency added to each message between two sites.
     pub fn between_sites(self) -> Option<Latency> {
         (self == Self::Wan).then_some(Latency::Fixed { value: Span::from_ms(75) })
     }
 }
 
-/// Returns a Pareto body, with its share of 10,000, and an exponential tail, with its rate per millisecond.
+/// Returns a mixture of a Pareto body, with weight `body` out of 10,000, and an exponential tail with rate `lambda` per millisecond.
 fn fit(body: u32, min_us: u64, alpha: f64, lambda: f64) -> Latency {
     let pareto = Latency::Pareto { min: Span::from_us(min_us), alpha, max: Span::from_ms(10_000) };
     let tail = Latency::Exponential { min: Span::default(), mean: Span::from_ns((1e6 / lambda) as u64) };

@@ -1,6 +1,6 @@
-//! Names the build that has written a scenario file, and the digest of its run. A seed repeats its run only in the same build.
+//! Records which build wrote a scenario file, and the digest of its run. A seed reproduces its run only in the same build.
 //!
-//! The origin is a comment. So every release can read the file, and the files of a55af26b have an origin too.
+//! The origin is stored as a comment, so every release can read the file, and files written by a55af26b have an origin too.
 
 use crate::internal::Scenario;
 use crate::{BUILD, Report};
@@ -9,10 +9,10 @@ const WRITTEN_BY: &str = "Written by cartwheel ";
 const WITH_DIGEST: &str = ", with the trace digest ";
 const WITH_FLAW: &str = " --flaw ";
 
-/// The releases before a55af26b write this comment, and name no build.
+/// The comment written by releases before a55af26b, which does not identify a build.
 const REPLAY: &str = "Replay: cartwheel sim run ";
 
-/// A scenario file names the build and the run from which it was written.
+/// The build and run that a scenario file was saved from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Origin {
     version: Option<String>,
@@ -23,13 +23,13 @@ pub struct Origin {
 }
 
 impl Origin {
-    /// Returns the comment, without its `#`, for a file that repeats the run of `report`.
+    /// Returns the comment, without its `#`, for a file that reproduces the run of `report`.
     pub fn comment(report: &Report) -> String {
         let flaw = report.flaw.as_ref().map(|flaw| format!(" under{WITH_FLAW}{flaw}")).unwrap_or_default();
         format!("{WRITTEN_BY}{BUILD}{WITH_DIGEST}{}{flaw}.", report.trace_digest)
     }
 
-    /// `seed` is that of the file.
+    /// Extracts the origin from a file's comments. `seed` is the file's seed.
     pub(super) fn read(text: &str, seed: u64) -> Option<Self> {
         let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
         let comments: Vec<&str> =
@@ -43,11 +43,11 @@ impl Origin {
         Some(Self { version, commit, digest: after(WITH_DIGEST), flaw: after(WITH_FLAW), seed })
     }
 
-    /// If another build has written the file, the lines say so, and how to get that build.
+    /// If a different build wrote the file, returns a message that says so and explains how to install that build.
     pub fn other_build(&self) -> Option<String> {
-        let same_only = format!("this is {BUILD}, and a seed may give another run in another build");
+        let same_only = format!("this is {BUILD}, and a seed may give a different run in a different build");
         let Some(version) = &self.version else {
-            return Some(format!("a release before a55af26b has written the file; {same_only}"));
+            return Some(format!("a release before a55af26b wrote the file; {same_only}"));
         };
         let (name, install) = match &self.commit {
             _ if build(BUILD) == (self.version.clone(), self.commit.clone()) => return None,
@@ -61,21 +61,21 @@ impl Origin {
             None => (
                 version.clone(),
                 format!(
-                    "that build names no commit; in a clone of Cartwheel, look for one whose Cargo.toml has the version {version}"
+                    "that build recorded no commit; in a clone of Cartwheel, look for one whose Cargo.toml has the version {version}"
                 ),
             ),
         };
-        Some(format!("cartwheel {name} has written the file; {same_only}\n{install}"))
+        Some(format!("cartwheel {name} wrote the file; {same_only}\n{install}"))
     }
 
-    /// Says whether `report` is the recorded run. It says nothing about another seed or planted bug, or if all is as recorded.
+    /// Returns a message about whether `report` matches the recorded run. Returns `None` if the seed or planted bug differs, or if both build and digest match.
     pub fn compare(&self, report: &Report) -> Option<String> {
         let digest =
             self.digest.as_ref().filter(|_| (self.seed, &self.flaw) == (report.seed, &report.flaw))?;
         let differs = format!("THIS RUN DIFFERS from the recorded one, whose trace digest is {digest}");
         match (*digest == report.trace_digest, self.other_build()) {
             (true, None) => None,
-            (true, Some(_)) => Some("this run has the recorded trace digest all the same".into()),
+            (true, Some(_)) => Some("this run still has the recorded trace digest".into()),
             (false, Some(_)) => Some(differs),
             (false, None) => {
                 Some(format!("{differs}; if you have changed the file, remove its line `{WRITTEN_BY}...`"))
@@ -85,7 +85,7 @@ impl Origin {
 }
 
 impl Scenario {
-    /// Works like [`Self::to_file`], with the seed and the [`Origin`] of `report`, which must come from a run of this scenario.
+    /// Like [`Self::to_file`], but records the seed and [`Origin`] of `report`, which must come from a run of this scenario.
     pub fn to_file_of(&self, report: &Report) -> String {
         let mut file = self.clone();
         file.seed = Some(report.seed);
@@ -93,14 +93,14 @@ impl Scenario {
     }
 }
 
-/// Returns the version and the commit at the beginning of `text`.
+/// Returns the version and commit at the start of `text`.
 fn build(text: &str) -> (Option<String>, Option<String>) {
     (word(text), text.split_once(" (").and_then(|(_, rest)| word(rest)))
 }
 
-/// The word may become part of a command, so it has no character that a shell would take for anything else.
+/// Returns the first word of `text`. It may end up in a shell command, so it never contains shell metacharacters.
 fn word(text: &str) -> Option<String> {
-    let end = text.find(|it: char| !it.is_ascii_alphanumeric() && !".-+".contains(it)).unwrap_or(text.len());
+    let end = text.find(|letter: char| !letter.is_ascii_alphanumeric() && !".-+".contains(letter)).unwrap_or(text.len());
     Some(text[..end].trim_matches(['.', '-']).to_owned()).filter(|word| !word.is_empty())
 }
 
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn the_files_of_all_releases_name_what_they_know() {
+    fn the_origin_is_read_from_the_files_of_all_releases() {
         let other = |head: &str| Origin::read(head, 7).and_then(|origin| origin.other_build());
         let shrunk =
             other("# Written by cartwheel 0.1.0 (a55af26b12).\n# Replay: cartwheel sim run a.toml").unwrap();

@@ -1,6 +1,6 @@
-//! Reads scenario files. Each mistake is reported in one line that names the place, the problem and the allowed values.
+//! The scenario file parser. Each error is one line with the location, the problem and the allowed values.
 //!
-//! The keys of a file are the fields of [`Scenario`], of [`FurtherKeys`] and of their parts, which serde reads.
+//! A file's keys are the fields of [`Scenario`], [`FurtherKeys`] and their parts, deserialized with serde.
 
 use std::fmt;
 use std::path::Path;
@@ -10,7 +10,7 @@ use cartwheel_toml::{Defaults, Mistake, find_line};
 use super::{FurtherKeys, Origin};
 use crate::internal::Scenario;
 
-/// The error is printed as `FILE:LINE: KEY: MESSAGE`. The line and the key are omitted if they are unknown.
+/// An invalid or unreadable scenario file. Displayed as `FILE:LINE: KEY: MESSAGE`, omitting the line and key if unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct ScenarioError {
     file: String,
@@ -55,15 +55,15 @@ impl ScenarioError {
 }
 
 impl Scenario {
-    /// Checks the values like [`Self::parse`]. An unreadable file gives an error without a line or a key.
+    /// Reads and validates a file, like [`Self::parse`]. If the file cannot be read, the error has no line or key.
     pub fn load(path: &Path) -> Result<Self, ScenarioError> {
         Self::parse(&path.display().to_string(), &read(path)?)
     }
 
-    /// Reads and checks `text`, which is the content of `file`.
+    /// Parses and validates `text`. `file` is the file name used in errors.
     pub fn parse(file: &str, text: &str) -> Result<Self, ScenarioError> {
         check_section_for_file(file, text)?;
-        // The file of requests has the keys and the times. Until it is read, faults may name any key.
+        // The request file supplies the keys and times. Until it is read, faults may refer to any key.
         let defaults = Defaults {
             given: "workload.file",
             table: "workload.registers",
@@ -83,7 +83,7 @@ impl Scenario {
         Ok(scenario)
     }
 
-    /// Reads and checks a table that was read from `file` and then changed. Errors therefore contain no line numbers.
+    /// Parses and validates a table that was read from `file` and then modified. Errors have no line numbers.
     pub fn of_table(file: &str, table: &toml::Table) -> Result<Self, ScenarioError> {
         Self::parse(file, &table.to_string()).map_err(ScenarioError::without_line)
     }
@@ -94,7 +94,7 @@ impl Scenario {
     }
 }
 
-/// The errors of the sections themselves would ask for keys that a file of requests replaces.
+/// Runs first, because the sections' own errors would ask for keys that a request file replaces.
 fn check_section_for_file(file: &str, text: &str) -> Result<(), ScenarioError> {
     let has = |path| cartwheel_toml::has_key(text, path);
     if has("workload.file") && (!has("workload.registers") || has("workload.registers.think")) {
@@ -143,7 +143,7 @@ fn in_terms_of_toml(message: &str) -> String {
     words.join(" ")
 }
 
-/// Tests and the shrinker read scenarios from memory.
+/// For tests and the shrinker, which parse scenarios from memory.
 impl std::str::FromStr for Scenario {
     type Err = ScenarioError;
     fn from_str(text: &str) -> Result<Self, ScenarioError> {
@@ -197,7 +197,7 @@ think = { fixed = { value = "5ms" } }
     }
 
     #[test]
-    fn each_error_is_one_line_with_the_place_and_the_allowed_values() {
+    fn each_error_is_one_line_with_the_location_and_the_allowed_values() {
         let negative = error_after("5ms", "-5ms");
         assert_eq!(
             negative,
@@ -250,7 +250,7 @@ think = { fixed = { value = "5ms" } }
     }
 
     #[test]
-    fn further_keys_are_checked_and_offered_like_the_others() {
+    fn additional_keys_are_checked_and_suggested_like_the_others() {
         let with = |line: &str| error_after("nodes = 3", &format!("nodes = 3\n{line}"));
         let value = with("storage_wait_max = 5");
         assert!(value.starts_with("a.toml:8: cluster.storage_wait_max: invalid type"), "{value}");

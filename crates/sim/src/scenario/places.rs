@@ -1,4 +1,4 @@
-//! Puts nodes and clients into zones, and gives the latency between any two of them.
+//! Assigns nodes and clients to zones, and computes the latency between any two of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,46 +7,45 @@ use serde::{Deserialize, Serialize};
 use super::{Latency, PublishedLatencies};
 use crate::internal::Scenario;
 
-/// A `[[zone]]` section. Nodes and clients that no zone lists go to the zones by turns.
+/// A `[[zone]]` section. Nodes and clients that no zone lists are assigned round-robin.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ZoneSpec {
-    /// Rows and reports use this name.
+    /// The name used in output rows and reports.
     pub name: String,
-    /// The numbers of nodes, counted from 1. Spare nodes can be among them.
+    /// The nodes in this zone, numbered from 1. May include spare nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<u32>,
-    /// The numbers of clients, counted from 1.
+    /// The clients in this zone, numbered from 1.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clients: Vec<u32>,
-    /// These latencies replace `network.between_zones` for messages to the named zones. They also apply to the way back, unless
-    /// the other zone has an entry of its own.
+    /// Overrides `network.between_zones` for messages to the named zones. Also applies in the reverse direction, unless the other zone has its own entry.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub latency_to: BTreeMap<String, Latency>,
 }
 
-/// The zones of all nodes and clients of a scenario. Nodes, clients and zones are counted from 0 here.
+/// The zones of all nodes and clients in a scenario. Nodes, clients and zones are numbered from 0 here.
 #[derive(Clone, Debug, Default)]
 pub struct Sites {
     names: Vec<String>,
     of_node: Vec<usize>,
     of_client: Vec<usize>,
-    /// The founders in each zone.
+    /// The founding members in each zone.
     founders: Vec<Vec<usize>>,
-    /// The node beside each client, if its zone has a founder.
+    /// The node next to each client, if its zone has a founding member.
     neighbours: Vec<Option<usize>>,
     between_zones: Option<Latency>,
     routes: BTreeMap<(usize, usize), Latency>,
 }
 
 impl Sites {
-    /// Returns `None` in a scenario without zones.
+    /// Returns the name of the node's zone, or `None` in a scenario without zones.
     pub fn zone_of_node(&self, node: usize) -> Option<&str> {
         self.names.get(*self.of_node.get(node)?).map(String::as_str)
     }
 
-    /// Returns `None` in a scenario without zones.
+    /// Returns the name of the client's zone, or `None` in a scenario without zones.
     pub fn zone_of_client(&self, client: usize) -> Option<&str> {
         self.names.get(*self.of_client.get(client)?).map(String::as_str)
     }
@@ -56,18 +55,18 @@ impl Sites {
         *self.neighbours.get(client)?
     }
 
-    /// Returns the latency that the distance adds to a message from one node to another.
+    /// Returns the latency that distance adds to a message from one node to another.
     pub fn between_nodes(&self, from: usize, to: usize) -> Option<&Latency> {
         self.between(*self.of_node.get(from)?, self.of_node[to])
     }
 
-    /// Returns the latencies that the distance adds to a request, and to its response.
+    /// Returns the latencies that distance adds to a request and to its response.
     pub fn round_trip(&self, client: usize, node: usize) -> [Option<&Latency>; 2] {
         let Some(&zone) = self.of_client.get(client) else { return [None; 2] };
         [self.between(zone, self.of_node[node]), self.between(self.of_node[node], zone)]
     }
 
-    /// Returns the founders in the zone of a client. It asks them before any other node.
+    /// Returns the founding members in a client's zone, which it prefers over all other nodes.
     pub(crate) fn near_nodes(&self, client: usize) -> &[usize] {
         self.of_client.get(client).map_or(&[], |zone| &self.founders[*zone])
     }
@@ -79,13 +78,13 @@ impl Sites {
 }
 
 impl Scenario {
-    /// The scenario must be valid.
+    /// Returns the zones of all nodes and clients. The scenario must be valid.
     pub fn sites(&self) -> Sites {
         let network = &self.network;
         let nodes = self.cluster.nodes + self.cluster.spares;
         let between_zones = network.between_zones.clone().or_else(|| network.published?.between_sites());
         if self.zone.is_empty() {
-            // In the wide-area model of PBS, each replica has a site of its own.
+            // In the PBS wide-area model, each replica has its own site.
             let own_sites =
                 if network.published == Some(PublishedLatencies::Wan) { nodes as usize } else { 0 };
             return Sites { of_node: (0..own_sites).collect(), between_zones, ..Sites::default() };
@@ -100,7 +99,7 @@ impl Scenario {
         let mut routes = BTreeMap::new();
         for (from, zone) in self.zone.iter().enumerate() {
             for (name, latency) in &zone.latency_to {
-                routes.extend(names.iter().position(|it| it == name).map(|to| ((from, to), latency.clone())));
+                routes.extend(names.iter().position(|other| other == name).map(|to| ((from, to), latency.clone())));
             }
         }
         Sites { names, of_node, of_client, founders, neighbours, between_zones, routes }
@@ -142,7 +141,7 @@ impl Scenario {
                 ("clients", &zone.clients, &mut clients, self.workload.clients),
             ] {
                 if let Some(number) =
-                    listed.iter().find(|it| !(1..=count).contains(*it) || !taken.insert(**it))
+                    listed.iter().find(|number| !(1..=count).contains(*number) || !taken.insert(**number))
                 {
                     return wrong(key, format!("{number}; allowed: 1 to {count}, each in one zone"));
                 }
@@ -173,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_and_clients_that_no_zone_lists_take_turns() {
+    fn nodes_and_clients_that_no_zone_lists_are_assigned_round_robin() {
         let zones = "[[zone]]\nname = 'east'\nnodes = [2]\n[[zone]]\nname = 'west'\nclients = [1, 2]\n\
                      [[zone]]\nname = 'north'\nlatency_to.east = { fixed = { value = '7ms' } }";
         let sites = parse(zones).unwrap().sites();

@@ -1,4 +1,4 @@
-//! Names all planted bugs. The core's [`Flaw`] cannot get further variants, because programs match on it.
+//! All planted bugs. The core's [`Flaw`] cannot gain variants, because callers match on it exhaustively.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,18 +7,17 @@ use cartwheel_core::flaw::Flaw;
 
 use crate::internal::Scenario;
 
-/// Only `--flaw` or a program sets a planted bug. No scenario file contains one.
+/// A bug that tests switch on deliberately. Only `--flaw` or a program enables one, never a scenario file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum PlantedBug {
-    /// The core itself has the switch.
+    /// A bug implemented in the core.
     Core(Flaw),
-    /// Nodes admit all work however long their disks' queues are, and answer each late replica with a fallback and a hint. After a
-    /// short stall, that extra work keeps all replicas late (Cartwheel's own release a55af26b).
+    /// Nodes admit all work however long their disk queues are, and respond to each slow replica with a fallback and a hint. After a short stall, that extra work keeps all replicas slow. Cartwheel had this bug in release a55af26b.
     OverloadFeedsItself,
-    /// A link sends each message in one piece, so small ones wait behind a large one (Cartwheel's own release 803ff86f).
+    /// A link sends each message in one piece, so small ones wait behind a large one. Cartwheel had this bug in release 803ff86f.
     LargeValueBlocksLink,
-    /// The queue of a link charges each change of a large set as the whole set, and overflows (Cartwheel's own release 803ff86f).
+    /// A link's queue charges each delta of a large set at the size of the full set, and overflows. Cartwheel had this bug in release 803ff86f.
     DeltasFillQueue,
 }
 
@@ -32,7 +31,7 @@ impl PlantedBug {
         ])
     }
 
-    /// Returns the name on the command line and in scenario files.
+    /// Returns the name used on the command line and in scenario files.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Core(flaw) => flaw.name(),
@@ -58,19 +57,19 @@ impl FromStr for PlantedBug {
 }
 
 impl Scenario {
-    /// Plants a bug in all nodes, or removes it.
+    /// Enables a planted bug on all nodes, or disables it with `None`.
     pub fn with_bug(mut self, bug: Option<PlantedBug>) -> Self {
         self.flaw = if let Some(PlantedBug::Core(flaw)) = bug { Some(flaw) } else { None };
         self.further.bug = bug.filter(|_| self.flaw.is_none());
         self
     }
 
-    /// Works like [`Self::with_bug`].
+    /// Like [`Self::with_bug`], for a planted bug in the core.
     pub fn with_flaw(self, flaw: Option<Flaw>) -> Self {
         self.with_bug(flaw.map(PlantedBug::Core))
     }
 
-    /// Returns the bug that all nodes of a run have.
+    /// Returns the planted bug that is enabled, if any.
     pub fn bug(&self) -> Option<PlantedBug> {
         self.flaw.map(PlantedBug::Core).or(self.further.bug)
     }

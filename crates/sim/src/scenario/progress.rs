@@ -1,20 +1,20 @@
-//! Refuses scenarios in which clients make visits without end, because simulated time does not advance.
+//! Rejects scenarios that would never end, because visits take no simulated time.
 
 use super::{ArrivalSpec, KindSpec, Latency, Mix, Span, WorkloadSpec};
 use crate::internal::Scenario;
 
-/// With a shorter time for each visit, a simulated second would take hours.
+/// With shorter visits, a simulated second would take hours.
 const VISIT_TIME_MIN: Span = Span::from_us(1);
 
 impl Scenario {
-    /// Checks that the visits of a closed loop take some time. An error consists of the key and a message.
+    /// Checks that the visits of a closed loop take some time. Errors are `(key, message)` pairs.
     pub(super) fn check_progress(&self) -> Result<(), (String, String)> {
         let ArrivalSpec::Closed { think } = &self.workload.arrivals else { return Ok(()) };
         let mut latencies = vec![think, self.network.client_latency(), &self.disk.read];
         if self.workload.has_writes() {
             latencies.extend([&self.disk.write, &self.disk.sync]);
         }
-        // Listed visits come to an end in any case.
+        // A list of visits is finite anyway.
         if !self.visit.is_empty() || latencies.iter().any(|latency| !latency.is_below(VISIT_TIME_MIN)) {
             return Ok(());
         }
@@ -45,7 +45,7 @@ impl Latency {
         match self {
             Self::Fixed { value } => *value < limit,
             Self::Uniform { max, .. } => *max < limit,
-            // Longer samples are possible, but so rare that they do not help.
+            // Longer samples are possible, but too rare to help.
             Self::Exponential { min, mean } => min.ns().saturating_add(mean.ns()) < limit.ns(),
             Self::LogNormal { median, .. } => *median < limit,
             Self::Pareto { min, max, .. } => min.is_zero() || *max < limit,

@@ -1,4 +1,4 @@
-//! Defines the promises that a cluster makes. Oracles check them, and scenarios of planted bugs name them.
+//! The cluster's invariants. Oracles check them, and planted-bug scenarios refer to them by name.
 
 use std::collections::BTreeSet;
 
@@ -7,8 +7,8 @@ use cartwheel_core::version::Policy;
 use serde::{Deserialize, Serialize};
 use strum::{Display, VariantArray};
 
-/// A promise that an oracle checks. For the exact meaning, see `docs/lab/promises.md`.
-#[allow(missing_docs, reason = "`problem` describes what happens without them")]
+/// An invariant that an oracle checks. See `docs/lab/promises.md` for the definitions.
+#[allow(missing_docs, reason = "`problem` describes each variant")]
 #[derive(
     VariantArray, Display, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize,
 )]
@@ -44,12 +44,10 @@ pub enum Promise {
 }
 
 impl Promise {
-    /// All promises, in the order of their definition.
+    /// All invariants, in definition order.
     pub const ALL: &'static [Self] = Self::VARIANTS;
 
-    /// Returns whether every run has this promise. `Merged` is only for data types, `NoUndo` for buckets with a single value,
-    /// `Expires` for scenarios with expiry, `LinksFlow` for those with connections, and `Deadline` for those without. `JournalTruth`
-    /// and `CodecTruth` are about the formats, and not about the protocol.
+    /// Returns whether this is a protocol invariant of every run. `Merged` applies only to data types, `NoUndo` to single-value buckets, `Expires` to scenarios with expiry, `LinksFlow` to those with connections, and `Deadline` to those without. `JournalTruth` and `CodecTruth` are about formats rather than the protocol.
     pub fn is_universal(self) -> bool {
         !matches!(
             self,
@@ -63,8 +61,7 @@ impl Promise {
         )
     }
 
-    /// Returns whether the promise applies to all keys of a bucket with `policy`. Otherwise, it has an exemption for the
-    /// writes that such a bucket drops.
+    /// Returns whether the invariant applies to all keys of a bucket with `policy`. If not, the writes that such a bucket drops are exempt.
     pub fn applies_under(self, policy: Policy) -> bool {
         let needs_memory = matches!(
             self,
@@ -83,7 +80,7 @@ impl Promise {
         policy == Policy::KeepSiblings || !needs_memory
     }
 
-    /// Returns why a run has no case of the promise.
+    /// Returns the reason to report if a run has no cases for the invariant.
     pub(crate) fn lack_of_cases(self) -> &'static str {
         match self {
             Self::DotUnique | Self::ClockMonotone | Self::OncePerRequest | Self::Bounded => {
@@ -94,7 +91,7 @@ impl Promise {
             Self::Regular | Self::Overlap => "no get followed a plain write that its homes had acknowledged",
             Self::Placement | Self::RingConverge | Self::TreeTruth => "the run did not end",
             Self::HandoffSafe => "no node dropped a record or a hint",
-            Self::HintLive => "no inspection met a hint that could be delivered",
+            Self::HintLive => "no inspection found a deliverable hint",
             Self::SiblingBound | Self::NoResurrect => "no plain value was replaced",
             Self::RefusedNotDone => "no plain write was refused",
             Self::Merged => "no data type was changed",
@@ -112,7 +109,7 @@ impl Promise {
         }
     }
 
-    /// Describes what has happened if the promise is broken, for readers who do not know the code.
+    /// Describes what a violation means, for readers who do not know the code.
     pub fn problem(self) -> &'static str {
         match self {
             Self::DotUnique => {
@@ -131,15 +128,15 @@ impl Promise {
             Self::Placement => "Data is assigned to the wrong nodes",
             Self::HandoffSafe => "A node deleted data too early",
             Self::RingConverge => {
-                "The nodes have not finished a change of members, disagree on the members, or went back to an earlier state"
+                "The nodes have not finished a membership change, disagree on the members, or reverted to an earlier state"
             }
             Self::TreeTruth => {
-                "A hash tree does not match the data on its disk, so repairs can miss differences"
+                "A Merkle tree does not match the data on its disk, so repairs can miss differences"
             }
             Self::HintLive => {
                 "A node did not get a write that it had missed, although it could be reached again"
             }
-            Self::SiblingBound => "A value is still there beside the one that replaced it",
+            Self::SiblingBound => "A value is still a sibling of the one that replaced it",
             Self::NoResurrect => "A value that had been overwritten or deleted came back",
             Self::RefusedNotDone => "A write was stored although its client was told that it was not",
             Self::Merged => "The value of a data type does not match the changes that clients made",
@@ -149,14 +146,14 @@ impl Promise {
                 "A response tells its client the wrong versions, so the client's next write can replace too much or too little"
             }
             Self::HintsSuffice => {
-                "Without the periodic comparison of copies, a write did not reach all of its nodes"
+                "Without anti-entropy, a write did not reach all of its replicas"
             }
             Self::NewHomesWhole => "Gets switched to a new home that lacks data of the old ones",
             Self::Expires => "A value expired too early or too late, or came back after it had expired",
-            Self::LinksFlow => "The link between two nodes held a message back, or dropped it, without need",
-            Self::Deadline => "A node began a write after its time was up",
+            Self::LinksFlow => "The link between two nodes delayed or dropped a message unnecessarily",
+            Self::Deadline => "A node started a write after its timeout",
             Self::JournalTruth => {
-                "A journal returned other data than was written, or reported its damage wrongly"
+                "A journal returned different data than was written, or misreported its damage"
             }
             Self::CodecTruth => "Data changed when it was encoded for a peer, a disk or a client",
             Self::Bounded => "The metadata of a key grows with its use",
@@ -164,8 +161,7 @@ impl Promise {
         }
     }
 
-    /// Returns the names of all checks: an oracle for each promise, two that compare the final state with the writes,
-    /// and the judges.
+    /// Returns the names of all checks: an oracle for each invariant, two that compare the final state with the writes, and the guarantee and service checkers.
     pub fn oracles() -> BTreeSet<String> {
         let names = Self::VARIANTS.iter().map(ToString::to_string);
         names

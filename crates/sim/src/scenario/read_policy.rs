@@ -1,4 +1,4 @@
-//! Names the read policies of scenarios: the built-in ones, and those that a program has registered.
+//! The read policies that scenarios can select: the built-in ones, and those registered by a program.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -7,24 +7,24 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 static REGISTERED: Mutex<Vec<NamedPolicy>> = Mutex::new(Vec::new());
 
-/// Scenario files write this as `cluster.read_policy`.
+/// The value of `cluster.read_policy`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ReadPolicySpec {
     /// A get asks all homes.
     #[default]
     AllAtOnce,
-    /// A get asks the R fastest homes, and the others only if these are late or fail.
+    /// A get asks the R fastest homes, and the others only if those are slow or fail.
     Hedged,
-    /// A policy of your own. A file can name it once it is [registered](register_read_policy).
+    /// A custom policy. A file can select it once it is [registered](register_read_policy).
     Own(NamedPolicy),
 }
 
-/// Lets all scenarios that this process reads from now on select `P` with `read_policy = "NAME"`.
+/// Registers `P`, so that scenarios subsequently parsed by this process can select it with `read_policy = "NAME"`.
 ///
 /// # Panics
 ///
-/// If another policy has this name.
+/// Panics if another policy has this name.
 pub fn register_read_policy<P: StatefulReadPolicy + Default + 'static>(name: &'static str) {
     let is_taken = ReadPolicySpec::all().iter().any(|policy| policy.name() == name);
     assert!(!is_taken, "there is already a read policy named `{name}`");
@@ -64,7 +64,7 @@ impl<'de> Deserialize<'de> for ReadPolicySpec {
         all.iter().copied().find(|policy| policy.name() == name).ok_or_else(|| {
             let names: Vec<String> = all.iter().map(|policy| format!("`{}`", policy.name())).collect();
             de::Error::custom(format!(
-                "unknown variant `{}`, expected one of {}; only the program that defines a policy of its own can run it",
+                "unknown variant `{}`, expected one of {}; a custom policy runs only in the program that defines it",
                 name.escape_debug(),
                 names.join(", ")
             ))

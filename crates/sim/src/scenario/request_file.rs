@@ -1,4 +1,4 @@
-//! Describes a file of requests, which takes the place of random visits. Each run reads it as a stream.
+//! Request files, which replace random visits. Each run streams the file.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -10,36 +10,36 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::workload::COUNT_MAX;
 use super::{Span, VALUE_BYTES_MAX};
 
-/// Logs list a request when it ends, so a row may come this many rows after its turn.
+/// How many rows late a row may appear. Logs record a request when it ends, so they are not quite sorted.
 const DISORDER_ROWS_MAX: usize = 10_000;
-/// A real node accepts such a key together with the name of its bucket.
+/// Leaves room for the bucket name within a real node's limit.
 const KEY_BYTES_MAX: usize = 30_000;
 
-/// One row of a file of requests.
+/// One row of a request file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub struct ListedRequest {
-    /// The request arrives at this time of the run.
+    /// When the request arrives, relative to the start of the run.
     pub at: Span,
-    /// Errors name this line. Requests of the same time keep the order of their lines.
+    /// The line number, used in errors and to order requests with the same time.
     pub line: u64,
     /// The name of the key, without a bucket.
     pub key: String,
-    /// Each kind is a single request.
+    /// The operation, which is always a single request.
     pub kind: RequestKind,
-    /// The value of a put has this many bytes.
+    /// The size of a put's value, in bytes.
     pub size: Option<u32>,
 }
 
 impl ListedRequest {
-    /// [`RequestFile::scan`] checks the values.
+    /// Creates a row. The values are not validated until [`RequestFile::scan`].
     pub fn new(at: Span, key: String, kind: RequestKind, size: Option<u32>, line: u64) -> Self {
         Self { at, line, key, kind, size }
     }
 }
 
-/// A [`ListedRequest`] applies this operation to its key.
-#[allow(missing_docs, reason = "the names say it")]
+/// The operation that a [`ListedRequest`] applies to its key.
+#[allow(missing_docs, reason = "the variants are self-explanatory")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum RequestKind {
@@ -51,14 +51,14 @@ pub enum RequestKind {
 type Rows = Box<dyn Iterator<Item = Result<ListedRequest, String>> + Send>;
 type Open = dyn Fn() -> Result<Rows, String> + Send + Sync + std::panic::RefUnwindSafe;
 
-/// A file whose rows were all checked. It keeps only its keys in memory, and is cheap to clone.
+/// A request file whose rows have all been validated. It keeps only its keys in memory, and is cheap to clone.
 #[derive(Clone)]
 pub struct RequestFile(Arc<Scanned>);
 
 struct Scanned {
     name: String,
     open: Box<Open>,
-    /// The keys are numbered in the order of their first requests.
+    /// The number of each key, assigned in order of first request.
     numbers: BTreeMap<String, u32>,
     /// The size of the first put of each key.
     sizes: Vec<Option<u32>>,
@@ -67,7 +67,7 @@ struct Scanned {
 }
 
 impl RequestFile {
-    /// Reads all rows once. `open` starts at the first row, and each run calls it again. An error names the file and the line.
+    /// Reads and validates all rows. `open` must return an iterator from the first row, and is called again for each run. Errors include the file name and line.
     pub fn scan(
         name: impl Into<String>,
         open: impl Fn() -> Result<Rows, String> + Send + Sync + std::panic::RefUnwindSafe + 'static,
@@ -102,7 +102,7 @@ impl RequestFile {
         self.0.rows
     }
 
-    /// Returns a hash of the requests. It does not depend on the format of the file.
+    /// Returns a hash of the requests that is independent of the file format.
     pub fn digest(&self) -> u64 {
         self.0.digest
     }
@@ -119,7 +119,7 @@ impl RequestFile {
         *self.0.sizes.get(key)?
     }
 
-    /// Returns the requests in the order of their times, each with the number of its key.
+    /// Returns the requests in time order, each with the number of its key.
     pub(crate) fn read(&self) -> Box<dyn Iterator<Item = Result<(u32, ListedRequest), String>> + Send> {
         let file = Arc::clone(&self.0);
         let rows = (file.open)().unwrap_or_else(|error| Box::new(std::iter::once(Err(error))));
@@ -143,12 +143,12 @@ impl PartialEq for RequestFile {
     }
 }
 
-/// Checks rows, and sorts those that are a little out of order.
+/// Validates rows, and sorts those that are slightly out of order.
 struct InOrder {
     name: String,
     rows: std::iter::Fuse<Rows>,
     ahead: BinaryHeap<Reverse<ListedRequest>>,
-    /// The time and the line of the row that was passed on last.
+    /// The time and line of the last row returned.
     last: (Span, u64),
 }
 
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_that_comes_much_too_late_is_named() {
+    fn a_row_that_comes_much_too_late_is_reported() {
         let error = scan((1..=10_001).chain([0]).collect()).unwrap_err();
         assert_eq!(error, "a.csv:10003: time: 0s is before the 1ms of line 2; sort the file by time");
         assert_eq!(scan(Vec::new()).unwrap_err(), "a.csv: it has no requests");

@@ -1,4 +1,4 @@
-//! Reads and writes values with units, in the notation that people use.
+//! Values with units, in human-readable notation.
 
 use std::fmt;
 use std::time::Duration;
@@ -30,17 +30,17 @@ impl Span {
         u64::try_from(self.0.as_nanos()).unwrap_or(u64::MAX)
     }
 
-    /// Returns the exact value. Unlike [`Self::ns`], it has no limit of 64 bits.
+    /// Returns the exact value. Unlike [`Self::ns`], it is not limited to 64 bits.
     pub const fn duration(self) -> Duration {
         self.0
     }
 
-    /// Returns whether the duration is zero, which switches off settings such as `rest` and `reap_after`.
+    /// Returns whether the duration is zero, which disables settings such as `rest` and `reap_after`.
     pub const fn is_zero(self) -> bool {
         self.0.is_zero()
     }
 
-    /// Works like [`Self::is_zero`], but has the signature that serde needs.
+    /// [`Self::is_zero`] with the signature that serde needs.
     pub(super) const fn is_zero_ref(&self) -> bool {
         self.0.is_zero()
     }
@@ -81,7 +81,7 @@ impl<'de> Deserialize<'de> for Span {
     }
 }
 
-/// A target for a latency: a duration, or `off`.
+/// A latency target: a duration, or `off`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TargetSpec(pub Option<Span>);
 
@@ -117,27 +117,27 @@ impl<'de> Deserialize<'de> for TargetSpec {
 pub struct Chance(pub(crate) u64);
 
 impl Chance {
-    /// An event with this chance draws no random number. It is the default.
+    /// Probability 0, the default. Testing it consumes no random number.
     pub const NEVER: Self = Self(0);
 
-    /// Rounds down to a multiple of 2^-53. It returns `None` if `probability` is not between 0 and 1.
+    /// Converts `probability`, rounding down to a multiple of 2^-53. Returns `None` if it is not between 0 and 1.
     pub fn from_probability(probability: f64) -> Option<Self> {
         // Multiplying by a power of two is exact.
         (0.0..=1.0).contains(&probability).then_some(Self((probability * (1_u64 << 53) as f64) as u64))
     }
 }
 
-/// Scenario files write a probability as a number from 0 to 1. The default is 0.
+/// A probability, written in scenario files as a number from 0 to 1. Defaults to 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, PartialOrd)]
 pub struct Probability(f64, Chance);
 
 impl Probability {
-    /// Returns `None` if `value` is not between 0 and 1.
+    /// Creates a probability, or returns `None` if `value` is not between 0 and 1.
     pub fn new(value: f64) -> Option<Self> {
         Chance::from_probability(value).map(|chance| Self(value, chance))
     }
 
-    /// Returns the number from 0 to 1 as it was given, without the rounding of [`Self::chance`].
+    /// Returns the original value, without the rounding of [`Self::chance`].
     pub const fn value(self) -> f64 {
         self.0
     }

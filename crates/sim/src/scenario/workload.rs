@@ -1,4 +1,4 @@
-//! Defines the workload of a scenario: what the clients do, to which keys, and how often.
+//! A scenario's workload: what the clients do, to which keys, and how often.
 
 mod file;
 mod requests;
@@ -9,38 +9,38 @@ pub use self::requests::{ContextSpec, RequestMix, UnusualVisit};
 use super::checks::check_range;
 use super::{Latency, Probability};
 
-/// This limit applies to clients and to keys.
+/// The maximum number of clients, and of keys.
 pub(super) const COUNT_MAX: u32 = 1_000_000;
 
-/// The clients of a scenario. In a file, the section has the name of the kind, such as `[workload.cart]`.
+/// The clients of a scenario. In a file, the section is named after the kind, such as `[workload.cart]`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(try_from = "file::File", into = "file::File")]
 pub struct WorkloadSpec {
-    /// The kind determines what a visit does.
+    /// What a visit (one client action) does.
     pub kind: KindSpec,
-    /// Each client has one request at a time.
+    /// The number of clients. Each has one request in flight at a time.
     pub clients: u32,
-    /// All clients share these keys.
+    /// The number of keys, shared by all clients.
     pub keys: u32,
-    /// The keys are distributed evenly over this many buckets.
+    /// The number of buckets over which the keys are evenly spread.
     pub buckets: u32,
     /// The timing of the visits: a closed or an open loop.
     pub arrivals: ArrivalSpec,
-    /// `None` stands for the default of the workload's kind.
+    /// How visits pick their key, or `None` for the default of the workload's kind.
     pub popularity: Option<PopularitySpec>,
-    /// The probability that a visit deletes the key, with the context that it has read.
+    /// The probability that a visit deletes the key, with the context it read.
     pub delete: Probability,
-    /// The probability that fallbacks must not count for a request (`sloppy` off).
+    /// The probability that a request excludes fallbacks from its quorum (`sloppy` off).
     pub strict: Probability,
-    /// The probability that a majority of the homes must answer (`pr`, `pw`), and "not found" is no answer to a get.
+    /// The probability that a majority of the homes must answer (`pr`, `pw`), and a get does not accept "not found" as an answer.
     pub primary: Probability,
-    /// The maximum number of retries for a failed request. Each retry goes to the next node, with the same request id.
+    /// The maximum number of retries for a failed request. Each retry goes to the next node, with the same request ID.
     pub retries: u32,
-    /// The probability that a client crashes during a request, which it repeats with the same id after its restart.
+    /// The probability that a client crashes during a request. It retries with the same ID after restarting.
     pub crash: Probability,
-    /// The time between the crash of a client and its restart.
+    /// The time between a client's crash and its restart.
     pub restart_after: Latency,
-    /// Requests with timeouts of their own, with ids that collide, or with wrong contexts.
+    /// Unusual requests: custom timeouts, colliding IDs or wrong contexts.
     pub requests: RequestMix,
 }
 
@@ -53,16 +53,15 @@ pub enum KindSpec {
     Cart { remove: Probability, blind: Probability },
     /// A visit puts a new value without reading first.
     Registers { read: Probability },
-    /// A visit reads the key, unites the increments of all versions, adds one, and writes them back.
+    /// A visit reads the key, takes the union of the increments in all versions, adds one, and writes them back.
     Counters { read: Probability },
-    /// A visit changes a value without reading first, with a request that counts once even if it is
-    /// repeated. Or it reads the value, and removes something from it with the context.
+    /// A visit either updates a value without reading first, with a request that counts once even if retried, or reads the value and removes something from it using the context.
     DataTypes { of: TypeSpec, read: Probability, remove: Probability },
     /// One of the core workloads of YCSB. A scan reads at most `scan_max` keys.
     Ycsb { mix: Mix, scan_max: u32 },
 }
 
-/// Scenario files write this as the `of` of a workload with data types.
+/// The `of` of a data type workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TypeSpec {
@@ -92,22 +91,22 @@ pub enum Mix {
     F,
 }
 
-/// A scenario file sets either `think` for a closed loop or `rate` for an open loop, but not both.
+/// How visits arrive. A scenario file sets either `think` for a closed loop or `rate` for an open loop, but not both.
 #[allow(missing_docs, reason = "the fields are described below")]
 #[derive(Clone, Debug, PartialEq)]
 pub enum ArrivalSpec {
     /// A closed loop: each client pauses after each visit.
     Closed { think: Latency },
-    /// An open loop: `rate` visits per second, of all clients together, arrive even if earlier ones still run.
+    /// An open loop: `rate` visits per second arrive across all clients, even if earlier ones are still running.
     Open { rate: f64 },
 }
 
-/// The distribution from which clients draw the key of each visit.
+/// The distribution from which each visit's key is sampled.
 #[allow(missing_docs, reason = "the fields are described below")]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum PopularitySpec {
-    /// Each key is drawn with the probability 1 / `keys`.
+    /// All keys are equally likely.
     Uniform,
     /// Zipf's law: the i-th most popular key is 1 / i^theta times as popular as the first one. The order of the keys
     /// depends on the seed. With a `theta` of 0 all keys are equally popular. YCSB uses 0.99.
@@ -115,10 +114,9 @@ pub enum PopularitySpec {
         #[serde(default = "PopularitySpec::default_theta")]
         theta: f64,
     },
-    /// The first keys get most of the visits. `keys` is their share of all keys, and `operations` that of the visits.
+    /// The first keys get most of the visits. `keys` is their fraction of all keys, and `operations` their fraction of the visits.
     Hotspot { keys: Probability, operations: Probability },
-    /// Popularity follows Zipf's law as in `zipfian`, but newer keys are more popular. The last inserted key ranks
-    /// first.
+    /// Like `zipfian`, but newer keys are more popular. The most recently inserted key ranks first.
     Latest {
         #[serde(default = "PopularitySpec::default_theta")]
         theta: f64,
@@ -145,7 +143,7 @@ impl PopularitySpec {
 }
 
 impl KindSpec {
-    /// Returns the word after `workload.` in the heading of the section, such as `cart`.
+    /// Returns the word after `workload.` in the section header, such as `cart`.
     pub fn name(&self) -> &'static str {
         self.names()[0]
     }
@@ -188,12 +186,12 @@ impl KindSpec {
 }
 
 impl WorkloadSpec {
-    /// Falls back to the default of the workload's kind.
+    /// Returns the key distribution, falling back to the default of the workload's kind.
     pub fn popularity(&self) -> PopularitySpec {
         self.popularity.clone().unwrap_or_else(|| self.kind.default_popularity())
     }
 
-    /// An error consists of the key, and a message with the allowed values.
+    /// Errors are `(key, message)` pairs, where the message gives the allowed values.
     pub(super) fn check(&self) -> Result<(), (String, String)> {
         let section = format!("workload.{}", self.kind.name());
         let wrong = |key: &str, message: String| Err((format!("{section}.{key}"), message));

@@ -1,4 +1,4 @@
-//! Writes scenario files in the way in which people write them: default values are omitted.
+//! Serializes scenarios the way people write them, omitting default values.
 
 use toml::{Table, Value};
 
@@ -9,19 +9,18 @@ use crate::internal::Scenario;
 const SECTIONS: [&str; 6] = ["cluster", "network", "disk", "clock", "workload", "expect"];
 
 impl Scenario {
-    /// Returns the text of the file. Reading it gives this scenario again, without `museum`.
+    /// Returns the scenario as TOML. Parsing it yields the same scenario, except for `museum`.
     pub fn to_file(&self) -> String {
         self.text(&self.default_values())
     }
 
-    /// Works like [`Self::to_file`], but also writes the values that are defaults.
+    /// Like [`Self::to_file`], but includes the settings that have their default value.
     pub fn to_file_with_defaults(&self) -> String {
         self.text(&Table::new())
     }
 
     pub(super) fn text(&self, defaults: &Table) -> String {
-        // A `Table` cannot hold integers from 2^63 on. So write the seed separately, and cap the limits, which no run
-        // reaches.
+        // A `Table` cannot hold integers of 2^63 or more, so write the seed separately, and cap the limits, which no run reaches anyway.
         let mut scenario = Self { seed: None, ..self.clone() };
         let cluster = &mut scenario.cluster;
         let expect = &mut scenario.expect;

@@ -1,19 +1,18 @@
-//! Bounds the size of a key without content, whatever its history.
+//! Checks that the size of an empty key is bounded, whatever its history.
 
 use cartwheel_core::internal::Record;
 use cartwheel_wire::{encode_context, encode_record};
 
-/// The encoding of an entry of a version vector takes at most this many bytes.
+/// The maximum encoded size of a version vector entry.
 const ENTRY_BYTES: usize = 48;
-/// A node needs a few actors between two starts, because siblings that outlive each other cannot share one.
+/// A node needs a few actors per start, because siblings that outlive each other cannot share one.
 const ACTORS_PER_START: usize = 6;
 /// A tombstone with its request, its times and its dot.
 const TOMBSTONE_BYTES: usize = 160;
 /// The tombstones of one expired value, and of the delete before it.
 const TOMBSTONES_MAX: usize = 2;
 
-/// `starts` counts how often a node has begun without an actor. `unread_deletes` counts the deletes since the last put or delete that
-/// had read all versions. Like concurrent puts, each of them can leave a sibling.
+/// `starts` counts how often a node has started without an actor. `unread_deletes` counts the deletes since the last put or delete that had read all versions; like concurrent puts, each can leave a sibling.
 pub fn check_empty_key(
     record: &Record,
     starts: usize,
@@ -33,7 +32,7 @@ pub fn check_empty_key(
     if record_bytes > (TOMBSTONES_MAX + unread_deletes) * (TOMBSTONE_BYTES + context_max) {
         let versions = tombstones.siblings.versions().iter();
         let dots: Vec<String> =
-            versions.map(|it| format!("{} after {} actors", it.dot, it.past.entries().len())).collect();
+            versions.map(|version| format!("{} after {} actors", version.dot, version.past.entries().len())).collect();
         return Err(format!("after {starts} starts, the record has {record_bytes} bytes: {dots:?}"));
     }
     Ok(())

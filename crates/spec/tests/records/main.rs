@@ -1,6 +1,6 @@
-//! Compares the real records of one key with the specification, in seeded histories that use all features together.
+//! Compares the real records of one key with the specification, in seeded histories that combine all features.
 //!
-//! `CARTWHEEL_HISTORIES=FROM..TO` selects other seeds for the short and the longest histories. A failure is shrunk, and printed as steps.
+//! `CARTWHEEL_HISTORIES=FROM..TO` selects other seeds for the short and the longest histories. A failure is shrunk and printed as a list of steps.
 
 mod growth;
 mod reading;
@@ -17,10 +17,10 @@ use self::world::{Failure, World};
 
 fn run(setup: &Setup, steps: &[Step]) -> Result<(), (usize, Failure)> {
     let mut world = World::new(setup.clone());
-    steps.iter().enumerate().try_for_each(|(at, step)| world.play(step).map_err(|failure| (at, failure)))
+    steps.iter().enumerate().try_for_each(|(index, step)| world.play(step).map_err(|failure| (index, failure)))
 }
 
-/// Leaves out ever shorter runs of steps, for as long as the history fails in the same way.
+/// Removes progressively shorter runs of steps, as long as the history still fails in the same way.
 fn shrink(setup: &Setup, mut steps: Vec<Step>, kind: &str) -> Vec<Step> {
     const STEPS_PLAYED_MAX: usize = 40_000;
     let mut played = 0;
@@ -32,7 +32,7 @@ fn shrink(setup: &Setup, mut steps: Vec<Step>, kind: &str) -> Vec<Step> {
             let shorter = [&steps[..start], &steps[start + length..]].concat();
             played += shorter.len();
             match run(setup, &shorter) {
-                Err((at, failure)) if failure.kind == kind => steps = shorter[..=at].to_vec(),
+                Err((index, failure)) if failure.kind == kind => steps = shorter[..=index].to_vec(),
                 _ => start += length,
             }
         }
@@ -44,11 +44,11 @@ fn shrink(setup: &Setup, mut steps: Vec<Step>, kind: &str) -> Vec<Step> {
 }
 
 /// Panics with the shortest example of each kind of failure.
-fn check_all(seeds: Range<u64>, draw: fn(u64) -> (Setup, Vec<Step>)) {
+fn check_all(seeds: Range<u64>, generate: fn(u64) -> (Setup, Vec<Step>)) {
     const SHRUNK_MAX: usize = 2;
     let mut failed: BTreeMap<String, Vec<u64>> = BTreeMap::new();
     for seed in seeds {
-        let (setup, steps) = draw(seed);
+        let (setup, steps) = generate(seed);
         if let Err((_, failure)) = run(&setup, &steps) {
             failed.entry(failure.kind).or_default().push(seed);
         }
@@ -56,7 +56,7 @@ fn check_all(seeds: Range<u64>, draw: fn(u64) -> (Setup, Vec<Step>)) {
     let mut report = String::new();
     for (kind, seeds) in &failed {
         let shrunk = seeds.iter().take(SHRUNK_MAX).map(|&seed| {
-            let (setup, mut steps) = draw(seed);
+            let (setup, mut steps) = generate(seed);
             steps.truncate(run(&setup, &steps).unwrap_err().0 + 1);
             (seed, shrink(&setup, steps, kind), setup)
         });
@@ -84,7 +84,7 @@ fn short_histories_follow_the_specification() {
     check_all(seeds_or(0..1_500), steps::short_history);
 }
 
-/// Only about one short history in 30,000 has these steps.
+/// Only about one short history in 30,000 hits this case.
 #[test]
 fn a_retry_at_a_node_that_has_missed_an_expiry_does_not_bring_the_replaced_value_back() {
     let setup = Setup { subject: steps::SUBJECTS[0], names_max: 256, retries_max: 32 };
@@ -126,7 +126,7 @@ fn histories_of_3_000_steps_follow_the_specification_and_do_not_grow() {
 }
 
 #[test]
-#[ignore = "slow: the second tier of the tests runs it"]
+#[ignore = "slow: runs in the second test tier"]
 fn histories_of_100_000_steps_follow_the_specification_and_do_not_grow() {
     // These seeds give a set and a map. `just ci-full` runs all subjects.
     check_all(seeds_or(4..6), |seed| steps::long_history(seed, 100_000));

@@ -1,18 +1,18 @@
-//! Gives each change of a data type twice: for the specification, and for the records.
+//! Builds each data type update in two forms: for the specification, and for the real records.
 
 use cartwheel_core::datatype::{Field, FieldKind, FieldOp, FlagOp, Kind, MapOp, Op, SetOp};
 use cartwheel_spec::{Action, Change};
 
-/// A HyperLogLog with this precision has a register of its own for each of the [`ELEMENTS`].
+/// At this precision, each of the [`ELEMENTS`] maps to a different HyperLogLog register.
 pub const PRECISION: u8 = 8;
 pub const ELEMENTS: [&str; 4] = ["milk", "tea", "rice", "eggs"];
 pub const FLAG_IS_ON: &str = "on";
 
-/// With the `choice` 0, the change adds something. `unique` is different for each request.
+/// A `choice` of 0 always adds something. `unique` must differ for each request.
 pub fn change(kind: Kind, choice: u8, unique: u64) -> (Action, Op) {
     let element = ELEMENTS[usize::from(choice) % ELEMENTS.len()];
     let choice = usize::from(choice) / ELEMENTS.len();
-    // Different sets of a few amounts have different sums.
+    // Scrambled, so that different subsets of a few amounts have different sums.
     let amount =
         (unique.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29).wrapping_mul(unique) >> 24) as i64;
     let set = |removes: bool| {

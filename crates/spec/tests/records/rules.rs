@@ -1,4 +1,4 @@
-//! Gives an example of each rule of the specification, with the nearest reading that it refuses.
+//! An example of each rule of the specification, with the closest reading that it rejects.
 
 use cartwheel_spec::{Action, Change, History, Id, Reading, Write};
 
@@ -79,7 +79,7 @@ fn a_bucket_with_one_value_shows_the_latest() {
 }
 
 #[test]
-fn only_a_numbered_retry_takes_its_first_attempt_along() {
+fn only_a_numbered_retry_supersedes_its_first_attempt() {
     for attempt in [0, 1] {
         let history = &mut History::default();
         write(history, Action::Put, &[], |_| {});

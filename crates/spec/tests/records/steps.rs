@@ -1,4 +1,4 @@
-//! Draws histories. Each step makes sense in any state, so that a shrinker can leave out the others.
+//! Generates random histories. Every step is valid in any state, so the shrinker can remove steps freely.
 
 use cartwheel_core::datatype::Kind;
 use cartwheel_core::version::Policy;
@@ -6,7 +6,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
 
 pub const HOMES: usize = 3;
-/// The node after the homes stands in for them, and drops its record when it has handed it over.
+/// The index of the fallback, which drops its record after handing it off.
 pub const FALLBACK: usize = HOMES;
 pub const CLIENTS: usize = 3;
 
@@ -48,7 +48,7 @@ pub enum Step {
         context: Source,
         ttl: Option<u64>,
     },
-    /// The client sends its last write again. All clients but the first number their attempts.
+    /// The client retries its last write. All clients but the first number their attempts.
     Retry {
         client: usize,
         at: usize,
@@ -61,7 +61,7 @@ pub enum Step {
     Sweep {
         at: usize,
     },
-    /// The node lets its tombstones begin to wait for their retention.
+    /// The node starts the retention period of its tombstones.
     Stamp {
         at: usize,
     },
@@ -69,13 +69,13 @@ pub enum Step {
         at: usize,
     },
     HandOver,
-    /// All tombstones go, if all nodes agree on them.
+    /// Reaps the tombstones, if all nodes agree on them.
     Reap,
-    /// The nodes that are not away agree, and the key is emptied. The specification then forgets all writes.
+    /// Syncs the nodes that are up, and empties the key. The specification then forgets all writes.
     Empty {
         by: Ending,
     },
-    /// The last home stops, or is back. Other nodes take its steps meanwhile.
+    /// The last home goes down or comes back. While it is down, another node takes its steps.
     Away(bool),
 }
 
@@ -99,16 +99,16 @@ pub enum Source {
 #[derive(Clone, Copy, Debug)]
 pub enum Ending {
     Delete,
-    /// The key is left alone after the delete, until all homes have stamped its tombstone.
+    /// After the delete, the key is left alone until all homes have given its tombstone a retention timestamp.
     DeleteAndPause,
     Expiry,
 }
 
 struct Dice {
     rng: ChaCha8Rng,
-    /// Each history has its own mix of steps, in the order of [`Self::step`].
+    /// The weight of each kind of step, in the order of [`Self::step`]. Varies between histories.
     weights: [u64; 11],
-    /// So many writes in four have a time to live.
+    /// How many writes out of four have a time to live.
     ttl_quarters: u64,
     last_client: usize,
 }
@@ -162,7 +162,7 @@ impl Dice {
     }
 }
 
-/// Returns 40 steps, for which some features are turned off, and others up.
+/// Returns 40 steps, with some features disabled and others made more frequent.
 pub fn short_history(seed: u64) -> (Setup, Vec<Step>) {
     let mut dice = Dice::new(seed);
     let subject = dice.pick(&[&SUBJECTS[..6], &[SUBJECTS[0], SUBJECTS[5]], &SUBJECTS].concat());
@@ -173,7 +173,7 @@ pub fn short_history(seed: u64) -> (Setup, Vec<Step>) {
     (dice.setup(subject), (0..40).map(|_| dice.step()).collect())
 }
 
-/// Returns many short episodes on the same records. Restarts are rare, nothing is reaped, and one home is away for a fifth of the time.
+/// Returns many short episodes on the same records. Restarts are rare, nothing is reaped, and one home is down a fifth of the time.
 pub fn long_history(seed: u64, length: usize) -> (Setup, Vec<Step>) {
     let mut dice = Dice::new(seed);
     let setup = dice.setup(SUBJECTS[seed as usize % SUBJECTS.len()]);

@@ -1,4 +1,4 @@
-//! Plays steps on real records, and tells the specification what each client and node had seen.
+//! Applies steps to real records, and tells the specification what each client and node had seen.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,14 +14,14 @@ use cartwheel_spec::{Action, Change, History, Seen};
 use crate::steps::{CLIENTS, Ending, FALLBACK, HOMES, Setup, Source, Step, Subject, What};
 use crate::{growth, reading, requests};
 
-/// Each step takes a millisecond, from a time in 2026 on.
+/// Each step takes a millisecond, starting in 2026.
 const TICK: u64 = 1_000;
 const START: u64 = 1_770_000_000_000_000;
 const TTL_MAX: u64 = 30;
 
 #[derive(Debug)]
 pub struct Failure {
-    /// Failures of one kind probably have one cause.
+    /// Failures of the same kind probably share a cause.
     pub kind: String,
     pub text: String,
 }
@@ -29,7 +29,7 @@ pub struct Failure {
 #[derive(Clone, Default)]
 struct Node {
     record: Option<Record>,
-    /// The writes of which the node has heard.
+    /// The writes that the node knows about.
     knows: Seen,
     boot: u64,
 }
@@ -58,7 +58,7 @@ pub struct World {
     history: History,
     now: u64,
     is_away: bool,
-    /// The number of times that a node has begun to write, after a start or a handover.
+    /// How often a node has started without an actor, after a restart or a handoff.
     starts: usize,
     unread_deletes: usize,
 }
@@ -66,7 +66,7 @@ pub struct World {
 impl World {
     pub fn new(setup: Setup) -> Self {
         let mut history = History::default();
-        history.has_one_value = matches!(setup.subject, Subject::Values(it) if it != Policy::KeepSiblings);
+        history.has_one_value = matches!(setup.subject, Subject::Values(policy) if policy != Policy::KeepSiblings);
         history.names_remembered = setup.names_max;
         history.retries_remembered = setup.retries_max;
         Self {
@@ -236,7 +236,7 @@ impl World {
         knows.grow_and_insert(self.history.push(write));
     }
 
-    /// Real nodes also wait until no request for the key is under way.
+    /// Real nodes also wait until no request for the key is in flight.
     fn reap(&mut self) {
         let state = self.state(0);
         let agrees = |node: usize| self.state(node).is_same_set(&state);
@@ -264,13 +264,13 @@ impl World {
         let at = (self.now / TICK % 2) as usize;
         let has_plain_value = self.history.writes().iter().any(|write| write.action == Action::Put);
         let read = Some(self.read(at));
-        // A change of a data type leaves the deletes beside it.
+        // A data type update does not supersede sibling tombstones.
         let is_change =
             matches!((by, self.setup.subject), (Ending::Expiry, Subject::DataType(_))) && !has_plain_value;
         let deletes = self.history.writes().iter().filter(|write| write.action == Action::Delete).count();
         self.unread_deletes = if is_change { self.unread_deletes + deletes } else { 0 };
         match by {
-            // A change does not replace a plain value beside it.
+            // A data type update does not supersede a plain sibling either.
             Ending::Expiry if has_plain_value => self.write(at, What::Put, read, Some(1)),
             Ending::Expiry => self.write(at, What::Usual(0), read, Some(1)),
             Ending::Delete | Ending::DeleteAndPause => self.write(at, What::Delete, read, None),

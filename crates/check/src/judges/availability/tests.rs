@@ -8,15 +8,15 @@ fn outage(part: Part, from_ms: u64, until_ms: u64) -> Outage {
     Outage { part, period: from_ms * MS..=until_ms * MS, is_total: true }
 }
 
-/// An attempt at node 1 of 5 uses up its time from 5.0 to 5.2 s. It needs two nodes, and its homes are 2, 3 and 4.
-struct Story {
+/// An attempt at node 1 of 5 that starts at 5.0 s and times out at 5.2 s. It needs two nodes, and its homes are 2, 3 and 4.
+struct Fixture {
     failure: Failure,
     outcome: Outcome,
     outages: Vec<Outage>,
     internals: Internals,
 }
 
-impl Story {
+impl Fixture {
     fn new() -> Self {
         let members = vec![1, 2, 3, 4, 5];
         let homes = vec![vec![2, 3, 4]];
@@ -47,7 +47,7 @@ impl Story {
         Case::of_write(&Timetables::of(&observations), &write, &write.attempts[0]).unwrap().excuse()
     }
 
-    fn is_get_convicted(&self, witnesses: &[u32], fillers: &[u32]) -> bool {
+    fn is_get_a_violation(&self, witnesses: &[u32], fillers: &[u32]) -> bool {
         let (observations, attempt) = self.parts();
         let get = FailedGet {
             witnesses: witnesses.into(),
@@ -61,82 +61,82 @@ impl Story {
 
 #[test]
 fn a_timeout_is_short_only_for_the_messages_and_disks_of_that_moment() {
-    let mut story = Story::new();
-    story.internals.message_times.note(4_000 * MS, 40 * MS);
-    story.internals.message_times.note(5_100 * MS, MS);
-    assert_eq!(story.excuse_of_write(), None);
-    story.internals.disk_times.note(4_990 * MS, 50 * MS);
-    assert_eq!(story.excuse_of_write(), Some(ShortTimeout));
+    let mut fixture = Fixture::new();
+    fixture.internals.message_times.note(4_000 * MS, 40 * MS);
+    fixture.internals.message_times.note(5_100 * MS, MS);
+    assert_eq!(fixture.excuse_of_write(), None);
+    fixture.internals.disk_times.note(4_990 * MS, 50 * MS);
+    assert_eq!(fixture.excuse_of_write(), Some(ShortTimeout));
 }
 
 #[test]
 fn only_a_fallback_that_coordinates_may_wait_for_a_dead_home_again() {
-    let mut story = Story::new();
-    story.outages.push(outage(Part::Node(2), 4_900, 9_000));
-    story.failure.timeout_ns = 30 * MS;
-    story.failure.offered_to = vec![3];
-    assert_eq!(story.excuse_of_write(), None);
-    story.failure.offered_to = vec![5];
-    assert_eq!(story.excuse_of_write(), Some(ShortTimeout));
+    let mut fixture = Fixture::new();
+    fixture.outages.push(outage(Part::Node(2), 4_900, 9_000));
+    fixture.failure.timeout_ns = 30 * MS;
+    fixture.failure.offered_to = vec![3];
+    assert_eq!(fixture.excuse_of_write(), None);
+    fixture.failure.offered_to = vec![5];
+    assert_eq!(fixture.excuse_of_write(), Some(ShortTimeout));
 }
 
 #[test]
 fn only_a_node_that_coordinated_can_fail_as_the_coordinator() {
-    let mut story = Story::new();
-    story.outages.push(outage(Part::Node(2), 5_100, 9_000));
-    story.failure.offered_to = vec![3];
-    assert_eq!(story.excuse_of_write(), None);
-    story.failure.offered_to = vec![2];
-    assert_eq!(story.excuse_of_write(), Some(CoordinatorFailed));
+    let mut fixture = Fixture::new();
+    fixture.outages.push(outage(Part::Node(2), 5_100, 9_000));
+    fixture.failure.offered_to = vec![3];
+    assert_eq!(fixture.excuse_of_write(), None);
+    fixture.failure.offered_to = vec![2];
+    assert_eq!(fixture.excuse_of_write(), Some(CoordinatorFailed));
 }
 
 #[test]
 fn one_stalled_disk_excuses_neither_a_refusal_nor_a_get() {
-    let mut story = Story::new();
-    story.internals.disk_faults.push(outage(Part::Node(1), 4_000, 9_000));
-    assert_eq!(story.excuse_of_write(), Some(CoordinatorFailed));
-    assert!(story.is_get_convicted(&[2, 3, 4], &[]));
-    story.outcome = Outcome::Refused;
-    assert_eq!(story.excuse_of_write(), None);
+    let mut fixture = Fixture::new();
+    fixture.internals.disk_faults.push(outage(Part::Node(1), 4_000, 9_000));
+    assert_eq!(fixture.excuse_of_write(), Some(CoordinatorFailed));
+    assert!(fixture.is_get_a_violation(&[2, 3, 4], &[]));
+    fixture.outcome = Outcome::Refused;
+    assert_eq!(fixture.excuse_of_write(), None);
 }
 
 #[test]
-fn the_time_of_detection_needs_a_fault_and_ends_with_the_first_message() {
-    let mut story = Story::new();
+fn detection_time_needs_a_fault_and_ends_with_the_first_message() {
+    let mut fixture = Fixture::new();
     let links = |until_ms| (2..=5).map(|to| outage(Part::Link(1, to), 1_000, until_ms)).collect();
-    story.internals.suspicions = links(5_100);
-    assert_eq!(story.excuse_of_write(), None);
-    story.outages = links(4_900);
-    assert_eq!(story.excuse_of_write(), Some(DetectionTime));
-    story.internals.suspicions = links(4_950);
-    assert_eq!(story.excuse_of_write(), None);
+    fixture.internals.suspicions = links(5_100);
+    assert_eq!(fixture.excuse_of_write(), None);
+    fixture.outages = links(4_900);
+    assert_eq!(fixture.excuse_of_write(), Some(DetectionTime));
+    fixture.internals.suspicions = links(4_950);
+    assert_eq!(fixture.excuse_of_write(), None);
 }
 
 #[test]
 fn an_overload_needs_long_queues_at_the_homes_and_a_cause_that_lasts() {
-    let mut story = Story::new();
-    story.internals.strains = vec![0..=6_000 * MS];
-    story.internals.long_queues.push(outage(Part::Node(2), 1_000, 9_000));
-    assert_eq!(story.excuse_of_write(), None);
-    story.internals.long_queues.push(outage(Part::Node(3), 1_000, 9_000));
-    assert_eq!(story.excuse_of_write(), Some(Overloaded));
-    story.internals.strains = vec![0..=4_000 * MS];
-    assert_eq!(story.excuse_of_write(), None);
+    let mut fixture = Fixture::new();
+    fixture.internals.strains = vec![0..=6_000 * MS];
+    fixture.internals.long_queues.push(outage(Part::Node(2), 1_000, 9_000));
+    assert_eq!(fixture.excuse_of_write(), None);
+    fixture.internals.long_queues.push(outage(Part::Node(3), 1_000, 9_000));
+    assert_eq!(fixture.excuse_of_write(), Some(Overloaded));
+    fixture.internals.strains = vec![0..=4_000 * MS];
+    assert_eq!(fixture.excuse_of_write(), None);
 }
 
 #[test]
 fn a_get_must_succeed_with_one_witness_and_enough_fillers() {
-    let mut story = Story::new();
-    story.outages = vec![outage(Part::Node(2), 0, 9_000), outage(Part::Node(3), 0, 9_000)];
-    assert!(story.is_get_convicted(&[2, 3, 4], &[1, 5]));
-    assert!(!story.is_get_convicted(&[2, 3, 4], &[]));
-    assert!(!story.is_get_convicted(&[2, 3], &[1, 5]));
-    story.failure.pw = 2;
-    assert!(!story.is_get_convicted(&[2, 3, 4], &[1, 5]));
+    let mut fixture = Fixture::new();
+    fixture.outages = vec![outage(Part::Node(2), 0, 9_000), outage(Part::Node(3), 0, 9_000)];
+    assert!(fixture.is_get_a_violation(&[2, 3, 4], &[1, 5]));
+    assert!(!fixture.is_get_a_violation(&[2, 3, 4], &[]));
+    assert!(!fixture.is_get_a_violation(&[2, 3], &[1, 5]));
+    fixture.failure.pw = 2;
+    assert!(!fixture.is_get_a_violation(&[2, 3, 4], &[1, 5]));
 }
 
 #[test]
-fn a_cluster_must_carry_again_only_what_it_has_carried() {
+fn a_cluster_need_only_recover_to_its_earlier_load() {
     let judge = |counts: [(u64, u64); 2]| {
         let loads = Some(counts.map(|(attempts, failed)| Load {
             from_ns: 0,

@@ -1,4 +1,4 @@
-//! Adapts the oracles to an application, which can send any request.
+//! Oracle support for applications, which can send arbitrary requests.
 
 use std::ops::RangeInclusive;
 
@@ -19,7 +19,7 @@ impl Oracle {
         self.listing.serve_application(indexer);
     }
 
-    /// A coordinator that held `before` has made `version` of `write`.
+    /// Records that a coordinator holding `before` created `version` for `write`.
     pub(super) fn log_version(
         &mut self,
         at_ns: u64,
@@ -30,7 +30,7 @@ impl Oracle {
     ) {
         match &write.value {
             WriteContent::Changed(mutation) if self.data_types.is_of_application => {
-                // The context of a change carries the microsecond before its coordinator's time.
+                // An update's context carries its coordinator's time minus one microsecond.
                 let now = WallTime(write.context.0.latest().0 + 1);
                 self.expiry.on_change(key, before, now, &mut self.findings);
                 self.change_logs.entry(key.clone()).or_default().on_change(
@@ -47,7 +47,7 @@ impl Oracle {
         }
     }
 
-    /// An operator has undone all writes of the periods `undone`.
+    /// Checks the final states against the change logs. `undone` lists the periods whose writes an operator rolled back.
     pub fn check_change_logs<'a>(
         &mut self,
         final_states: impl Iterator<Item = (&'a Key, &'a Siblings)>,
@@ -57,7 +57,7 @@ impl Oracle {
             let Some(log) = self.change_logs.get_mut(key) else { continue };
             self.findings.count(Promise::Merged, log.cases());
             for problem in log.check(state, undone) {
-                // Only a counter without a bucket type can lose its siblings to a change of properties.
+                // Only a counter without a bucket type can lose its siblings through a change of bucket properties.
                 if key.bucket_type() == Key::DEFAULT_TYPE && self.findings.one_value.period(key).is_some() {
                     self.findings.exempt(Exemption::OneValueBucket);
                 } else {
@@ -69,7 +69,7 @@ impl Oracle {
         }
     }
 
-    /// Returns whether a version of the data type `key` has expired somewhere.
+    /// Returns whether a version of the data type at `key` has expired on any node.
     pub fn has_expired(&self, key: &Key) -> bool {
         self.change_logs.get(key).is_some_and(ChangeLog::has_expired)
     }

@@ -1,7 +1,6 @@
-//! Checks the promise `AtRest`: after a cluster has converged, its nodes stop changing data.
+//! The `AtRest` invariant: once a cluster has converged, its nodes stop changing data.
 //!
-//! From then on, the nodes only exchange heartbeats and digests, while the simulator reads every key again. No node may
-//! change a record, or send the state of a key or of the cluster, except for work that ends within a time limit.
+//! From then on, nodes exchange only heartbeats and digests while the simulator reads every key again. No node may change a record, or send key or cluster state, except for work that ends within a time limit.
 
 use cartwheel_check::{Violation, ViolationKind};
 use cartwheel_core::id::NodeId;
@@ -14,7 +13,7 @@ use super::{Findings, Promise, seconds};
 #[derive(Debug, Default)]
 pub struct RestOracle {
     converged_ns: Option<u64>,
-    /// If there was no work, this is the time at which the cluster converged.
+    /// The time of the last work, or of convergence if there was none.
     pub last_work_ns: u64,
     count: u64,
     last: String,
@@ -50,23 +49,23 @@ let now = seconds(at_ns);
     }
 }
 
-/// Returns `None` if the node only reads data or reports its status.
+/// Describes `output` if it is work. Returns `None` if the node only reads data or reports its status.
 fn describe_work(output: &Output) -> Option<String> {
     match output {
         Output::Storage(request) => match &request.op {
             StorageOp::Apply { key, .. } => Some(format!("changes its record of {key}")),
-            StorageOp::SaveCluster { .. } => Some("keeps another state of the cluster".into()),
+            StorageOp::SaveCluster { .. } => Some("saves a new cluster state".into()),
             _ => None,
         },
         Output::Send { to, message } => match message {
-            Message::Replica(ReplicaMessage::Write { key, .. }) => Some(format!("sends {to} {key}")),
+            Message::Replica(ReplicaMessage::Write { key, .. }) => Some(format!("sends {key} to {to}")),
             Message::Replica(ReplicaMessage::Confirm { key, .. }) => {
-                Some(format!("has {to} confirm that it holds {key}"))
+                Some(format!("asks {to} to confirm that it holds {key}"))
             }
             Message::Reap(_) => Some(format!("talks with {to} about tombstones")),
             Message::Forward(_) => Some(format!("sends {to} a client's put")),
             Message::Membership(MembershipMessage::State { .. }) => {
-                Some(format!("sends {to} the state of the cluster"))
+                Some(format!("sends {to} the cluster state"))
             }
             _ => None,
         },

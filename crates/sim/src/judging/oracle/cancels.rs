@@ -1,5 +1,4 @@
-//! Checks a part of `RingConverge`: the ring of a cancel has its epoch to itself. Otherwise the fingerprints would decide whether the
-//! cancel wins against the next step of the change.
+//! Part of `RingConverge`: no other ring shares its epoch with the ring of a cancel. Otherwise fingerprints would decide whether the cancel beats the next step of the ring change.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +12,7 @@ use super::{ClusterSnapshot, Findings, Promise, seconds};
 
 #[derive(Debug, Default)]
 pub struct CancelOracle {
-    /// The rings that cancels have made.
+    /// The rings created by cancels.
     rings: BTreeSet<RingVersion>,
 }
 
@@ -22,9 +21,9 @@ impl CancelOracle {
         self.rings.insert(ring);
     }
 
-    /// `node` has changed its ring. Do not call this while there are rival rings for another reason.
+    /// Called when `node` changes its ring. Must not be called while there are rival rings for another reason.
     pub fn on_ring_changed(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
-        // The members do not wait for a removed one, so they can be any number of steps ahead of it.
+        // Members do not wait for a removed node, so they can be any number of steps ahead of it.
         let has_removed = || {
             let mut members = snapshot.statuses().flat_map(|status| status.cluster().members.values());
             members.any(|member| member.status == MemberStatus::Removed)
@@ -36,7 +35,7 @@ impl CancelOracle {
         if let Some((cancel, rival)) = self.find_rival(&in_use) {
             findings.add(Promise::RingConverge, found(ViolationKind::Other, node, snapshot.at_ns), || {
                 format!(
-                    "at {}, nodes use both {cancel}, which a cancel has made, and {rival}",
+                    "at {}, nodes use both {cancel}, which a cancel created, and {rival}",
                     seconds(snapshot.at_ns)
                 )
             });

@@ -1,11 +1,11 @@
-//! Checks the promise `Merged` for any changes of one data type, with deletes and expiry.
+//! The `Merged` invariant for arbitrary updates to one data type, including deletes and expiry.
 //!
-//! The log has each change under its dot, and merges no values. At the end:
+//! The log stores each update under its dot, and never merges values. At the end:
 //!
-//! - What an acknowledged change has added is there, unless a remove or a delete had seen it, or it has expired somewhere.
-//! - It is gone if an acknowledged remove or delete had seen it, or if no living version was built on it.
-//! - A counter is removed actor by actor, so an increment that a remove had not seen may keep the earlier ones of its actor.
-//! - In the same way, one unseen change may keep all of a value that only grows.
+//! - Whatever an acknowledged update added is present, unless a remove or delete had seen it, or it expired on some node.
+//! - It is absent if an acknowledged remove or delete had seen it, or if no live version was built on it.
+//! - A counter is removed actor by actor, so an increment that a remove had not seen may preserve its actor's earlier ones.
+//! - Likewise, one unseen update may preserve all of a grow-only value.
 
 mod paths;
 #[cfg(test)]
@@ -28,7 +28,7 @@ pub struct ChangeLog {
     adds: BTreeMap<Path, Vec<Dot>>,
     increments: BTreeMap<Path, BTreeMap<Dot, i128>>,
     removes: BTreeMap<Path, Vec<(Dot, Witness)>>,
-    /// A version with the content of these dots has expired on some node. Another node may have renewed it.
+    /// The dots whose content expired on some node. Another node may have renewed it.
     expired: VersionVector,
     lineage: Lineage,
 }
@@ -40,7 +40,7 @@ struct LoggedWrite {
     seen_by_client: VersionVector,
     seen_by_coordinator: VersionVector,
     is_acked: bool,
-    /// A fault has destroyed all copies of the write, an operator has undone it, or it is a plain value that expires.
+    /// Whether a fault destroyed all copies of the write, an operator rolled it back, or it is a plain value with an expiry.
     may_be_void: bool,
 }
 
@@ -69,7 +69,7 @@ impl LoggedWrite {
 }
 
 impl ChangeLog {
-    /// A coordinator that held `before` has made `version` when its clock showed `now`.
+    /// Records that a coordinator holding `before` created `version` when its clock read `now`.
     pub fn on_change(
         &mut self,
         (at_ns, now): (u64, WallTime),
@@ -93,7 +93,7 @@ impl ChangeLog {
             .for_each(|(path, witness)| self.removes.entry(path).or_default().push((dot, witness)));
     }
 
-    /// `version` is a delete or a plain value, and its past is the context of its client.
+    /// Records a delete or a plain value. The causal history of `version` is its client's context.
     pub fn on_put(&mut self, at_ns: u64, version: &Version) {
         let write = LoggedWrite::new(at_ns, version.request, version.past.clone());
         self.writes
@@ -109,7 +109,7 @@ impl ChangeLog {
         self.writes.iter_mut().for_each(|(dot, write)| write.may_be_void |= !is_held(*dot));
     }
 
-    /// The oracle of `Expires` checks whether the time for that had come.
+    /// Records the expired versions in `state`. The `Expires` oracle checks whether they were due.
     pub fn note_expired(&mut self, state: &Siblings) {
         for version in state.versions().iter().filter(|version| version.has_expired()) {
             self.expired.join(&version.past);
@@ -125,7 +125,7 @@ impl ChangeLog {
         self.writes.values().filter(|write| write.is_certain()).count()
     }
 
-    /// Returns the end of a sentence about the key for each way in which its final `state` is wrong.
+    /// Returns each way in which the final `state` is wrong, as the end of a sentence about the key.
     pub fn check(&mut self, state: &Siblings, undone: &[RangeInclusive<u64>]) -> Vec<String> {
         self.note_expired(state);
         for write in self.writes.values_mut() {
@@ -142,10 +142,10 @@ impl ChangeLog {
         let sum_of = |path| shown.sums.get(path).copied().unwrap_or(0);
         problems.extend(self.increments.keys().filter_map(|path| expected.check_sum(path, sum_of(path))));
         let is_back =
-            |it: &&Version| matches!(it.value, Value::DataType(_)) && !expected.may_show(&[], it.dot);
+            |version: &&Version| matches!(version.value, Value::DataType(_)) && !expected.may_show(&[], version.dot);
         let back = state.versions().iter().filter(is_back);
         problems.extend(
-            back.map(|it| format!("has the version {}, which an acknowledged delete had seen", it.dot)),
+            back.map(|version| format!("has the version {}, which an acknowledged delete had seen", version.dot)),
         );
         problems
     }
@@ -155,7 +155,7 @@ impl ChangeLog {
 #[derive(Default)]
 struct Removes<'a> {
     seen_by_any: VersionVector,
-    /// These removes must still have their effect at the end.
+    /// The removes that must still be in effect at the end.
     lasting: Vec<(Dot, &'a VersionVector)>,
     seen_by_lasting: VersionVector,
 }
@@ -163,7 +163,7 @@ struct Removes<'a> {
 struct Expected<'a> {
     log: &'a ChangeLog,
     removes: BTreeMap<&'a [Part], Removes<'a>>,
-    /// The final versions were built on these changes.
+    /// The updates that the final versions were built on.
     living: BTreeSet<Dot>,
 }
 
@@ -176,7 +176,7 @@ impl<'a> Expected<'a> {
             for (dot, witness) in all {
                 let seen = log.writes[dot].seen_by(*witness);
                 removes.seen_by_any.join(seen);
-                // A remove that waits for an add is part of the value, and goes with it. Deletes have the first path, so all are known.
+                // A deferred remove is stored in the value, and is deleted with it. Deletes have the empty path, which sorts first, so they are all known by now.
                 if expected.must_show(&[], *dot) {
                     removes.seen_by_lasting.join(seen);
                     removes.lasting.push((*dot, seen));
@@ -192,16 +192,16 @@ impl<'a> Expected<'a> {
     }
 
     fn may_be_gone(&self, path: &[Part], dot: Dot) -> bool {
-        self.log.expired.contains(dot) || self.removes_of(path).any(|it| it.seen_by_any.contains(dot))
+        self.log.expired.contains(dot) || self.removes_of(path).any(|removes| removes.seen_by_any.contains(dot))
     }
 
     fn must_show(&self, path: &[Part], dot: Dot) -> bool {
         self.log.writes[&dot].is_certain() && !self.may_be_gone(path, dot)
     }
 
-    /// A coordinator cannot remove what has expired in its own copy.
+    /// A coordinator cannot remove what has already expired in its own copy.
     fn may_show(&self, path: &[Part], dot: Dot) -> bool {
-        let is_removed = self.removes_of(path).any(|it| it.seen_by_lasting.contains(dot));
+        let is_removed = self.removes_of(path).any(|removes| removes.seen_by_lasting.contains(dot));
         self.living.contains(&dot) && (!is_removed || self.log.expired.contains(dot))
     }
 
@@ -230,21 +230,21 @@ impl<'a> Expected<'a> {
         };
         let least = registers_of(&|dot| self.must_show(&[], dot))?;
         let most = registers_of(&|dot| self.living.contains(&dot))?;
-        let fits = |(at, register)| (least[at]..=most[at]).contains(register);
+        let fits = |(index, register)| (least[index]..=most[index]).contains(register);
         (!shown.registers().iter().enumerate().all(fits))
             .then(|| "does not count the elements that were added".into())
     }
 
-    /// Returns the increments that removes have taken away for good.
+    /// Returns the increments that were permanently removed.
     fn removed_increments(&self, path: &Path) -> VersionVector {
         let mut removed = VersionVector::EMPTY;
-        for (remove, seen) in self.removes_of(path).flat_map(|it| &it.lasting) {
+        for (remove, seen) in self.removes_of(path).flat_map(|removes| &removes.lasting) {
             for last in seen.entries() {
                 let unseen =
                     self.log.increments[path].range(*last..).map(|(dot, _)| dot).find(|dot| *dot != last);
-                let begins_anew =
+                let restarts_count =
                     |dot: &Dot| dot == remove || self.log.writes[dot].seen_by_coordinator.contains(*remove);
-                if unseen.filter(|dot| dot.actor == last.actor).is_none_or(begins_anew) {
+                if unseen.filter(|dot| dot.actor == last.actor).is_none_or(restarts_count) {
                     removed.insert(*last);
                 }
             }
@@ -269,7 +269,7 @@ impl<'a> Expected<'a> {
             let is_intact = dots.iter().all(|dot| increments[dot] == amount && !self.may_be_gone(path, *dot));
             let must_count = is_intact && dots.iter().any(|dot| self.must_show(path, *dot));
             required += if must_count { amount } else { 0 };
-            // A counter recognizes a repetition as long as it remembers the request.
+            // A counter recognizes a retry as long as it remembers the request.
             let times_max = if is_intact && increments.len() <= REQUESTS_MAX { 1 } else { dots.len() };
             optional.extend(
                 dots.iter()
@@ -280,7 +280,7 @@ impl<'a> Expected<'a> {
             );
         }
         let [least, most] = [i128::min, i128::max]
-            .map(|bound| required + optional.iter().map(|it| bound(*it, 0)).sum::<i128>());
+            .map(|bound| required + optional.iter().map(|amount| bound(*amount, 0)).sum::<i128>());
         (!(least..=most).contains(&sum))
             .then(|| format!("shows {sum} as {}, but the increments allow {least} to {most}", in_words(path)))
     }

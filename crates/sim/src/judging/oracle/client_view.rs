@@ -1,7 +1,6 @@
-//! Runs [`Answer::shown_to_client`] on each response with siblings, and checks that it hides nothing that a client needs.
+//! Runs [`Answer::shown_to_client`] on each response with siblings, and checks that it hides nothing a client needs.
 //!
-//! The built-in clients get all versions, because the judges identify writes by them. Applications get the same view as the
-//! clients of a real node.
+//! The built-in clients receive all versions, because the checkers use them to identify writes. Applications get the same view as the clients of a real node.
 
 use cartwheel_check::ViolationKind;
 use cartwheel_core::datatype::{Kind, MergedValue};
@@ -34,7 +33,7 @@ fn data_type_of(answer: &Answer) -> Option<Kind> {
 
 fn find_problem(answer: &Answer, shown: &Answer) -> Option<String> {
     if shown.context() != answer.context() {
-        return Some("the client got another context than that of the versions".into());
+        return Some("the client got a context that does not match the versions".into());
     }
     let kind = data_type_of(answer);
     let shown = shown.siblings.versions();
@@ -48,7 +47,7 @@ fn find_problem(answer: &Answer, shown: &Answer) -> Option<String> {
         Value::DataType(_) => false,
     };
     let is_hidden = |version: &&Version| {
-        !shown.iter().any(|it| it.request == version.request && it.value == version.value)
+        !shown.iter().any(|other| other.request == version.request && other.value == version.value)
     };
     let hidden = answer.siblings.versions().iter().filter(is_needed).find(is_hidden)?;
     Some(format!("the client did not get the sibling {}, which its context covers", hidden.dot))
@@ -73,7 +72,7 @@ mod tests {
         let all = answer(&versions, None);
         let problem = |shown, seen| find_problem(&all, &answer(&versions[..shown], seen));
         assert_eq!(problem(2, Some(all.context())), None);
-        assert!(problem(2, None).is_some_and(|it| it.contains("another context")));
-        assert!(problem(1, Some(all.context())).is_some_and(|it| it.contains("the sibling n2.")));
+        assert!(problem(2, None).is_some_and(|text| text.contains("does not match the versions")));
+        assert!(problem(1, Some(all.context())).is_some_and(|text| text.contains("the sibling n2.")));
     }
 }

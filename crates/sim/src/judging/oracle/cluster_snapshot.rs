@@ -15,16 +15,16 @@ use crate::simulator::nodes::links::Links;
 use crate::simulator::nodes::process::Process;
 use crate::simulator::workload::{Truth, WriteSet};
 
-/// The time after which the oracles forget an unused ring. Until then, responses based on it may be under way.
+/// How long the oracles remember an unused ring, since responses based on it may still be in flight.
 const RINGS_REMEMBERED_NS: u64 = 5_000_000_000;
 
-/// The state of the simulation that oracles may read, in addition to the events that they receive.
+/// The simulation state that oracles may read, in addition to the events they receive.
 #[derive(Clone, Copy)]
 pub(crate) struct ClusterSnapshot<'a> {
     /// The true time, which no node knows exactly.
     pub at_ns: u64,
     pub rings: &'a Rings,
-    /// The highest N of the run. Each ring gives a key only the homes of its own N, even if the bucket says less.
+    /// The highest N in the run. Each ring gives a key only as many homes as its own N, even if the bucket asks for fewer.
     pub n: u8,
     pub truth: &'a Truth,
     pub processes: &'a [Process],
@@ -33,13 +33,13 @@ pub(crate) struct ClusterSnapshot<'a> {
     pub links: Option<&'a Links>,
 }
 
-/// The ring versions that nodes use or have used recently, each with the last time that it was in use.
+/// The ring versions in current or recent use, each with the last time it was used.
 #[derive(Debug)]
 pub(crate) struct Rings {
     /// The highest N of the run.
     pub n: u8,
     versions: Vec<(Ring, u64)>,
-    /// The homes of each partition in any of these ring versions. They are computed when they are first needed.
+    /// The homes of each partition across these ring versions, computed lazily.
     homes: Vec<OnceCell<Vec<NodeId>>>,
 }
 
@@ -73,7 +73,7 @@ impl Rings {
 }
 
 impl<'a> ClusterSnapshot<'a> {
-    /// Works even while `node` is down.
+    /// Returns `node`'s disk, even while the node is down.
     pub fn disk(&self, node: NodeId) -> &'a Disk {
         &self.processes[NodeIndex::from_id(node).position()].disk
     }
@@ -87,12 +87,12 @@ impl<'a> ClusterSnapshot<'a> {
         self.processes[NodeIndex::from_id(node).position()].clock.read(self.at_ns).monotonic
     }
 
-    /// Skips nodes that are down.
+    /// Returns the status of every running node.
     pub fn statuses(&self) -> impl Iterator<Item = Status<'a>> + use<'a> {
         self.processes.iter().filter_map(Process::status)
     }
 
-    /// Returns the number of homes of `key`, as `node` sees it. This is the cluster's N, unless the bucket has fewer.
+    /// Returns the number of homes of `key` according to `node`: the cluster's N, unless the bucket has fewer.
     pub fn replicas(&self, node: NodeId, key: &Key) -> u8 {
         let Some(status) = self.status(node) else { return self.n };
         let cluster = status.cluster();
@@ -104,7 +104,7 @@ impl<'a> ClusterSnapshot<'a> {
             .min(self.status(node).map_or(self.n, |status| status.cluster().homes_per_get()))
     }
 
-    /// Returns the homes that `node` asks for `key`.
+    /// Returns the homes that `node` reads `key` from.
     pub fn read_homes(&self, node: NodeId, key: &Key) -> &'a [NodeId] {
         let n = self.replicas(node, key);
         self.ring(node)

@@ -1,7 +1,6 @@
-//! Checks the promise `CodecTruth`: messages, records, states of the cluster and contexts are the same after a real node has encoded and
-//! decoded them.
+//! The `CodecTruth` invariant: messages, records, cluster states and contexts survive a round trip through a real node's encoding.
 //!
-//! Encoding all of them would double the cost of a run, so the oracle takes samples of each kind.
+//! Encoding all of them would double the cost of a run, so the oracle samples each kind.
 
 use std::fmt::Debug;
 
@@ -17,10 +16,10 @@ use super::findings::found;
 use super::{Findings, Promise, seconds};
 use crate::simulator::message_role::classify;
 
-/// The first item of each kind is checked, and then one of this many.
+/// The first item of each kind is checked, and then one in this many.
 const SAMPLE_INTERVAL: u32 = 64;
 
-/// The number of characters that a violation shows of the place where two values differ.
+/// How many characters a violation shows around the first difference.
 const EXCERPT_CHARS: usize = 60;
 
 #[derive(Debug)]
@@ -61,7 +60,7 @@ impl CodecOracle {
         record: impl FnOnce() -> Option<&'a Record>,
         findings: &mut Findings,
     ) {
-        // A store refuses a record that exceeds the limits of the format.
+        // A store rejects a record that exceeds the limits of the format.
         if is_sample(&mut self.records)
             && let Some(record) = record()
             && let Ok(bytes) = wire::encode_record(record)
@@ -73,11 +72,11 @@ impl CodecOracle {
     pub fn on_cluster(&mut self, origin: Origin, cluster: &Cluster, findings: &mut Findings) {
         if is_sample(&mut self.clusters) {
             let decoded = wire::encode_cluster(cluster).and_then(|bytes| wire::decode_cluster(&bytes));
-            check(origin, "the state of the cluster", cluster, decoded, findings);
+            check(origin, "the cluster state", cluster, decoded, findings);
         }
     }
 
-    /// Real nodes pack only contexts that are longer than most in a run, so both formats are checked.
+    /// Checks both context formats, because few contexts in a run are long enough for a real node to pack them.
     pub fn on_context(&mut self, origin: Origin, context: &Context, findings: &mut Findings) {
         if is_sample(&mut self.contexts) {
             for bytes in [wire::encode_context(context), wire::encode_packed_context(context)] {
@@ -117,7 +116,7 @@ fn describe_difference(original: &str, decoded: &str) -> String {
     let excerpt = |text: &str| -> String {
         text.chars().skip(same.saturating_sub(EXCERPT_CHARS / 2)).take(EXCERPT_CHARS).collect()
     };
-    format!("has `{}` before its encoding, and `{}` afterwards", excerpt(original), excerpt(decoded))
+    format!("has `{}` before encoding, and `{}` afterwards", excerpt(original), excerpt(decoded))
 }
 
 #[cfg(test)]
@@ -134,7 +133,7 @@ mod tests {
         let [changed, unreadable] = findings.examples(Promise::CodecTruth) else { panic!("{findings:?}") };
         assert_eq!(
             changed,
-            "a number of n2 at 0.000 s has `Some(7)` before its encoding, and `None` afterwards"
+            "a number of n2 at 0.000 s has `Some(7)` before encoding, and `None` afterwards"
         );
         assert!(unreadable.contains("cannot be decoded"), "{unreadable}");
     }

@@ -1,9 +1,8 @@
-//! Checks the promise `ContextTruth`: a context covers the versions of its response, what they superseded, and no more.
+//! The `ContextTruth` invariant: a context covers the versions in its response, what they superseded, and nothing more.
 //!
-//! If a context covered another write, the client's next put would replace a version that the client has never seen.
-//! The oracle knows the ground truth: which write each dot stands for, and what the client of each write had seen.
+//! If a context covered any other write, the client's next put would replace a version that the client never saw. The oracle has the ground truth: which write each dot identifies, and what each write's client had seen.
 //!
-//! Any write may replace a tombstone that is expired or stamped. Contexts then cover it, and what it had replaced.
+//! A tombstone is *spent* once it has expired or has a retention timestamp. Any write may replace it, and contexts then cover it and whatever it had replaced.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +16,7 @@ use super::{ClusterSnapshot, Findings, Promise, client_view, seconds};
 use crate::simulator::lookup::Lookup;
 use crate::simulator::workload::{Truth, WriteSet};
 
-/// A write: the number of its dot, its id, and its [place](Truth::place).
+/// A write's dot counter, ID and [position](Truth::place).
 type IssuedWrite = (u64, WriteId, usize);
 
 #[derive(Debug, Default)]
@@ -25,7 +24,7 @@ pub struct ContextOracle {
     writes: Lookup<Key, BTreeMap<Actor, Vec<IssuedWrite>>>,
     calls: Lookup<(NodeId, CallId), Key>,
     stamped: Lookup<Key, WriteSet>,
-    /// The expired or stamped tombstones that writes have replaced, and all that they knew.
+    /// The spent tombstones that writes have replaced, and everything they superseded.
     spent: Lookup<Key, WriteSet>,
 }
 
@@ -40,8 +39,7 @@ impl ContextOracle {
         self.stamped.get_or_insert_with(key.clone(), WriteSet::default).join(&truth.known_in(tombstones));
     }
 
-    /// A coordinator has turned `before` into `after`. The function returns the spent tombstones that this has replaced although the
-    /// client had not read them, and all that they knew.
+    /// Called when a coordinator turns `before` into `after`. Returns the spent tombstones that this replaced although the client had not read them, and everything they superseded.
     pub fn on_replaced(
         &mut self,
         truth: &Truth,
@@ -53,9 +51,9 @@ impl ContextOracle {
         let gone = before
             .versions()
             .iter()
-            .filter(|it| it.value == Value::Tombstone && !after.versions().contains(it));
+            .filter(|version| version.value == Value::Tombstone && !after.versions().contains(version));
         let spent =
-            gone.filter_map(|it| truth.of_version(it).filter(|write| it.has_expired() || is_stamped(*write)));
+            gone.filter_map(|version| truth.of_version(version).filter(|write| version.has_expired() || is_stamped(*write)));
         let mut unread = spent.filter(|write| !truth.is_among(*write, &truth.known_in(after))).peekable();
         unread.peek()?;
         let spent = truth.known_to(unread);
@@ -63,7 +61,7 @@ impl ContextOracle {
         Some(spent)
     }
 
-    /// Returns the writes of the actor of `last` that have counters above `after`, up to that dot.
+    /// Returns the writes by `last`'s actor with counters above `after`, up to and including `last`.
     pub fn writes_between(&self, key: &Key, after: u64, last: Dot) -> impl Iterator<Item = WriteId> {
         let of_actor = self.writes.get(key).and_then(|writes| writes.get(&last.actor)).into_iter().flatten();
         let later = of_actor.rev().take_while(move |(counter, ..)| *counter > after);
@@ -78,7 +76,7 @@ impl ContextOracle {
         [self.stamped.get_mut(key), self.spent.get_mut(key)]
             .into_iter()
             .flatten()
-            .for_each(|it| it.forget_before(floor));
+            .for_each(|writes| writes.forget_before(floor));
         if let Some(of_key) = self.writes.get_mut(key) {
             of_key.values_mut().for_each(|writes| writes.retain(|(.., place)| *place >= floor));
             of_key.retain(|_, writes| !writes.is_empty());
@@ -86,7 +84,7 @@ impl ContextOracle {
     }
 
     pub fn on_crash(&mut self, node: NodeId) {
-        self.calls.retain(|(at, _), _| *at != node);
+        self.calls.retain(|(other, _), _| *other != node);
     }
 
     pub fn on_response(
@@ -99,7 +97,7 @@ impl ContextOracle {
         let Some(key) = self.calls.remove(&call) else { return };
         let Some(answer) = answer else { return };
         client_view::check(snapshot.at_ns, call.0, &key, answer, findings);
-        // The context of a bucket with one value is meant to cover the versions that it hides.
+        // The context of a single-value bucket is meant to cover the versions it hides.
         if findings.one_value.period(&key).is_some() || self.writes.get(&key).is_none() {
             return;
         }
@@ -117,8 +115,7 @@ impl ContextOracle {
         }
     }
 
-    /// Finds a write that the context covers, although the response contains neither the write nor a version that
-    /// superseded it.
+    /// Finds a write that the context covers, although the response contains neither it nor a version that superseded it.
     fn find_unknown_write(&self, truth: &Truth, key: &Key, answer: &Answer) -> Option<(Dot, WriteId)> {
         let writes = self.writes.get(key)?;
         let mut known = truth.known_in(&answer.siblings);
@@ -139,8 +136,7 @@ mod tests {
     use super::*;
     use crate::judging::oracle::test_history::{TestHistory, dot, key, siblings, version};
 
-    /// Checks a response that contains the second of three writes, and whose context covers `seen`. The second write
-    /// had superseded the first one.
+    /// Checks a response that contains the second of three writes, and whose context covers `seen`. The second write superseded the first.
     fn check_context(seen: &[Dot]) -> Vec<String> {
         let mut history = TestHistory::new(3);
         let first = history.write(&[]);

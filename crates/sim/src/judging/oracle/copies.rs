@@ -1,4 +1,4 @@
-//! The account of where the versions of a key are: on disks, in messages, and in the queues of disks.
+//! Locates all copies of a key: on disks, in messages, and in disk queues.
 
 use cartwheel_core::Key;
 use cartwheel_core::id::{NodeId, RequestId};
@@ -10,16 +10,16 @@ use super::ClusterSnapshot;
 use crate::node_index::NodeIndex;
 use crate::simulator::agenda::Event;
 
-/// The content of a message, or of an update that waits for a disk.
+/// The content of a message, or of an update queued for a disk.
 pub(crate) enum Payload<'a> {
-    /// The request may still get a dot.
+    /// A request that may still get a dot.
     Request(RequestId),
-    /// A reply does not name its key.
+    /// A key's state. The key is `None` in a reply, which does not include it.
     State(Option<&'a Key>, &'a Siblings),
 }
 
 impl<'a> ClusterSnapshot<'a> {
-    /// Returns two copies of `key` for each disk of the cluster: the current state, and the one after a crash now.
+    /// Returns two copies of `key` per disk: the current state, and the state that would survive a crash now.
     pub fn copies(&self, key: &Key) -> impl Iterator<Item = (NodeId, &'a Siblings)> {
         let nodes = self.processes.iter().zip(NodeIndex::all(self.processes.len()));
         nodes.filter(|(process, _)| process.exists).flat_map(move |(process, node)| {
@@ -30,11 +30,11 @@ impl<'a> ClusterSnapshot<'a> {
     /// Returns the durable state of `key` on each disk of the cluster that can read it.
     pub fn readable_copies(&self, key: &Key) -> impl Iterator<Item = &'a Siblings> {
         let disks = self.processes.iter().filter(|process| process.exists).map(|process| &process.disk);
-        // A copy that its node has dropped goes with the next sync.
+        // A copy that its node has dropped disappears with the next sync.
         disks.filter(|disk| !disk.is_damaged(key) && !disk.read(key).is_empty()).map(|disk| disk.durable(key))
     }
 
-    /// Returns the states of `key` that are on their way to a disk.
+    /// Returns the states of `key` that are in flight to a disk.
     pub fn copies_in_flight(&self, key: &Key) -> impl Iterator<Item = &'a Siblings> {
         self.payloads().filter_map(move |payload| match payload {
             Payload::State(Some(of), state) if of == key => Some(state),
@@ -42,12 +42,12 @@ impl<'a> ClusterSnapshot<'a> {
         })
     }
 
-    /// Returns the states of `key` on disks, and those on their way to one.
+    /// Returns the states of `key` that are on a disk or in flight to one.
     pub fn all_copies(&self, key: &Key) -> impl Iterator<Item = &'a Siblings> {
         self.copies(key).map(|(_, held)| held).chain(self.copies_in_flight(key))
     }
 
-    /// Returns everything that is in the network or in the queue of a disk, in no particular order.
+    /// Returns everything in the network or in a disk queue, in no particular order.
     pub fn payloads(&self) -> impl Iterator<Item = Payload<'a>> + use<'a> {
         let scheduled = self.agenda.iter().filter_map(|(_, event)| match event {
             Event::Request { request, .. } => Some(Payload::Request(request.request)),

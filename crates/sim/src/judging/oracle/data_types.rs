@@ -1,8 +1,6 @@
-//! Checks the promise `Merged`: at the end of a run, the value of a data type matches the changes that clients made.
+//! The `Merged` invariant: at the end of a run, a data type's value matches the updates that clients made.
 //!
-//! All homes of a key must then hold the same value. In a scenario without repair the homes may differ, so the oracle
-//! merges their values. The [specification](cartwheel_spec) then judges the result, from what each client and each coordinator had
-//! seen.
+//! All homes of a key must then hold the same value. In a scenario without repair they may differ, so the oracle merges their values. The result is checked against the [specification](cartwheel_spec), based on what each client and coordinator had seen.
 
 mod forgetting;
 mod history;
@@ -32,19 +30,19 @@ use crate::simulator::workload::log::text;
 pub struct DataTypeOracle {
     executions: BTreeMap<RequestId, Vec<Execution>>,
     executed: usize,
-    /// The history of a key before its first change.
+    /// An empty history with the scenario's limits.
     settings: History,
-    /// All homes of a key must hold the same value at the end.
+    /// Whether all homes of a key must hold the same value at the end.
     converges: bool,
-    /// The oracle knows only the changes that the built-in workload makes.
+    /// Whether this is an application run. This oracle understands only the built-in workload's updates.
     pub is_of_application: bool,
-    /// The changes whose last copy a fault has destroyed.
+    /// The updates whose last copy a fault destroyed.
     pub destroyed: BTreeSet<RequestId>,
-    /// `None`: nothing expires in this scenario.
+    /// `None` if nothing expires in this scenario.
     pub lineage: Option<Lineage>,
-    /// The changes that may have expired. They are known at the end of the run.
+    /// The updates that may have expired. Filled in at the end of the run.
     pub expired: BTreeSet<RequestId>,
-    /// The increments that the specification allows to count once more, each as often as that. They are known at the end of the run.
+    /// The increments that the specification allows to count again, listed once per extra count. Filled in at the end of the run.
     pub recounted: Vec<RequestId>,
 }
 
@@ -58,14 +56,14 @@ impl DataTypeOracle {
         Self { converges: scenario.cluster.converges(), lineage, settings, ..Self::default() }
     }
 
-    /// A coordinator that held `before` has made `version`.
+    /// Records that a coordinator holding `before` created `version`.
     pub fn on_dot_issued(&mut self, request: RequestId, write: &Write, before: &Siblings, version: &Version) {
         self.executed += 1;
         let execution = Execution::new(self.executed, write, before, version);
         self.executions.entry(request).or_default().push(execution);
     }
 
-    /// A fault has destroyed copies of the keys for which `is_hit` is true.
+    /// Called when a fault destroys copies of the keys that satisfy `is_hit`.
     pub fn on_copies_lost(&mut self, snapshot: &ClusterSnapshot<'_>, is_hit: impl Fn(&Key) -> bool) {
         for (change, key) in
             snapshot.truth.changes().iter().filter(|(change, key)| change.is_acked && is_hit(key))
@@ -84,12 +82,12 @@ impl DataTypeOracle {
         let Some(lineage) = &self.lineage else { return };
         let [mortal, living] = lineage.mortal_and_living(final_states);
         let has_any = |executions: &[Execution], dots: &BTreeSet<Dot>| {
-            executions.iter().any(|it| dots.contains(&it.dot))
+            executions.iter().any(|execution| dots.contains(&execution.dot))
         };
         let expired =
             self.executions.iter().filter(|(_, all)| has_any(all, &mortal) && !has_any(all, &living));
         self.expired = expired.map(|(request, _)| *request).collect();
-        // A client that reads an add as expired has seen it too, and removes it with its field.
+        // A client that reads an add as expired has still seen it, and removes it along with its field.
         for (remove, _) in changes {
             let Some(Effect::Remove(field, None)) = effect(&remove.op) else { continue };
             for (add, _) in changes.iter().filter(|(add, _)| add.key == remove.key) {
@@ -116,7 +114,7 @@ impl DataTypeOracle {
             .map(|key| held_by_homes(key).into_iter().fold(Siblings::default(), merge))
             .collect();
         self.find_expired(states.iter(), changes);
-        for ((at, key), state) in keys.into_iter().zip(states) {
+        for ((key_index, key), state) in keys.into_iter().zip(states) {
             let values: Vec<_> = held_by_homes(key).into_iter().map(MergedValue::of_any).collect();
             if self.converges && values.windows(2).any(|pair| pair[0] != pair[1]) {
                 let facts = Violation::of(ViolationKind::Diverged).key(key);
@@ -124,7 +122,7 @@ impl DataTypeOracle {
                     format!("at the end the homes of {key} hold different values")
                 });
             }
-            let of_key = changes.iter().map(|(change, _)| change).filter(|change| change.key == at);
+            let of_key = changes.iter().map(|(change, _)| change).filter(|change| change.key == key_index);
             self.check_key(key, &state, of_key, findings);
         }
     }
@@ -136,7 +134,7 @@ impl DataTypeOracle {
         changes: impl Iterator<Item = &'a Change>,
         findings: &mut Findings,
     ) {
-        // An attempt of which no home has heard has had no effect, unless the key has expired since and was reaped.
+        // An attempt that reached no home had no effect, unless the key has since expired and been reaped.
         let changes: Vec<&Change> = changes.collect();
         let known = state.context().0;
         let mut effective = known.clone();
@@ -149,7 +147,7 @@ impl DataTypeOracle {
             let is_lost = || change.is_acked && !self.dots(change).any(|dot| effective.contains(dot));
             effective.contains(execution.dot) || is_lost()
         };
-        // An attempt without a trace may also have been lost in a crash, or undone by a restore.
+        // An attempt that left no trace may also have been lost in a crash, or undone by a restore.
         let is_certain =
             |change: &Change, execution: &Execution| change.is_acked || known.contains(execution.dot);
         let (history, executions) = self.history(changes.into_iter(), counts, is_certain);
@@ -158,7 +156,7 @@ impl DataTypeOracle {
             let suspects = mismatch.writes.iter().map(|&id| executions[id].0);
             let facts = match mismatch.wrong {
                 Wrong::Lost => self.facts(state, suspects),
-                // The remove that is missing can be any change.
+                // Any update could be the missing remove.
                 _ => self.facts(state, executions.iter().map(|(change, _)| *change)),
             };
             findings.add(Promise::Merged, facts.key(key), || {
@@ -170,7 +168,7 @@ impl DataTypeOracle {
         self.recounted.extend(recounted);
     }
 
-    /// Returns the history of those executions of `changes` that count, and these executions in the same order.
+    /// Returns the history of the executions of `changes` that satisfy `counts`, and those executions in the same order.
     fn history<'a, 'b: 'a>(
         &'a self,
         changes: impl Iterator<Item = &'b Change>,
@@ -186,11 +184,11 @@ impl DataTypeOracle {
         }
         executions.sort_by_key(|(_, execution)| execution.number);
         let mut history = self.settings.clone();
-        history::write_down(&mut history, &executions, is_certain);
+        history::append_executions(&mut history, &executions, is_certain);
         (history, executions)
     }
 
-    /// Returns the positions of the retries that a counter may count again.
+    /// Returns the indices of the retries that a counter may count again.
     fn recounts(
         &self,
         history: &History,
@@ -206,7 +204,7 @@ impl DataTypeOracle {
         self.dots(change).nth(1).is_some() && matches!(effect(&change.op), Some(Effect::Count(..)))
     }
 
-    /// Names the first acknowledged change among `suspects` that the final `state` lacks.
+    /// Describes the first acknowledged update among `suspects` that is missing from the final `state`.
     fn facts<'a>(&self, state: &Siblings, mut suspects: impl Iterator<Item = &'a Change>) -> Violation {
         let is_lost = |change: &&Change| {
             change.is_acked

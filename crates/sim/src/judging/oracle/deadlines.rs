@@ -1,7 +1,6 @@
-//! Checks the promise `Deadline`: no node begins a write whose time is up, or gives a coordinator more time than is left.
+//! The `Deadline` invariant: no node starts a write after its deadline, or gives a coordinator more time than is left.
 //!
-//! The client may have repeated such a write and replaced it since. Each node counts the time with its own monotonic clock, from the
-//! arrival of the request or the offer.
+//! By then, the client may have retried the write and overwritten it. Each node measures the time on its own monotonic clock, from when the request or the offer to coordinate arrived.
 
 use std::time::Duration;
 
@@ -15,12 +14,12 @@ use super::{ClusterSnapshot, Findings, Promise, seconds};
 use crate::internal::Scenario;
 use crate::simulator::lookup::Lookup;
 
-/// A deadline is forgotten this long after it has passed.
+/// How long a deadline is remembered after it has passed.
 const REMEMBERED_NS: u64 = 60_000_000_000;
 
 #[derive(Debug, Default)]
 pub struct DeadlineOracle {
-    /// Connections extend the time of a request while its bytes are moving.
+    /// `false` with connections, which extend a request's deadline while its bytes are moving.
     has_fixed_deadlines: bool,
     /// The latest deadline of any attempt that has reached the node.
     deadlines: Lookup<(NodeId, RequestId), Deadline>,
@@ -38,7 +37,7 @@ impl DeadlineOracle {
         Self { has_fixed_deadlines: scenario.further.network.connections != Some(true), ..Self::default() }
     }
 
-    /// A client or a peer asks `node` for a write within `time_left`.
+    /// Called when a client or peer asks `node` to complete a write within `time_left`.
     pub fn on_request(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -56,7 +55,7 @@ impl DeadlineOracle {
         }
     }
 
-    /// `node` lets its store begin the write now, or lets a peer begin it within `time_given`.
+    /// Called when `node` starts the write on its store, or lets a peer start it within `time_given`.
     pub fn on_begun(
         &self,
         snapshot: &ClusterSnapshot<'_>,

@@ -1,9 +1,7 @@
-//! Checks two promises about dots:
+//! Two invariants about dots:
 //!
 //! - `DotUnique`: no dot is issued twice.
-//! - `ClockMonotone`: the counter of an actor rises by one for each write of a key in any of its lanes, starting at 1, or to the time
-//!   of an assignment. The actor belongs to
-//!   the node, to its store, and to a boot since which the store has had no unclean stop.
+//! - `ClockMonotone`: an actor's counter for a key starts at 1, and each write in any of its lanes (derived actors) increments it, or raises it to the time of an assignment. The actor must belong to the node, to its store, and to a boot since the store's last unclean shutdown.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +19,6 @@ use crate::simulator::lookup::Lookup;
 #[derive(Clone, Copy, Debug)]
 pub struct IssuedDot<'a> {
     pub at_ns: u64,
-    /// The number of the node, counted from 1.
     pub node: NodeIndex,
     pub key: &'a Key,
     pub dot: Dot,
@@ -32,7 +29,7 @@ pub struct IssuedDot<'a> {
 pub struct NodeStart {
     pub store: StoreId,
     pub boot: u64,
-    /// The oldest boot whose actors the node may still use. There was no unclean stop since then.
+    /// The oldest boot whose actors the node may still use, because there has been no unclean shutdown since.
     pub continuous_since: u64,
 }
 
@@ -41,8 +38,7 @@ pub struct DotOracle {
     starts: BTreeMap<NodeIndex, NodeStart>,
     issued: Lookup<(Key, Dot), (RequestId, u64)>,
     last: Lookup<(Key, Actor), u64>,
-    /// The oracle does not check that an actor belongs to its node. Some planted bugs break that rule, and other checks
-    /// must detect them.
+    /// Whether to skip checking that an actor belongs to its node. Some planted bugs break that rule, and other checks must detect them.
     ignores_owners: bool,
 }
 
@@ -55,12 +51,12 @@ impl DotOracle {
         self.starts.insert(node, start);
     }
 
-    /// If a forgotten dot is issued again, its counter is still wrong.
+    /// Forgets old dots. If one is issued again, the counter check still catches it.
     pub fn forget(&mut self, is_old: impl Fn(RequestId) -> bool) {
         self.issued.retain(|_, (request, _)| !is_old(*request));
     }
 
-    /// `may_skip` says that the counter is the time of an assignment.
+    /// Checks a new dot. `may_skip` is set if its counter is the time of an assignment.
     pub fn on_dot_issued(&mut self, issued: IssuedDot<'_>, may_skip: bool, findings: &mut Findings) {
         findings.count(Promise::DotUnique, 1);
         findings.count(Promise::ClockMonotone, 1);
@@ -71,7 +67,7 @@ impl DotOracle {
             findings.add(Promise::DotUnique, facts, || {
                 let first = seconds(first_ns);
                 let second = seconds(at_ns);
-                format!("{node} issued {dot} for {key} at {second}, which named another write since {first}")
+                format!("{node} issued {dot} for {key} at {second}, but it had identified another write since {first}")
             });
         }
         let last = self.last.get_or_insert_with((key.clone(), first_lane(dot.actor)), || 0);
@@ -79,11 +75,11 @@ impl DotOracle {
         if dot.counter != before + 1 && !(may_skip && dot.counter > before) {
             let facts = found(ViolationKind::Miscounted, node.id(), at_ns)
                 .key(key)
-                .detail(format!("the count of that actor stood at {before}"));
+                .detail(format!("that actor's counter was at {before}"));
             findings.add(Promise::ClockMonotone, facts, || {
                 let at = seconds(at_ns);
                 format!(
-                    "{node} issued {dot} for {key} at {at}, but the count of that actor stood at {before}"
+                    "{node} issued {dot} for {key} at {at}, but that actor's counter was at {before}"
                 )
             });
         }
@@ -101,11 +97,11 @@ impl DotOracle {
                 let may = start.map_or_else(String::new, |start| {
                     let NodeStart { store, boot, continuous_since } = start;
                     format!(
-                        ": its store is {:x}, its boots without a break {continuous_since} to {boot}",
+                        ": its store is {:x}, its boots since the last unclean stop are {continuous_since} to {boot}",
                         store.0
                     )
                 });
-                format!("{node} issued {dot:?} for {key} at {at}, and may not count under that actor{may}")
+                format!("{node} issued {dot:?} for {key} at {at}, but may not use that actor{may}")
             });
         }
     }
@@ -118,7 +114,7 @@ mod tests {
     use super::*;
     use crate::judging::oracle::test_history::{dot, key};
 
-    /// Counters from here on stand for the times of assignments.
+    /// Counters from this value up represent the times of assignments.
     const TIME: u64 = 1_000;
     const START: NodeStart = NodeStart { store: StoreId(1), boot: 1, continuous_since: 1 };
 
@@ -141,20 +137,20 @@ mod tests {
     fn counting_by_one_is_allowed() {
         let findings = check_dots(START, &[(dot(1, 1), 1), (dot(1, 2), 2), (dot(1, 3), 3)]);
         assert!(
-            [Promise::DotUnique, Promise::ClockMonotone].iter().all(|it| findings.examples(*it).is_empty())
+            [Promise::DotUnique, Promise::ClockMonotone].iter().all(|promise| findings.examples(*promise).is_empty())
         );
     }
 
     #[test]
-    fn a_repeated_dot_breaks_both_promises() {
+    fn a_repeated_dot_violates_both_invariants() {
         let findings = check_dots(START, &[(dot(1, 1), 1), (dot(1, 1), 2)]);
         assert_eq!(
             findings.examples(Promise::DotUnique),
-            ["n1 issued n1.1.1:1 for b/k at 0.005 s, which named another write since 0.005 s"]
+            ["n1 issued n1.1.1:1 for b/k at 0.005 s, but it had identified another write since 0.005 s"]
         );
         assert_eq!(
             findings.examples(Promise::ClockMonotone),
-            ["n1 issued n1.1.1:1 for b/k at 0.005 s, but the count of that actor stood at 1"]
+            ["n1 issued n1.1.1:1 for b/k at 0.005 s, but that actor's counter was at 1"]
         );
     }
 
@@ -182,8 +178,8 @@ mod tests {
         assert_eq!(
             check_dots(crashed, &[(dot(1, 1), 1)]).examples(Promise::ClockMonotone),
             [
-                "n1 issued n1.1.1.1:1 for b/k at 0.005 s, and may not count under that actor: its store is 1, its boots \
-              without a break 2 to 2"
+                "n1 issued n1.1.1.1:1 for b/k at 0.005 s, but may not use that actor: its store is 1, its boots \
+              since the last unclean stop are 2 to 2"
             ]
         );
         let stopped = NodeStart { boot: 2, continuous_since: 1, ..START };

@@ -1,7 +1,6 @@
-//! Checks the promise `DurableAck`: a node acknowledges a state only if the state would survive a crash at that moment.
+//! The `DurableAck` invariant: a node acknowledges a state only if it would survive a crash at that moment.
 //!
-//! Later, the copy may be gone for three reasons: a fault destroyed it, the node dropped it because a home has it, or it was
-//! a tombstone that was reaped.
+//! The copy may later be gone for three reasons: a fault destroyed it, the node dropped it because a home has it, or it was a tombstone that was reaped.
 
 use cartwheel_check::ViolationKind;
 use cartwheel_core::Key;
@@ -15,8 +14,7 @@ use super::{ClusterSnapshot, Findings, Promise, join, seconds};
 use crate::simulator::workload::Truth;
 pub(super) use crate::simulator::workload::changes::has_seen;
 
-/// Returns whether `held` contains every version of `state`, or versions that have superseded it. A version supersedes
-/// those in its past and those in the clock of its data type. Pasts are pruned, so the ground truth counts too.
+/// Returns whether `held` contains or supersedes every version of `state`. A version supersedes those in its causal history and in its data type's clock. Causal histories are pruned, so the ground truth counts too.
 pub fn covers(truth: &Truth, held: &Siblings, state: &Siblings) -> bool {
     let has = |dot| has_seen(held, dot);
     let knows =
@@ -24,7 +22,7 @@ pub fn covers(truth: &Truth, held: &Siblings, state: &Siblings) -> bool {
     held.is_same_set(state) || state.versions().iter().all(|version| has(version.dot) || knows(version))
 }
 
-/// The statement that a node durably holds a state.
+/// A claim that a node durably holds a state.
 #[derive(Clone, Copy, Debug)]
 pub struct Claim<'a> {
     pub node: NodeId,
@@ -36,8 +34,7 @@ pub struct Claim<'a> {
 }
 
 impl Claim<'_> {
-    /// Returns whether the node holds the state durably, has lost it through a fault, or has dropped it while a home
-    /// holds it.
+    /// Returns whether the node holds the state durably, lost it to a fault, or dropped it while a home holds it.
     pub fn holds(&self, snapshot: &ClusterSnapshot<'_>, losses: &Losses) -> bool {
         let Self { node, key, state, since_ns } = *self;
         let state = &losses.without_spent(snapshot.truth, key, state);
@@ -87,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_with_a_pruned_past_still_covers_what_its_client_had_seen() {
+    fn a_version_with_a_pruned_history_still_covers_what_its_client_had_seen() {
         let mut history = TestHistory::new(3);
         let first = history.write(&[]);
         history.write(&[first]);

@@ -1,4 +1,4 @@
-//! Checks the end of a run, and finds the writes that faults have destroyed for good.
+//! The checks at the end of a run, and tracking of the writes that faults destroyed permanently.
 
 use std::collections::BTreeSet;
 
@@ -17,11 +17,11 @@ use crate::node_index::NodeIndex;
 use crate::simulator::workload::{Clients, WriteSet};
 
 impl Oracle {
-    /// Notes the acknowledged writes of which the faults of this moment have left no readable copy.
+    /// Records the acknowledged writes of which the latest faults left no readable copy.
     pub(super) fn assess_losses(&mut self, snapshot: &ClusterSnapshot<'_>) {
         for (node, _) in NodeIndex::all(snapshot.processes.len())
             .zip(snapshot.processes)
-            .filter(|(_, it)| !it.exists && it.starts > 0)
+            .filter(|(_, process)| !process.exists && process.starts > 0)
         {
             if self.known.losses.on_node_destroyed(snapshot.at_ns, node.id()) {
                 self.overlap.on_data_lost(node.id(), |key| snapshot.homes(key).contains(&node.id()));
@@ -31,8 +31,8 @@ impl Oracle {
             .zip(snapshot.processes)
             .filter(|(_, process)| process.exists);
         let lost_ns = existing
-            .map(|(node, it)| self.known.losses.disk_lost_ns(node.id()).filter(|_| it.node.is_none()));
-        // All nodes are down, and have got old or empty disks at the same moment.
+            .map(|(node, process)| self.known.losses.disk_lost_ns(node.id()).filter(|_| process.node.is_none()));
+        // All nodes are down, and got stale or empty disks at the same moment.
         if let [Some(_)] = Vec::from_iter(BTreeSet::from_iter(lost_ns))[..] {
             self.known.reaped_tombstones.on_rollback();
             self.restored_writes.clear();
@@ -51,8 +51,7 @@ impl Oracle {
                 kept.join(&self.known.reaped_tombstones.shown_by(snapshot.truth, key, held));
             }
             let missing = acked.without(&kept).filter_map(|place| snapshot.truth.write_at(example, place));
-            // The fault is not to blame for a write that a node had dropped before, unless it has destroyed the winner of a bucket
-            // with one value.
+            // The fault is not to blame for a write that a node had already dropped, unless it destroyed the winner in a single-value bucket.
             let has_one_value = self.findings.one_value.period(key).is_some();
             let is_gone = |(winner, _)| has_one_value && !snapshot.truth.is_among(winner, &kept);
             self.destroyed
@@ -60,7 +59,7 @@ impl Oracle {
         }
     }
 
-    /// `node` goes on with an old copy of its disk. What was reaped since may return from there, but nothing else.
+    /// Called when `node` continues with a stale disk. What was reaped in the meantime may reappear from it, but nothing else.
     pub(super) fn on_old_data_kept(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         let has_one_home = snapshot.statuses().any(|status| status.cluster().homes_per_get() == 1);
         if has_one_home || self.known.losses.may_have_last_copy(node) {
@@ -71,15 +70,13 @@ impl Oracle {
         }
     }
 
-    /// All nodes are restored from backups. If that of `node` was made of an old copy, the backups are from different moments, and
-    /// no node can know what was reaped between them.
+    /// Called when all nodes are restored from backups. If `node`'s backup was taken from a stale disk, the backups are from different moments, and no node can know what was reaped in between.
     pub fn on_backup_restored(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         self.in_doubt.insert(node.id());
         self.excuse_reaped_writes(snapshot, node.id(), |_, _| true);
     }
 
-    /// `node` passes on its own writes of the boots that its disk names, although some may be older than the copy, and all
-    /// of buckets with one home.
+    /// Called when `node` detects that its disk is stale. It still hands on its own writes from the boots recorded on the disk, although some may predate the snapshot, and all writes to buckets with one home.
     pub(super) fn on_old_copy(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         if self.outdated_disks.contains(&node) {
             self.node_outages.on_old_copy(snapshot.at_ns, NodeIndex::from_id(node));
@@ -106,7 +103,7 @@ impl Oracle {
         for key in disk.keys().filter(|_| self.outdated_disks.contains(&node)) {
             let kept = disk.read(key).versions().iter().filter(|version| is_kept(key, version.dot.actor));
             let writes = kept.filter_map(|version| snapshot.truth.of_version(version));
-            // In a bucket with one value, a tombstone also stands for the writes that its client has not seen.
+            // In a single-value bucket, a tombstone also covers writes that its client had not seen.
             let keeps_one = self.findings.one_value.period(key).is_some();
             self.siblings.revived.extend(writes.filter(|write| {
                 reaped.is_optional(snapshot.truth, key, *write)
@@ -120,12 +117,12 @@ impl Oracle {
         self.destroyed.iter().copied().chain(changes).collect()
     }
 
-    /// All nodes are up, no request is under way, and no hint is left.
+    /// Called when all nodes are up, no request is in flight, and no hint is left.
     pub fn on_drained(&mut self, snapshot: &ClusterSnapshot<'_>, ring: &Ring) {
         self.hints_suffice.on_drained(snapshot, ring, &self.known, &mut self.findings);
     }
 
-    /// The nodes should have found nothing to do for `rest_ns`.
+    /// Checks that the nodes have been idle for `rest_ns`.
     pub fn on_rest_over(&mut self, at_ns: u64, rest_ns: u64) {
         self.findings.count(Promise::AtRest, 1);
         if at_ns < self.rest.last_work_ns + rest_ns {
@@ -133,9 +130,7 @@ impl Oracle {
         }
     }
 
-    /// Returns `history` with the outcome `Refused` for each delete of unknown outcome that no node has executed. The
-    /// checker would otherwise assume that the delete was done, and that its tombstone was reaped. The writes that an
-    /// operator has `undone` get the outcome `Unknown`.
+    /// Returns `history` with corrected outcomes. A delete of unknown outcome that no node executed becomes `Refused`, since the checker would otherwise assume that it was applied and its tombstone reaped. Writes that an operator has `undone` become `Unknown`.
     pub fn with_known_outcomes(&self, history: &History, undone: &BTreeSet<WriteId>) -> History {
         let mut known = History::default();
         for write in history.writes() {
@@ -151,7 +146,7 @@ impl Oracle {
         known
     }
 
-    /// Checks the history of the clients, with the explanations that the oracles have for its findings.
+    /// Checks the clients' history, using the oracles' explanations for what it finds.
     pub fn check_history(&self, history: &History, copies: &Copies) -> Verdict {
         let destroyed =
             |lost| self.destroyed.contains(&lost).then(|| "is gone: faults destroyed all its copies".into());
@@ -198,7 +193,7 @@ impl Oracle {
         self.add_verdict(history, copies, verdict);
     }
 
-    /// A [`Verdict`] has only sentences for these promises, so their cases are looked up again, in the same order.
+    /// Adds the violations in `verdict`. It has only messages for these invariants, so the details are looked up again, in the same order.
     fn add_verdict(&mut self, history: &History, copies: &Copies, verdict: &Verdict) {
         let of_write = |kind, write| {
             let mut facts = Violation::of(kind).write(write);
@@ -210,7 +205,7 @@ impl Oracle {
             (Promise::NoResurrect, ViolationKind::Returned, resurrected, &verdict.resurrected),
             (Promise::SiblingBound, ViolationKind::KeptBeside, false_siblings, &verdict.false_siblings),
         ];
-        for (promise, kind, find, sentences) in superseded.into_iter().filter(|it| !it.3.is_empty()) {
+        for (promise, kind, find, sentences) in superseded.into_iter().filter(|check| !check.3.is_empty()) {
             let cases = find(history, copies).into_iter().filter(|case| !may_return(case.old));
             for (SupersededVersion { old, successor }, sentence) in cases.zip(sentences) {
                 self.findings.add(promise, of_write(kind, old).successor(successor), || sentence.clone());
@@ -223,7 +218,7 @@ impl Oracle {
         }
     }
 
-    /// Keeps the facts of writes that a check at `at_ns` has found lost.
+    /// Records the details of the writes that a check at `at_ns` found to be lost.
     pub fn note_lost(&mut self, at_ns: u64, lost: &[LostWrite], key_of: impl Fn(WriteId) -> Option<Key>) {
         for LostWrite { write, why, .. } in lost.iter().take(Violations::EXAMPLES_MAX - self.lost.len()) {
             let has_one_value =
@@ -238,7 +233,7 @@ impl Oracle {
         }
     }
 
-    /// Counts the writes of `history` as cases of the promises that the checker has checked for them.
+    /// Counts the writes in `history` as cases of the invariants that were checked for them.
     pub fn count_cases(&mut self, history: &History) {
         let replacing = history.acked().filter(|write| !write.seen.is_empty()).count();
         let refused = history.writes().filter(|write| write.outcome == Outcome::Refused).count();

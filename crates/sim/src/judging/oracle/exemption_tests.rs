@@ -1,4 +1,4 @@
-//! Tests that an exemption of the oracles needs its proof, and ends with its cause.
+//! Tests that each of the oracles' exemptions requires proof, and ends when its cause does.
 
 use std::sync::Arc;
 
@@ -18,8 +18,8 @@ use crate::simulator::{Observers, Simulator};
 
 const SECOND: u64 = 1_000_000_000;
 
-/// Four idle nodes with empty disks, and one write that the first home of its key has coordinated.
-struct Story {
+/// Four idle nodes with empty disks, and one write coordinated by the first home of its key.
+struct Fixture {
     scenario: Scenario,
     oracle: Oracle,
     processes: Vec<Process>,
@@ -30,7 +30,7 @@ struct Story {
     write: WriteId,
 }
 
-impl Story {
+impl Fixture {
     fn new() -> Self {
         let text = "name = 'idle'\nabout = ''\nduration = '1s'\nsettle = '9s'\n[cluster]\nnodes = 4\npartitions = 8\nold_ring = true
             anti_entropy = false\nhint_bytes_max = 1\nsiblings_bytes_max = 100\n[workload.registers]\nkeys = 1\nclients = 1\nrate = 0.001";
@@ -73,7 +73,7 @@ impl Story {
         disk.log.sync(false).unwrap();
     }
 
-    /// Returns the excuse for a third home that lacks the write, which was acknowledged at second 20.
+    /// Returns the exemption used when the third home is missing the write, which was acknowledged at second 20.
     fn excuse_of_missing_hint(mut self) -> Option<Exemption> {
         (0..2).for_each(|place| self.store(place, None));
         let coordinator = self.nodes[0];
@@ -86,7 +86,7 @@ impl Story {
         self.excuse(Promise::HintsSuffice)
     }
 
-    /// Returns the excuse for a get that misses the write, although all homes had acknowledged it before `events`.
+    /// Returns the exemption used when a get misses the write, although all homes acknowledged it before `events`.
     fn excuse_of_stale_get(mut self, events: impl FnOnce(&mut Self)) -> Option<Exemption> {
         let homes = self.nodes[..3].to_vec();
         let write = self.write;
@@ -119,12 +119,12 @@ impl Story {
 #[test]
 fn a_refused_hint_needs_a_full_disk_during_the_put() {
     let excuse = |hints, second| {
-        let mut story = Story::new();
-        let home = story.nodes[2];
-        let fallback = story.nodes[3];
-        (0..hints).for_each(|_| story.store(3, Some(home)));
-        story.at(second, |oracle, now| oracle.on_hint_refused(now, fallback, home, &key()));
-        story.excuse_of_missing_hint()
+        let mut fixture = Fixture::new();
+        let home = fixture.nodes[2];
+        let fallback = fixture.nodes[3];
+        (0..hints).for_each(|_| fixture.store(3, Some(home)));
+        fixture.at(second, |oracle, now| oracle.on_hint_refused(now, fallback, home, &key()));
+        fixture.excuse_of_missing_hint()
     };
     assert_eq!([excuse(1, 20), excuse(0, 20), excuse(1, 19)], [Some(Exemption::HintRefused), None, None]);
 }
@@ -132,60 +132,60 @@ fn a_refused_hint_needs_a_full_disk_during_the_put() {
 #[test]
 fn a_lost_copy_must_have_mattered_and_excuses_nothing_after_its_repair() {
     for (place, excuse) in [(2, Some(Exemption::CopyLost)), (3, None)] {
-        let mut story = Story::new();
-        story.lose_key(place);
-        assert_eq!(story.excuse_of_missing_hint(), excuse);
-        assert_eq!(Story::new().excuse_of_stale_get(|story| story.lose_key(place)), excuse);
+        let mut fixture = Fixture::new();
+        fixture.lose_key(place);
+        assert_eq!(fixture.excuse_of_missing_hint(), excuse);
+        assert_eq!(Fixture::new().excuse_of_stale_get(|fixture| fixture.lose_key(place)), excuse);
     }
-    let lose_and_repair = |story: &mut Story| {
-        story.lose_key(2);
-        (0..3).for_each(|place| story.store(place, None));
+    let lose_and_repair = |fixture: &mut Fixture| {
+        fixture.lose_key(2);
+        (0..3).for_each(|place| fixture.store(place, None));
     };
-    assert_eq!(Story::new().excuse_of_stale_get(lose_and_repair), None);
+    assert_eq!(Fixture::new().excuse_of_stale_get(lose_and_repair), None);
 }
 
 #[test]
 fn the_last_copy_may_be_dropped_only_if_its_receiver_has_acknowledged_it_and_lost_it_since() {
     let violations = |sent_second: u64, is_acknowledged| {
-        let mut story = Story::new();
-        let home = story.nodes[0];
-        let node = story.nodes[3];
-        let write = story.write;
+        let mut fixture = Fixture::new();
+        let home = fixture.nodes[0];
+        let node = fixture.nodes[3];
+        let write = fixture.write;
         let state = siblings(&[version(dot(1, 1), &[], 1)]);
         let op = cartwheel_core::id::OpId(1);
         let message = ReplicaMessage::Write { op, key: key(), siblings: state.clone(), owed: None, fence: 0 };
-        let requests = &mut story.oracle.known.replica_requests;
+        let requests = &mut fixture.oracle.known.replica_requests;
         requests.on_message(sent_second * SECOND, node, &message);
         if is_acknowledged {
             requests.on_acknowledgement(node, op, home);
         }
-        story.lose_key(0);
-        story.at(22, |oracle, now| {
+        fixture.lose_key(0);
+        fixture.at(22, |oracle, now| {
             oracle.handoff.on_write_acknowledged(now, &key(), write);
             let removal = handoff::Removal { node, key: &key(), state: &state, requested_ns: now.at_ns };
             oracle.check_last_copy(now, removal, &[vec![home]]);
         });
-        story.oracle.findings.violations(Promise::HandoffSafe).count
+        fixture.oracle.findings.violations(Promise::HandoffSafe).count
     };
     assert_eq!([violations(19, true), violations(19, false), violations(21, true)], [0, 1, 1]);
 }
 
 #[test]
-fn a_write_without_a_ttl_may_end_only_as_the_attempt_of_a_repeated_request() {
+fn a_write_without_a_ttl_may_expire_only_as_an_attempt_of_a_retried_request() {
     let violations = |is_repeated, written_at| {
-        let mut story = Story::new();
+        let mut fixture = Fixture::new();
         if is_repeated {
-            story.history.mark_repeated(story.write);
+            fixture.history.mark_repeated(fixture.write);
         }
-        let scenario = Scenario { expiry: Some(Default::default()), ..story.scenario.clone() };
+        let scenario = Scenario { expiry: Some(Default::default()), ..fixture.scenario.clone() };
         let mut expiry = expiry::ExpiryOracle::new(&scenario);
         let ended = Version { written_at, expiry: Expiry(WallTime(1)), ..version(dot(1, 1), &[], 1) };
         let ended = siblings(&[ended]);
-        let node = story.nodes[0];
-        story.at(20, |oracle, now| {
+        let node = fixture.nodes[0];
+        fixture.at(20, |oracle, now| {
             expiry.on_update(now, node, &key(), (&siblings(&[]), &ended), &mut oracle.findings);
         });
-        story.oracle.findings.violations(Promise::Expires).count
+        fixture.oracle.findings.violations(Promise::Expires).count
     };
     assert_eq!(violations(true, WallTime(0)), 0);
     assert_eq!(violations(false, WallTime(0)), 1);
@@ -195,16 +195,16 @@ fn a_write_without_a_ttl_may_end_only_as_the_attempt_of_a_repeated_request() {
 #[test]
 fn a_restored_disk_with_the_latest_ring_is_no_rival() {
     let excuse = |saved: fn(&Ring) -> Option<&Ring>| {
-        Story::new().excuse_of_stale_get(|story| {
-            story.at(20, |oracle, now| oracle.overlap.on_ring_changed(now, NodeId(1), &mut oracle.findings));
-            story.oracle.overlap.on_disk_restored(saved(&story.ring));
+        Fixture::new().excuse_of_stale_get(|fixture| {
+            fixture.at(20, |oracle, now| oracle.overlap.on_ring_changed(now, NodeId(1), &mut oracle.findings));
+            fixture.oracle.overlap.on_disk_restored(saved(&fixture.ring));
         })
     };
     assert_eq!([excuse(|_| None), excuse(|ring| Some(ring))], [Some(Exemption::RivalRings), None]);
 }
 
 #[test]
-fn old_data_may_be_kept_only_beside_another_loss() {
+fn old_data_may_be_kept_only_after_another_loss() {
     let mut losses = losses::Losses::default();
     losses.on_disk_lost(1, NodeId(1));
     assert!(!losses.may_have_last_copy(NodeId(1)));
@@ -231,8 +231,8 @@ fn a_bucket_with_one_value_may_not_drop_a_write_without_a_rival() {
 
 #[test]
 fn a_write_is_too_large_by_the_limit_of_the_scenario_and_not_by_that_of_its_node() {
-    let mut story = Story::new();
-    let disk = &mut story.processes[NodeIndex::from_id(story.nodes[0]).position()].disk;
+    let mut fixture = Fixture::new();
+    let disk = &mut fixture.processes[NodeIndex::from_id(fixture.nodes[0]).position()].disk;
     let empty = Version { value: Value::Data(Default::default()), ..version(dot(1, 1), &[], 1) };
     let merge = Update::Merge { siblings: siblings(&[empty]), owed: None, policy: Policy::KeepSiblings };
     disk.apply(Ticket(1 << 40), &key(), &merge).unwrap();
@@ -256,7 +256,7 @@ fn a_write_is_too_large_by_the_limit_of_the_scenario_and_not_by_that_of_its_node
             flaw: None,
         });
         is_too_large(
-            &story.scenario.cluster,
+            &fixture.scenario.cluster,
             disk,
             &key(),
             &Update::CoordinateWithin { siblings_bytes_max: 1, coordinate },

@@ -1,9 +1,6 @@
-//! Checks the promise `Expires`: a value goes when its time to live is up, neither earlier nor later than the clocks explain,
-//! and it stays gone.
+//! The `Expires` invariant: a value disappears when its time to live is up, no earlier or later than clock errors explain, and stays gone.
 //!
-//! One node sets the time of the expiry, and another one may find that it has come. Each may be as wrong as the majority of the
-//! clocks that it was able to read. A minority of wrong clocks excuses nothing while a node can read the others. A node that
-//! has not read a majority has no excuse for a tombstone.
+//! One node sets the expiry time, and another may decide that it has passed. Each may be as wrong as the majority of the clocks it could read. A minority of wrong clocks excuses nothing while a node can read the others. A node that has not read a majority has no excuse for creating a tombstone.
 
 mod clock_errors;
 mod requested_ttls;
@@ -31,22 +28,22 @@ const SECOND_NS: u64 = 1_000_000_000;
 
 #[derive(Debug, Default)]
 pub struct ExpiryOracle {
-    /// `None`: nothing can expire so far, and the oracle checks nothing.
+    /// `None` as long as nothing can expire, in which case the oracle checks nothing.
     bucket_ttl: Option<u32>,
-    /// Only the run of an application has these.
+    /// Present only in application runs.
     requested_ttls: Option<RequestedTtls>,
-    /// The times of all writes so far lie within these limits. The same holds for listings, and for tombstones.
+    /// Bounds on the clock error of all writes so far. The next two fields are the same for listings and tombstones.
     of_writes: Option<Leads>,
     of_listings: Option<Leads>,
     of_tombstones: Option<Leads>,
-    /// These are the limits for the responses of the present step.
+    /// Bounds on the clock error of the current step's responses.
     of_responses: Option<Leads>,
-    /// No node had a reason to assume a later time.
+    /// The latest time that any node had reason to assume.
     pub latest_wall: WallTime,
     lives: Lookup<Mortal, Life>,
-    /// A time that each coordinator knew to have passed when it began a change of a data type.
+    /// For each data type update, a time that its coordinator knew had passed when it started.
     changes: Lookup<(NodeId, RequestId), WallTime>,
-    /// Until this time, a node has a put whose timeout is too short for the whole wait for clocks.
+    /// Until when each node has a put whose timeout is too short to wait for all clock readings.
     hurried_until_ns: BTreeMap<NodeId, u64>,
     /// The writes that a disk or a response has shown as expired.
     pub expired: BTreeSet<WriteId>,
@@ -56,7 +53,7 @@ pub struct ExpiryOracle {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Mortal {
     Put(WriteId),
-    /// Only the changes of an application's data types are followed.
+    /// Tracked only for an application's data types.
     Change(RequestId),
 }
 
@@ -77,16 +74,16 @@ impl fmt::Display for Mortal {
 
 #[derive(Debug, Default)]
 struct Life {
-    /// The write may have got any time between these two. Both are 0 if it must live for ever.
+    /// The write's time to live lies between this and `longest_ttl_ns`. Both are 0 if it must never expire.
     ttl_ns: u64,
     longest_ttl_ns: u64,
     follows_bucket: bool,
     has_ended: bool,
-    /// The write first reached a node at this time.
+    /// When the write first reached a node.
     began_ns: u64,
-    /// The write last got a dot at this time.
+    /// When the write last got a dot.
     stored_ns: u64,
-    /// This is false if the write has reached a node that may not have known the `ttl` of its bucket.
+    /// `false` if the write reached a node that may not have known its bucket's `ttl`.
     must_expire: bool,
 }
 
@@ -104,14 +101,14 @@ impl Life {
     }
 }
 
-/// Returns the most by which a time within `ahead` can lead one within `behind`.
+/// Returns the maximum by which a time within `ahead` can lead one within `behind`.
 fn gap_ns(behind: Option<Leads>, ahead: Option<Leads>) -> u64 {
     let gap_us = behind.zip(ahead).map_or(0, |(behind, ahead)| ahead.most - behind.least);
-    // Wall clocks leave out the nanoseconds.
+    // Wall clocks truncate to microseconds.
     (u64::try_from(gap_us).unwrap_or(0) + 1) * 1_000
 }
 
-/// Returns a change in `before` that `version` contains, although the data type had expired by the time `passed`.
+/// Returns an update from `before` that `version` contains, although the data type had expired by the time `passed`.
 fn revived_change(before: &Siblings, version: &Version, passed: WallTime) -> Option<Dot> {
     let Value::DataType(value) = &version.value else { return None };
     let held = || {
@@ -127,7 +124,7 @@ impl ExpiryOracle {
         Self { bucket_ttl: scenario.expiry.as_ref().map(|expiry| expiry.bucket_ttl), ..Self::default() }
     }
 
-    /// The checks cost time, so they begin with the first time to live.
+    /// Switches to application mode. The checks are expensive, so they start only with the first time to live.
     pub fn serve_application(&mut self) {
         self.bucket_ttl = None;
         self.requested_ttls = Some(RequestedTtls::default());
@@ -143,7 +140,7 @@ impl ExpiryOracle {
         write.map(Mortal::Put).or(self.requested_ttls.as_ref().map(|_| Mortal::Change(request)))
     }
 
-    /// Call this when `node` has handled an input, before its outputs are executed.
+    /// Called after `node` has handled an input, before its outputs are executed.
     pub fn on_step(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, outputs: &[Output]) {
         let is_gossip = |output: &Output| {
             matches!(output, Output::Send { message: Message::Swim(_) | Message::Membership(_), .. })
@@ -160,7 +157,7 @@ impl ExpiryOracle {
             return;
         };
         let now = process.clock.read(at_ns);
-        // After its start, a node must give its peers the time to answer.
+        // After starting, a node must give its peers time to answer.
         let has_waited = now.monotonic
             >= process.clock.read(process.started_ns).monotonic + process.config.replica_timeout;
         self.of_responses = (errors.has_majority || has_waited).then_some(errors.of_reads);
@@ -171,7 +168,7 @@ impl ExpiryOracle {
         let passed = (at_ns / 1_000).saturating_add_signed(errors.of_reads.least);
         let is_sure = errors.has_majority && !status.awaits_clocks(now);
         self.note_changes(status.node(), outputs, WallTime(if is_sure { passed } else { 0 }));
-        // A node that says that it begins no requests needs no excuse for any.
+        // A node that reports it is not starting requests needs no allowance for any.
         let takes_part = status.serves() || process.takes_part(at_ns);
         let is_hurried = self.hurried_until_ns.get(&status.node()).is_some_and(|&until| at_ns <= until);
         let may_begin = !status.awaits_clocks(now) || is_hurried && errors.has_majority;
@@ -195,7 +192,7 @@ impl ExpiryOracle {
         }
     }
 
-    /// A coordinator that held `before` has changed a data type to `version`. That must not take over a value which had expired.
+    /// Checks that a coordinator that updated a data type from `before` to `version` did not carry over an expired value.
     pub fn on_changed(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -246,12 +243,12 @@ impl ExpiryOracle {
         let began_ns = snapshot.at_ns;
         let process = &snapshot.processes[NodeIndex::from_id(node).position()];
         let timeout = request.timeout.unwrap_or(process.config.request_timeout);
-        // The wait for the node's start takes from the same time.
+        // Waiting for the node to start counts against the same timeout.
         if timeout / 4 < process.config.replica_timeout || !process.takes_part(began_ns) {
             let until_ns = self.hurried_until_ns.entry(node).or_default();
             *until_ns = (began_ns + timeout.as_nanos() as u64).max(*until_ns);
         }
-        // A request that waits gets the properties of a later moment.
+        // A request that has to wait uses the bucket properties of a later moment.
         let now = process.clock.read(began_ns);
         let status = snapshot.status(node).filter(|status| status.serves() && !status.awaits_clocks(now));
         let knows_bucket = status.is_some_and(|status| status.effective_props_of_key(&request.key).ttl > 0);
@@ -264,11 +261,11 @@ impl ExpiryOracle {
         }
     }
 
-    /// A coordinator changes a data type, and first drops what has expired at `now`.
+    /// Called when a coordinator updates a data type, after dropping what has expired at `now`.
     pub fn on_change(&self, key: &Key, before: &Siblings, now: WallTime, findings: &mut Findings) {
         if before.next_expiry().is_due(now) && !before.next_expiry().is_due(self.latest_wall) {
             findings.add(Promise::Expires, Violation::of(ViolationKind::Other).key(key), || {
-                format!("a change has emptied {key} before its time was up")
+                format!("a change emptied {key} before it had expired")
             });
         }
     }
@@ -342,10 +339,10 @@ impl ExpiryOracle {
                 self.check_expired(snapshot, node, version, early_ns, findings);
                 continue;
             }
-            // The versions of a data type go together, with the last one.
-            let is_data_type = |it: &Version| matches!(it.value, Value::DataType(_));
+            // The versions of a data type expire together, with the last one.
+            let is_data_type = |other: &Version| matches!(other.value, Value::DataType(_));
             if is_data_type(version)
-                && state.versions().iter().any(|it| is_data_type(it) && it.expiry > version.expiry)
+                && state.versions().iter().any(|other| is_data_type(other) && other.expiry > version.expiry)
             {
                 continue;
             }
@@ -377,7 +374,7 @@ impl ExpiryOracle {
         early_ns: u64,
         findings: &mut Findings,
     ) {
-        // The attempt that a retry has replaced can leave a tombstone without a time.
+        // An attempt that a retry superseded can leave a tombstone without a timestamp.
         let request = snapshot.truth.own_request(version.request, &version.value);
         if version.written_at == WallTime(0) && snapshot.truth.is_repeated(request) {
             return;
@@ -403,7 +400,7 @@ impl ExpiryOracle {
             Some(life) if snapshot.at_ns + early_ns < life.began_ns + life.ttl_ns => {
                 let facts = found(ViolationKind::WrongExpiry, node, snapshot.at_ns).write(write.put());
                 findings.add(Promise::Expires, facts, || {
-                    format!("{write} expired on {node} at {at} already: {}", life.describe(early_ns))
+                    format!("{write} expired early on {node} at {at}: {}", life.describe(early_ns))
                 });
             }
             Some(_) => {}

@@ -1,6 +1,6 @@
-//! Checks a part of `DurableAck`: a node that has agreed to reap a key stores no write of it with a lower fence, also after a restart.
+//! Part of `DurableAck`: once a node has agreed to reap a key, it stores no write to that key with a lower fence, even after a restart.
 //!
-//! Such a write brings a deleted value back only if it is very late, so the oracle does not wait for that.
+//! Such a write resurrects a deleted value only if it is very late, so the oracle does not wait for that to happen.
 
 use cartwheel_check::ViolationKind;
 use cartwheel_core::Key;
@@ -12,16 +12,16 @@ use crate::simulator::lookup::Lookup;
 
 #[derive(Debug, Default)]
 pub struct FenceOracle {
-    /// The last question that the first node has got from the second one, and its fence.
+    /// The last reap request that the first node received from the second, and its fence.
     questions: Lookup<(NodeId, NodeId), (OpId, u64)>,
     /// The highest fence under which a node has agreed to reap a key.
     agreed: Lookup<Key, Vec<(NodeId, u64)>>,
-    /// The input that a node is handling is a write with this fence, which is lower than the agreed one.
+    /// The write's fence and the agreed one, if the current input is a write whose fence is too low.
     barred_write: Option<(u64, u64)>,
 }
 
 impl FenceOracle {
-    /// Call this first for each input.
+    /// Must be called first for each input.
     pub fn on_input(&mut self) {
         self.barred_write = None;
     }
@@ -47,7 +47,7 @@ impl FenceOracle {
         self.barred_write = higher.map(|(_, agreed)| (fence, *agreed));
     }
 
-    /// `node` merges a state into its record of `key`. A node that `may_have_forgotten` has lost its disk or its saved state.
+    /// Called when `node` merges a state into its record of `key`. A node `may_have_forgotten` if it lost its disk or its saved state.
     pub fn on_merge(
         &self,
         at_ns: u64,
@@ -66,7 +66,7 @@ impl FenceOracle {
         }
     }
 
-    /// Forgets all agreements, so that a long run does not grow.
+    /// Forgets all agreements, to bound memory in long runs.
     pub fn forget(&mut self) {
         self.agreed.clear();
     }

@@ -1,4 +1,4 @@
-//! Collects the cases that the oracles have checked, their violations, and the exemptions that they have used.
+//! The cases that the oracles checked, the violations they found, and the exemptions they used.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use super::one_value::{Missing, OneValueBuckets};
 use crate::explanation::report::Violations;
 use crate::node_index::NodeIndex;
 
-/// Begins the facts of a violation that `node` shows at `at_ns`.
+/// Starts building a violation observed at `node` at `at_ns`.
 pub fn found(kind: ViolationKind, node: NodeId, at_ns: u64) -> Violation {
     Violation::of(kind).node(number(node)).at_ns(at_ns)
 }
@@ -25,19 +25,19 @@ pub fn number(node: NodeId) -> u32 {
 pub struct Findings {
     cases: [u64; Promise::ALL.len()],
     violations: BTreeMap<Promise, Violations>,
-    /// The facts of each example in `violations`.
+    /// The details of each example in `violations`.
     pub facts: Vec<Violation>,
     pub exemptions: BTreeMap<Exemption, u64>,
     pub one_value: OneValueBuckets,
 }
 
 impl Findings {
-    /// `policy` is the default of the cluster.
+    /// `policy` is the cluster's default.
     pub fn new(policy: Policy) -> Self {
         Self { one_value: OneValueBuckets::new(policy), ..Self::default() }
     }
 
-    /// Counts cases that an oracle checks, whatever the result is.
+    /// Counts cases that an oracle checked, whatever the result.
     pub fn count(&mut self, promise: Promise, cases: usize) {
         self.cases[promise as usize] += cases as u64;
     }
@@ -51,7 +51,7 @@ impl Findings {
         }
     }
 
-    /// Adds a violation that consists in a missing write, unless the bucket of `key` may have dropped the write.
+    /// Adds a violation for a missing write, unless `key`'s single-value bucket may have dropped it.
     pub fn add_missing(
         &mut self,
         promise: Promise,

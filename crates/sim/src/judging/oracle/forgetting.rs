@@ -7,7 +7,7 @@ use super::{Oracle, Promise};
 use crate::simulator::workload::{Obsolete, Truth};
 
 impl Oracle {
-    /// `truth` has already forgotten what is obsolete. `is_old` returns whether all nodes are done with a request.
+    /// Forgets what is obsolete, which `truth` has already done. `is_old` returns whether all nodes have finished with a request.
     pub fn forget(
         &mut self,
         truth: &Truth,

@@ -1,10 +1,9 @@
-//! Checks the promise `Bounded`: the metadata of a key grows only with the starts of nodes, however often the key is written,
-//! deleted, expired or retried.
+//! The `Bounded` invariant: a key's metadata grows only with node restarts, however often the key is written, deleted, expired or retried.
 //!
-//! - A node gives a key a new actor only after it has started, or has been without a record of the key.
-//! - A past remembers a limited number of retries.
+//! - A node gives a key a new actor only after a restart, or after it had no record of the key.
+//! - A causal history remembers a limited number of retries.
 //!
-//! The tests of `crates/spec` measure the bytes that follow from this.
+//! The tests in `crates/spec` measure the resulting size in bytes.
 
 use cartwheel_check::ViolationKind;
 use cartwheel_core::Key;
@@ -22,7 +21,7 @@ const PAST_ENTRIES: usize = 256;
 
 #[derive(Debug, Default)]
 pub struct GrowthOracle {
-    /// The actor of each node's last write of a key, for as long as the node has had the record.
+    /// The actor of each node's last write to a key, as long as the node has kept the record.
     actors: Lookup<(NodeIndex, Key), Option<Actor>>,
     retries_max: usize,
 }
@@ -40,7 +39,7 @@ impl GrowthOracle {
         }
     }
 
-    /// A boot on an old copy of the disk can have the number of an earlier one.
+    /// Forgets the node's actors, because a boot from a stale disk can reuse an earlier boot count.
     pub fn on_disk_lost(&mut self, node: NodeIndex) {
         self.actors.retain(|(of, _), _| *of != node);
     }
@@ -71,18 +70,18 @@ impl GrowthOracle {
             last.filter(|last| *last != actor && (last.store, last.boot) == (actor.store, actor.boot))
         {
             report(format!(
-                "as the new actor {actor}, although it has had {last} and the record since its start"
+                "as the new actor {actor}, although it has kept {last} and the record since it started"
             ));
         }
 
         let version = change.siblings.versions().iter().find(|version| version.dot == dot);
         let retries = version.map_or(0, |version| version.past.attempt_entries().len());
-        // Beside a hidden version, a write takes over the pasts of those that it replaces, and only the next write prunes that.
+        // If there is a hidden version, a write inherits the causal histories of those it replaces, and only the next write prunes them.
         let has_hidden = matches!(update, Update::Coordinate { policy: Policy::OneValue, .. })
             && change.siblings.versions().len() > 1;
         let retries_max = self.retries_max * if has_hidden { 2 } else { 1 };
         if retries > retries_max {
-            report(format!("with {retries} retries in its past, although {retries_max} are the limit"));
+            report(format!("with {retries} retries in its causal history, the limit is {retries_max}"));
         }
     }
 }
@@ -100,7 +99,7 @@ mod tests {
     use super::*;
     use crate::judging::oracle::test_history::{dot, key};
 
-    /// Lets a node write twice. `between` changes its record in the meantime, and returns the boot of the second write.
+    /// Has a node write twice. `between` modifies its record in between, and returns the boot count for the second write.
     fn violations(between: fn(&mut Record) -> u64) -> usize {
         let mut oracle = GrowthOracle::default();
         let mut findings = Findings::default();

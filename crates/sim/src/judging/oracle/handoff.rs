@@ -1,16 +1,14 @@
-//! Checks the promise `HandoffSafe`: a node drops data only if the right other nodes hold it durably.
+//! The `HandoffSafe` invariant: a node drops data only if the right other nodes hold it durably.
 //!
-//! There are three ways in which a record can leave a disk:
+//! Data can leave a disk in three ways:
 //!
-//! - *Handoff* drops a record from a node that is not one of its homes. At that moment every home must durably hold a
-//!   state that covers the record. The homes may be those of any ring version that is in use.
-//! - *Hint delivery* deletes a hint. At that moment the home must durably hold the state that the hint was for.
-//! - *Reaping* drops a tombstone from a home. At that moment no disk may hold anything that it had superseded.
+//! - *Handoff* drops a record from a node that is not one of its homes. At that moment, every home must durably hold a state that covers the record. The homes may be those of any ring version in use.
+//! - *Hint delivery* deletes a hint. At that moment, the home must durably hold the hinted state.
+//! - *Reaping* drops a tombstone from a home. At that moment, no disk may hold anything it superseded.
 //!
 //! The last durable copy of an acknowledged write must never be dropped, except by reaping a tombstone.
 //!
-//! A home may have lost a copy through a fault after it acknowledged it. The node that drops its own is not to blame,
-//! even if that was the last one.
+//! A home may lose a copy to a fault after acknowledging it. The node that then drops its own copy is not to blame, even if that was the last one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,12 +24,12 @@ use super::one_value::Missing;
 use super::{ClusterSnapshot, Findings, Promise, join, seconds};
 use crate::simulator::workload::{Truth, WriteSet};
 
-/// A home may have acknowledged the dropped record up to this long before the removal was requested.
+/// How long before the removal was requested a home may have acknowledged the record.
 const ACKNOWLEDGED_WITHIN_NS: u64 = 5_000_000_000;
 
 #[derive(Debug, Default)]
 pub struct HandoffOracle {
-    /// The acknowledged writes of each key. One of them is named, to look up the others in the ground truth.
+    /// The acknowledged writes of each key, with one write ID for looking up the others in the ground truth.
     acked: BTreeMap<Key, (WriteId, WriteSet)>,
 }
 
@@ -41,7 +39,7 @@ pub struct Removal<'a> {
     pub key: &'a Key,
     /// The state of the record before the removal.
     pub state: &'a Siblings,
-    /// The time at which the node may have asked its disk for the removal. It is earlier than now if that disk has hung.
+    /// The earliest time at which the node may have requested the removal. Earlier than now if its disk stalled.
     pub requested_ns: u64,
 }
 
@@ -63,7 +61,7 @@ impl HandoffOracle {
         self.acked.iter().map(|(key, (example, writes))| (key, *example, writes))
     }
 
-    /// A node drops a record because it is not one of the record's homes.
+    /// Called when a node drops a record because it is not one of its homes.
     pub fn on_handoff(
         snapshot: &ClusterSnapshot<'_>,
         losses: &Losses,
@@ -96,8 +94,7 @@ impl HandoffOracle {
         }
     }
 
-    /// Checks that a home may drop a tombstone. An outdated disk counts only once its node serves as a member and has the home's
-    /// fence, because until then the node can still detect that the disk is outdated.
+    /// Checks that a home may drop a tombstone. A stale disk counts only once its node is serving as a member and has the home's fence, because until then the node can still detect that the disk is stale.
     pub fn on_reaped(
         snapshot: &ClusterSnapshot<'_>,
         removal: Removal<'_>,
@@ -107,19 +104,19 @@ impl HandoffOracle {
     ) {
         findings.count(Promise::HandoffSafe, 1);
         let superseded = snapshot.superseded_by(removal.state);
-        let has_left = |at| snapshot.status(removal.node).is_some_and(|status| status.cluster().is_gone(at));
-        let fence = |at| snapshot.status(at).map(|status| status.cluster().fence);
-        let serves = |at| {
-            snapshot.status(at).is_some_and(|status| status.serves())
-                && !has_left(at)
-                && fence(at) >= fence(removal.node)
+        let has_left = |holder| snapshot.status(removal.node).is_some_and(|status| status.cluster().is_gone(holder));
+        let fence = |holder| snapshot.status(holder).map(|status| status.cluster().fence);
+        let serves = |holder| {
+            snapshot.status(holder).is_some_and(|status| status.serves())
+                && !has_left(holder)
+                && fence(holder) >= fence(removal.node)
         };
-        let counts = |at: NodeId| at != removal.node && (!outdated_disks.contains(&at) || serves(at));
-        for (at, held) in snapshot.copies(removal.key).filter(|(at, _)| counts(*at)) {
+        let counts = |holder: NodeId| holder != removal.node && (!outdated_disks.contains(&holder) || serves(holder));
+        for (holder, held) in snapshot.copies(removal.key).filter(|(holder, _)| counts(*holder)) {
             let is_older =
                 |write: &WriteId| snapshot.truth.is_among(*write, &superseded) && !may_return(*write);
             if let Some(older) = snapshot.truth.of_siblings(held).find(is_older) {
-                let problem = format!("{at} still holds {older}, which it superseded");
+                let problem = format!("{holder} still holds {older}, which it superseded");
                 let facts = removal.facts(snapshot, &problem).write(older);
                 findings.add(Promise::HandoffSafe, facts, || removal.describe(snapshot, &problem));
                 return;
@@ -137,7 +134,7 @@ impl HandoffOracle {
         let Some((_, acked)) = self.acked.get(removal.key) else { return };
         let mut kept = WriteSet::default();
         for process in snapshot.processes.iter().filter(|process| process.exists) {
-            // A dropped record stays durable until the drop is synced, so only disks that still show the record count.
+            // A dropped record stays durable until the drop is synced, so only disks that still return the record count.
             if !process.disk.read(removal.key).is_empty() {
                 kept.join(&snapshot.truth.known_in(process.disk.durable(removal.key)));
             }
@@ -154,13 +151,13 @@ impl HandoffOracle {
     }
 }
 
-/// Returns a home without the record, unless all homes of one ring version hold it. `homes` lists them by version.
+/// Returns a home that is missing the record, unless all homes of some ring version hold it. `homes` is grouped by ring version.
 fn find_missing_home(homes: &[Vec<NodeId>], holds: impl Fn(NodeId) -> bool) -> Option<NodeId> {
     let missing = |homes: &Vec<NodeId>| homes.iter().copied().find(|home| !holds(*home));
     if homes.iter().any(|homes| missing(homes).is_none()) { None } else { homes.last().and_then(missing) }
 }
 
-/// Finds a write in `state` that no other disk keeps, and that is acknowledged or has seen an acknowledged write.
+/// Finds a write in `state` that no other disk has, and that is acknowledged or has seen an acknowledged write.
 fn find_last_copy(truth: &Truth, state: &Siblings, acked: &WriteSet, kept: &WriteSet) -> Option<WriteId> {
     truth.of_siblings(state).find(|write| {
         let known = truth.known_to([*write].into_iter());
@@ -240,6 +237,6 @@ mod tests {
         };
         assert_eq!(find_last_copy(&[first], &[first]), Some(second), "it carries the acknowledged one");
         assert_eq!(find_last_copy(&[second], &[first, second]), None);
-        assert_eq!(find_last_copy(&[], &[]), None, "nobody was promised anything");
+        assert_eq!(find_last_copy(&[], &[]), None, "nothing was acknowledged");
     }
 }

@@ -1,8 +1,6 @@
-//! Checks the promise `HintLive`: a hint is delivered in time if its home is up and reachable in both directions.
+//! The `HintLive` invariant: a hint is delivered in time if its home is up and reachable in both directions.
 //!
-//! The oracle inspects all disks at regular intervals. A hint can be delivered while the node that stores it and its
-//! home are up, their disks work, and no fault affects the links between them. If this lasts longer than the limit, the
-//! oracle reports the hint. When the state of the key changes, the time starts again.
+//! The oracle inspects all disks periodically. A hint is deliverable while both its holder and its home are up, their disks work, and no fault affects the links between them. The oracle reports a hint that stays deliverable for longer than the limit. The timer restarts when the key's state changes.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +14,7 @@ use super::{ClusterSnapshot, Findings, Promise, seconds};
 use crate::internal::Scenario;
 use crate::node_index::NodeIndex;
 
-/// The number of hints that are delivered to one home at the same time (`hint_batch_max`, which no scenario sets).
+/// The number of hints delivered to one home at a time (`hint_batch_max`, which no scenario sets).
 const PAGE_KEYS_MAX: u64 = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -24,7 +22,7 @@ pub struct DeliveryLimit {
     attempt_ns: u64,
     attempts: u64,
     page_ns: u64,
-    /// The time for one record while background work is throttled to its minimum rate. It is zero without throttling.
+    /// The time per record while background work is throttled to its minimum rate, or zero without throttling.
     record_ns: u64,
 }
 
@@ -37,13 +35,9 @@ const BACKGROUND_QUEUE: u64 = 200;
 impl DeliveryLimit {
     /// Derives the limit from the settings of `scenario`.
     ///
-    /// One attempt takes at most the sum of these times: a pass that gets no reply; the pause after it; and, because
-    /// the home is now suspected, the pause until it is pinged and the pause until the next pass. A page that is
-    /// acknowledged takes at most as long as a pass waits for replies.
+    /// One attempt takes at most the sum of: a pass that gets no reply; the pause after it; and, because the home is then suspected, the pause until it is pinged and the pause until the next pass. An acknowledged page takes at most as long as a pass waits for replies.
     ///
-    /// Without message loss, three attempts can fail: the pass that was already running, one that meets the tail of the
-    /// latency distribution, and one that meets a concurrent write. With loss (one message in fifty, in each
-    /// direction), nine failures in a row are less likely than one in 10^12. The limit also allows for clock drift.
+    /// Without message loss, three attempts can fail: the pass that was already running, one that hits the tail of the latency distribution, and one that races with a write. With loss (one message in fifty, in each direction), nine failures in a row are less likely than one in 10^12. The limit also allows for clock drift.
     pub fn of(scenario: &Scenario) -> Self {
         let cluster = &scenario.cluster;
         let pause = cluster.hint_interval.ns();
@@ -85,7 +79,7 @@ struct FoundHint {
     home: NodeId,
     key: Key,
     state: Digest,
-    /// The time since which nothing has prevented the delivery. `None`: something prevents it now.
+    /// Since when the hint has been deliverable, or `None` if it is not deliverable now.
     deliverable_since: Option<u64>,
     limit_ns: u64,
 }
@@ -147,9 +141,7 @@ let limit = seconds(limit_ns);
     }
 }
 
-/// Returns the time since which `holder` has been able to deliver hints to `home`: both nodes run and take part in the
-/// cluster, their disks work, and both links are free of faults. The function returns `None` if it cannot deliver them
-/// now.
+/// Returns since when `holder` has been able to deliver hints to `home`: both nodes are serving, their disks work, and both links are fault-free. Returns `None` if it cannot deliver them now.
 fn deliverable_since(snapshot: &ClusterSnapshot<'_>, holder: NodeIndex, home: NodeIndex) -> Option<u64> {
     let member = |node: NodeIndex| {
         snapshot.processes.get(node.position()).filter(|process| process.takes_part(snapshot.at_ns))
@@ -184,7 +176,7 @@ mod tests {
         }]
     }
 
-    /// `at` returns the hints of each inspection. There is one per second.
+    /// Runs one inspection per second. `at` returns the hints found at each.
     fn check_for_ten_seconds(at: impl Fn(u64) -> Vec<FoundHint>) -> Vec<String> {
         let mut oracle = HintOracle::new(LIMIT);
         let mut findings = Findings::new(Policy::KeepSiblings);

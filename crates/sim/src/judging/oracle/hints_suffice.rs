@@ -1,10 +1,8 @@
-//! Checks the promise `HintsSuffice`: without anti-entropy, hints alone bring each acknowledged write to all homes.
+//! The `HintsSuffice` invariant: without anti-entropy, hints alone bring each acknowledged write to all homes.
 //!
-//! A put continues after its response, until each home has the write or another node durably stores a hint for it. Once
-//! all homes are up and no hint is left, every home must therefore hold the write, or a later version.
+//! A put continues after its response, until each home has the write or another node durably stores a hint for it. Once all homes are up and no hint is left, every home must therefore hold the write or a later version.
 //!
-//! A write is exempt if its coordinator stopped, stood still or had a failing disk before the put was over, or if a fault
-//! has since hit a home or a node that had stored it. A home is exempt if a hint for it found no room during the put.
+//! A write is exempt if its coordinator stopped, paused or had a failing disk before the put finished, or if a fault has since hit a home or a node that had stored it. A home is exempt if there was no room for its hint during the put.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -22,15 +20,15 @@ use crate::node_index::NodeIndex;
 
 #[derive(Debug, Default)]
 pub struct HintsSufficeOracle {
-    /// The longest time that a put may continue after its response. `None`: the promise does not apply to this run.
+    /// The longest a put may continue after its response, or `None` if the invariant does not apply to this run.
     put_duration_max_ns: Option<u64>,
-    /// Acknowledged puts that may still continue, oldest first.
+    /// The acknowledged puts that may still be running, oldest first.
     running: VecDeque<AckedPut>,
-    /// The puts that are over, each with whether its coordinator has worked all the time.
+    /// The finished puts, each with whether its coordinator stayed healthy throughout.
     finished: Vec<(AckedPut, bool)>,
-    /// The last time at which a hint for each key and home found no room.
+    /// For each key and home, when there was last no room for a hint.
     refused_hints: BTreeMap<Key, BTreeMap<NodeId, u64>>,
-    /// The last time at which each node stored a state of each key, or was a home for a put of it.
+    /// For each key, when each node last stored it or was a home for a put to it.
     holders: BTreeMap<Key, BTreeMap<NodeId, u64>>,
 }
 
@@ -41,7 +39,7 @@ struct AckedPut {
     coordinator: NodeId,
     key: Key,
     write: WriteId,
-    /// The homes for which a hint found no room before the put was over.
+    /// The homes for which there was no room for a hint before the put finished.
     unhinted: Vec<NodeId>,
 }
 
@@ -51,11 +49,11 @@ impl HintsSufficeOracle {
         // In the worst case, all homes and fallbacks time out in turn before the coordinator stores the hint.
         let nodes = u64::from(cluster.nodes + cluster.spares);
         let put_duration_max_ns = 3_000_000_000 + 2 * (nodes + 1) * cluster.replica_timeout.ns();
-        let is_promised = cluster.hints && !cluster.anti_entropy;
-        Self { put_duration_max_ns: is_promised.then_some(put_duration_max_ns), ..Self::default() }
+        let applies = cluster.hints && !cluster.anti_entropy;
+        Self { put_duration_max_ns: applies.then_some(put_duration_max_ns), ..Self::default() }
     }
 
-    /// `coordinator` received the put of `write` at `received_ns`, and acknowledges it now.
+    /// Called when `coordinator` acknowledges the put of `write`, which it received at `received_ns`.
     pub fn on_put_acknowledged(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -79,7 +77,7 @@ impl HintsSufficeOracle {
         }
     }
 
-    /// No disk holds a forgotten write any more, so a home that lacks it also lacks the later one that has replaced it.
+    /// Drops the puts of forgotten writes. No disk holds those, so a home that missed one is also missing the later write that replaced it.
     pub fn retain(&mut self, keep: impl Fn(&WriteId) -> bool) {
         self.running.retain(|put| keep(&put.write));
         self.finished.retain(|(put, _)| keep(&put.write));
@@ -101,7 +99,7 @@ impl HintsSufficeOracle {
         }
     }
 
-    /// Finishes the puts from before `until_ns`. Homes must hold a write if its coordinator has worked all the time.
+    /// Finishes the puts acknowledged before `until_ns`. Homes must hold a write if its coordinator stayed healthy throughout.
     fn finish_puts(&mut self, snapshot: &ClusterSnapshot<'_>, until_ns: u64) {
         while let Some(mut put) = self.running.pop_front_if(|put| put.acknowledged_ns < until_ns) {
             let coordinator = &snapshot.processes[NodeIndex::from_id(put.coordinator).position()];
@@ -112,7 +110,7 @@ impl HintsSufficeOracle {
         }
     }
 
-    /// Checks all homes. At this time all nodes are up, no request is under way, and no hint is left.
+    /// Checks all homes. Called when all nodes are up, no request is in flight, and no hint is left.
     pub fn on_drained(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,

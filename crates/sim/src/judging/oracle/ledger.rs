@@ -1,8 +1,6 @@
-//! Judges the keys of the [ledger](crate::simulator::ledger) by their entries: what was written or imported stays, what was deleted
-//! stays away, and no counter counts an entry twice.
+//! Checks the keys of the [ledger](crate::simulator::ledger) by their entries: written or imported entries stay, deleted ones stay deleted, and no counter counts an entry twice.
 //!
-//! Reads can be stale, and failed writes can take effect late. So the oracle looks at the disks, to know whether a write is
-//! concurrent with another one.
+//! Reads can be stale, and failed writes can take effect late, so the oracle inspects the disks to tell whether two writes are concurrent.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,9 +24,9 @@ pub enum Intent {
     Remove(Entries),
     Delete,
     Import(Entries, Outcome),
-    /// The import rests on a read during a contest of rings, which may have missed a delete.
+    /// An import based on a read made while rival rings were in use, which may have missed a delete.
     DoubtfulImport(Entries),
-    /// The entry comes from another cluster, so no write of this one can have replaced it.
+    /// An import from another cluster, so no write in this one can have replaced the entry.
     ForeignImport(Entries),
 }
 
@@ -39,26 +37,26 @@ pub struct LedgerOracle(BTreeMap<Key, Account>);
 struct Account {
     is_data_type: bool,
     claims: Claims,
-    /// These claims are added if the running write is acknowledged.
+    /// The claims to add if the in-flight write is acknowledged.
     pending: Claims,
-    /// The entry that the running write adds, if any.
+    /// The entry that the in-flight write adds, if any.
     written: Entries,
     imported: Entries,
-    /// A write of unknown outcome may still take effect. The fence of a reaping ends that.
+    /// Whether a write of unknown outcome may still take effect. The fence of a reaping rules that out.
     is_in_doubt: bool,
-    /// The entries whose writes were sent again. An attempt can still reach a node after the entry was deleted and reaped.
+    /// The entries whose writes were retried. An attempt can still reach a node after the entry was deleted and reaped.
     repeated: Entries,
     is_pruned: bool,
     /// The context of the last write.
     seen: VersionVector,
-    /// The nodes that have begun a get since the running write was sent, or one of unknown outcome.
+    /// The nodes that started a get since the in-flight write, or one of unknown outcome, was sent.
     readers: BTreeSet<NodeId>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Claims {
     present: Entries,
-    /// This entry must be present even if the bucket keeps only one value.
+    /// The entry that must be present even in a single-value bucket.
     latest: Entries,
     absent: Entries,
 }
@@ -72,8 +70,8 @@ impl LedgerOracle {
         )
     }
 
-    /// The oracles that need the ground truth leave such a key out.
-    pub fn judges(&self, key: &Key) -> bool {
+    /// Returns whether `key` belongs to the ledger. The oracles that need the ground truth skip such keys.
+    pub fn owns(&self, key: &Key) -> bool {
         self.0.contains_key(key)
     }
 
@@ -93,7 +91,7 @@ impl LedgerOracle {
         let claims = &mut account.claims;
         let mut pending = Claims::default();
         if let ClientOp::Put { .. } = op {
-            // A stale context can contain an imported entry that its read does not show.
+            // A stale context can cover an imported entry that its read does not return.
             claims.present &= !(shown | if seen.is_empty() { 0 } else { account.imported });
             pending.absent = if is_current { shown } else { 0 };
         }
@@ -116,7 +114,7 @@ impl LedgerOracle {
             Intent::Import(exported, Outcome::Imported | Outcome::Undeleted) => {
                 claims.absent = claims.absent & !exported;
                 account.imported = account.imported | exported;
-                // If a value is still about, the import may meet a delete that is under way.
+                // If a value still exists somewhere, the import may race with an in-flight delete.
                 let is_deleted = !account.is_in_doubt && !snapshot.all_copies(key).any(Siblings::is_found);
                 let is_whole =
                     read.siblings.is_empty() || matches!(intent, Intent::Import(_, Outcome::Undeleted));
@@ -148,8 +146,7 @@ impl LedgerOracle {
         self.0.get_mut(key).into_iter().for_each(|account| _ = account.readers.insert(node));
     }
 
-    /// `node` has applied `update`. If its copy had missed a delete, its counts survive with a further one, as does a value that only
-    /// grows. But a home for which a hint waits must at least have tried to read the key.
+    /// Called when `node` has applied `update`. If its copy had missed a delete, its counts survive along with a new increment, as does a grow-only value. However, a home with a pending hint must at least have tried to read the key first.
     pub fn on_update(
         &mut self,
         (snapshot, node): (&ClusterSnapshot<'_>, NodeId),
@@ -163,15 +160,15 @@ impl LedgerOracle {
             account.on_merge(siblings);
         }
         let Some(write) = update.write() else { return };
-        let done_again = account.claims.absent & account.repeated & entries::of(after) & !entries::of(before);
-        if done_again != 0 {
+        let applied_again = account.claims.absent & account.repeated & entries::of(after) & !entries::of(before);
+        if applied_again != 0 {
             findings.exempt(Exemption::RepeatedByClient);
-            account.claims.absent &= !done_again;
+            account.claims.absent &= !applied_again;
         }
         let WriteContent::Changed(mutation) = &write.value else { return };
         let has_hint = |disk: &Disk| disk.hint_index.get(&node).is_some_and(|keys| keys.contains(key));
         let must_read = snapshot.homes(key).contains(&node)
-            && snapshot.processes.iter().any(|it| it.exists && has_hint(&it.disk));
+            && snapshot.processes.iter().any(|process| process.exists && has_hint(&process.disk));
         if matches!(mutation.op, Op::Counter(_) | Op::GSet(_) | Op::Hll { .. })
             && (!must_read || account.readers.contains(&node))
         {
@@ -205,7 +202,7 @@ impl LedgerOracle {
         };
     }
 
-    /// A fault has destroyed copies of the keys for which `is_hit` is true, or has put older ones in their place.
+    /// Called when a fault destroys copies of the keys that satisfy `is_hit`, or replaces them with older ones.
     pub fn on_copies_lost(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -227,7 +224,7 @@ impl LedgerOracle {
         }
     }
 
-    /// `node` has to keep an old copy of its disk. Its entries return if their tombstones have been reaped by now.
+    /// Called when `node` has to keep a stale disk. Its entries reappear if their tombstones have already been reaped.
     pub fn on_old_data_kept(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -279,8 +276,7 @@ impl LedgerOracle {
 }
 
 impl Account {
-    /// A tombstone that no disk or message had any more can still be in a get that will repair the key with it. It is then
-    /// concurrent with the last write, and may win in a bucket with one value.
+    /// A tombstone that is no longer on any disk or in any message can still be held by a get, which then read-repairs the key with it. It is concurrent with the last write, and may win in a single-value bucket.
     fn on_merge(&mut self, incoming: &Siblings) {
         let is_unseen =
             |version: &Version| version.value == Value::Tombstone && !self.seen.contains(version.dot);
@@ -308,7 +304,7 @@ mod tests {
     use crate::simulator::{Observers, Simulator};
 
     #[test]
-    fn a_deleted_entry_may_be_written_again_only_by_a_repeated_request() {
+    fn a_deleted_entry_may_be_written_again_only_by_a_retried_request() {
         let stays_deleted = |is_repeated| {
             let entry = entries::entry(3);
             let claims = Claims { absent: entry, ..Claims::default() };

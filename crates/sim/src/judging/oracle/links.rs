@@ -1,8 +1,7 @@
-//! Checks the promise `LinksFlow`. The judges excuse a request whose messages were late or lost, so this oracle must find the delays and
-//! losses that a link causes by itself:
+//! The `LinksFlow` invariant. The checkers excuse a request whose messages were late or lost, so this oracle has to catch the delays and losses that a link causes itself:
 //!
-//! - A small message leaves about when it would if there were only small messages.
-//! - A queue drops no message for its bytes while it holds less than half of its limit, beside its largest value.
+//! - A small message is sent about as early as it would be if there were only small messages.
+//! - A queue drops no message for lack of space while it holds less than half its byte limit, not counting its largest value.
 
 use cartwheel_check::ViolationKind;
 use cartwheel_core::internal::{Message, QueuedValues};
@@ -14,11 +13,11 @@ use super::findings::found;
 use super::{Findings, Promise, seconds};
 use crate::node_index::NodeIndex;
 
-/// The bytes that a small message can cost beside its encoding: its frame, a probe, a report and an acknowledgement.
+/// The bytes that a small message can cost on top of its encoding: its frame, a probe, a report and an acknowledgement.
 const OVERHEAD_BYTES: u64 = 64;
 /// The queueing delay that a link may always cause.
 const DELAY_NS: u64 = 50_000_000;
-/// The window can be a few times too large while it looks for its size.
+/// The factor by which the send window may overshoot while it adapts.
 const OVERSHOOT: u64 = 4;
 
 /// Watches one link.
@@ -26,17 +25,17 @@ const OVERSHOOT: u64 = 4;
 pub struct LinkOracle {
     ends: (NodeIndex, NodeIndex),
     limits: Limits,
-    /// With 0, no delay is checked.
+    /// The link's bandwidth. With 0, delays are not checked.
     bandwidth_kib: u64,
-    /// The time at which the link would have sent all small messages so far.
+    /// When the link would have finished sending all small messages so far.
     free_ns: u64,
-    /// The longest delay for which the link is not to blame.
+    /// The longest delay that the link did not cause.
     longest_delay_ns: u64,
     /// Until this time, a pause, a cut or a missing connection may have held messages back.
     blocked_until_ns: u64,
 }
 
-/// The time at which a small message was queued, and at which it is due to leave.
+/// When a small message was queued, and when it is due to be sent.
 #[derive(Clone, Copy, Debug)]
 pub struct Turn {
     queued_ns: u64,
@@ -53,19 +52,19 @@ impl LinkOracle {
         if self.bandwidth_kib == 0 || priority == Priority::Background {
             return None;
         }
-        // The difference of a large set may count as small, but need not.
-        let is_amendment = AmendmentWriter::amends(message);
+        // A delta of a large set may or may not count as small.
+        let is_delta = AmendmentWriter::amends(message);
         let bytes =
-            if is_amendment { self.limits.small_bytes_max } else { encode_message(message).len() as u64 };
+            if is_delta { self.limits.small_bytes_max } else { encode_message(message).len() as u64 };
         if bytes > self.limits.small_bytes_max {
             return None;
         }
         let due_ns = self.free_ns.max(now_ns);
         self.free_ns = due_ns + self.time_ns(bytes + OVERHEAD_BYTES);
         self.on_latency(self.free_ns - now_ns);
-        // The link goes by the size that a data type has for its limits, which can be more than its encoding.
+        // The link uses the size that counts towards a data type's limits, which can exceed its encoded size.
         let value_bytes = AmendmentWriter::state_of(message).map_or(0, Siblings::value_bytes);
-        let is_small = !is_amendment && value_bytes <= self.limits.small_bytes_max;
+        let is_small = !is_delta && value_bytes <= self.limits.small_bytes_max;
         is_small.then_some(Turn { queued_ns: now_ns, due_ns })
     }
 
@@ -81,7 +80,7 @@ impl LinkOracle {
         self.blocked_until_ns = now_ns;
     }
 
-    /// The write that contains the message begins to cross the network at `leaves_ns`.
+    /// Called when the write containing the message starts crossing the network at `leaves_ns`.
     pub fn on_written(&mut self, turn: Turn, leaves_ns: u64, findings: &mut Findings) {
         if turn.queued_ns <= self.blocked_until_ns {
             // Later messages wait behind those that were held back.
@@ -101,7 +100,7 @@ impl LinkOracle {
         }
     }
 
-    /// The link drops one of `queued` because of their size.
+    /// Called when the link drops one of `queued` because of their total size.
     pub fn on_full_queue<'a>(
         &self,
         now_ns: u64,
@@ -125,7 +124,7 @@ impl LinkOracle {
             let (from, to) = self.ends;
             findings.add(Promise::LinksFlow, found(ViolationKind::Other, from.id(), now_ns).peer(to.number()), || {
                 let now = seconds(now_ns);
-                format!("{from} dropped a message for {to} at {now}, although its queue held {bytes} of {limit} bytes beside the largest value")
+                format!("{from} dropped a message for {to} at {now}, although its queue held {bytes} of {limit} bytes, excluding the largest value")
             });
         }
     }

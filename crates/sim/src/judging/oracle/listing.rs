@@ -1,14 +1,10 @@
-//! Checks the promise `ListingTruth`. A successful listing returns each entry once and in order. It contains every key
-//! that all its homes have held durably since it began, and none that no disk has held since.
+//! The `ListingTruth` invariant. A successful listing returns each entry once and in order. It contains every key that all the key's homes have held durably since the listing started, and no key that no disk has held since then.
 //!
-//! A listing asks one home of each key, so it may lack a key that only some homes held. There is one exception: after a
-//! bucket got more homes, its old keys may exist only on their first homes. The listing must contain these keys if it
-//! could ask the first homes. If a fault took something from a disk without the node's notice, the oracle no longer
-//! demands the lost keys. A home that recovers a lost disk counts as holding what the other homes held at the loss.
+//! A listing asks one home of each key, so it may miss a key that only some homes held. There is one exception: after a bucket gains homes, its old keys may exist only on their first homes, and the listing must contain them if it could ask those homes. If a fault silently removed keys from a disk, the oracle stops requiring them. A home that is recovering a lost disk counts as holding what the other homes held at the time of the loss.
 //!
-//! A key need not be listed if it has expired by any clock, and must not if it had expired by all clocks when the listing began.
+//! A key need not be listed if it has expired by any clock, and must not be if it had expired by all clocks when the listing started.
 //!
-//! The same holds for the entries of an index, and for a page between its first and its last entry.
+//! The same holds for index entries, and for a page between its first and last entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,8 +24,7 @@ use super::{ClusterSnapshot, Findings, Promise, seconds};
 use crate::internal::Scenario;
 use crate::node_index::NodeIndex;
 
-/// A check costs more than its listing. So of an application's listings, only the first ones are all checked, both during the faults
-/// and after them. Later ones are sampled.
+/// A check costs more than the listing itself, so for an application only this many listings are all checked, once during the faults and once after them. Later ones are sampled.
 const FIRST_LISTINGS: u64 = 64;
 const SAMPLE_EVERY: u64 = 11;
 
@@ -38,13 +33,13 @@ pub struct ListingOracle {
     /// Only an application queries indexes.
     indexer: Option<Indexer>,
     faults_end_ns: u64,
-    /// The listings during the faults, and those after them.
+    /// The number of listings started during the faults, and after them.
     begun: [u64; 2],
     running: BTreeMap<(NodeId, CallId), ActiveListing>,
-    /// The coordinator of a listing waits at least this long for a node, before it asks another one instead.
+    /// The minimum time a listing's coordinator waits for a node before asking another one.
     patience_ns: u64,
     has_expiry: bool,
-    /// The keys that all other homes have held since each node lost its disk. `None`: nobody lists in this scenario.
+    /// For each node that lost its disk, the keys that all other homes have held since. `None` if the scenario has no listings.
     to_recover: Option<BTreeMap<NodeId, BTreeSet<Key>>>,
 }
 
@@ -54,21 +49,20 @@ struct ActiveListing {
     after: Option<Entry>,
     limit: Option<u32>,
     began_ns: u64,
-    /// The listing must contain these keys: all homes held them when it began, and have held them since.
+    /// The keys that the listing must contain, because all their homes have held them since it started.
     required: BTreeSet<Key>,
-    /// The listing must contain these keys, too, if it asks all first homes. They belong to buckets that may have got
-    /// more homes, and their first homes have held them since the listing began.
+    /// The keys that the listing must also contain if it asks all first homes. Their buckets may have gained homes, and their first homes have held them since the listing started.
     required_of_first_homes: BTreeSet<Key>,
-    /// The listing may contain these keys: at least one disk has held them since it began.
+    /// The keys that the listing may contain, because at least one disk has held them since it started.
     permitted: BTreeSet<Key>,
-    /// The latest version of these keys was a tombstone on some disk. A bucket with one value need not list them.
+    /// The keys whose latest version was a tombstone on some disk. A single-value bucket need not list them.
     hidden: BTreeSet<Key>,
-    /// All states with a value that disks have held since the listing began. `None`: nothing expires in this scenario.
+    /// All states with a value that disks have held since the listing started, or `None` if nothing expires in this scenario.
     states: Option<Vec<(Key, Siblings)>>,
     returned: Vec<Entry>,
 }
 
-/// The terms of a key within the range of a query.
+/// A key's index terms within the range of a query.
 struct Terms {
     of_all_states: BTreeSet<Bytes>,
     of_any_state: BTreeSet<Bytes>,
@@ -76,7 +70,7 @@ struct Terms {
 
 impl ListingOracle {
     pub fn new(scenario: &Scenario) -> Self {
-        // The coordinator waits for five timeouts, but by its own clock, which may be fast.
+        // The coordinator waits for five timeouts, but on its own clock, which may be fast.
         let patience_ns = 3 * scenario.cluster.replica_timeout.ns();
         Self {
             patience_ns,
@@ -110,7 +104,7 @@ impl ListingOracle {
             ListingOp::Begin(listing) => {
                 let query = listing.query.clone();
                 let permitted = found_keys(snapshot, &query);
-                // Either the current or the synced state can be a delete that the other one does not have.
+                // Either the current or the synced state may contain a delete that the other does not.
                 let held: Vec<Vec<&Key>> = (snapshot.processes.iter())
                     .map(|process| process.disk.found_keys().filter(|(_, is_durable)| *is_durable))
                     .map(|keys| keys.map(|(key, _)| key).collect())
@@ -179,7 +173,7 @@ impl ListingOracle {
             findings.add(Promise::ListingTruth, facts, || {
                 let from = seconds(running.began_ns);
                 let to = seconds(snapshot.at_ns);
-                format!("{node} lists from {from} to {to} ({:?}), and what it gives {what}", running.query)
+                format!("{node} ran a listing from {from} to {to} ({:?}), and the result {what}", running.query)
             });
         };
         if !is_in_order {
@@ -240,14 +234,14 @@ impl ListingOracle {
         }
     }
 
-    /// A node refuses to send a page of a listing to `coordinator`, which then asks another home.
+    /// Called when a node refuses to send a listing page to `coordinator`, which then asks another home.
     pub fn on_refusal(&mut self, coordinator: NodeId) {
-        let of_coordinator = self.running.iter_mut().filter(|((at, _), _)| *at == coordinator);
+        let of_coordinator = self.running.iter_mut().filter(|((other, _), _)| *other == coordinator);
         of_coordinator.for_each(|(_, running)| running.required_of_first_homes.clear());
     }
 
     pub fn on_crash(&mut self, node: NodeId) {
-        self.running.retain(|(at, _), _| *at != node);
+        self.running.retain(|(other, _), _| *other != node);
     }
 }
 
@@ -266,7 +260,7 @@ impl ActiveListing {
         }
     }
 
-    /// The result is empty unless this is the query of an index.
+    /// Returns the terms of each key. Empty unless this is an index query.
     fn terms(
         &self,
         indexer: Option<Indexer>,
@@ -307,7 +301,7 @@ impl ActiveListing {
         entries
     }
 
-    /// `asks_first_homes` is true if no first home can have timed out.
+    /// Checks the finished listing. `asks_first_homes` is set if no first home can have timed out.
     fn check(
         &self,
         terms: &BTreeMap<Key, Terms>,
@@ -316,19 +310,19 @@ impl ActiveListing {
     ) {
         let returned: BTreeSet<&Entry> = self.returned.iter().collect();
         let lacks = |key: &&Key| {
-            self.entries(key, terms.get(*key).map(|it| &it.of_all_states))
+            self.entries(key, terms.get(*key).map(|key_terms| &key_terms.of_all_states))
                 .iter()
                 .any(|entry| !returned.contains(entry))
         };
         if let Some(missing) = self.required.iter().find(lacks) {
-            broken(Some(missing), &format!("lacks {missing}, which all its homes held all the time"));
+            broken(Some(missing), &format!("lacks {missing}, which all its homes held throughout"));
         }
         if let Some(missing) = self.required_of_first_homes.iter().find(|key| asks_first_homes && lacks(key))
         {
-            let what = "which its first home held all the time, and its bucket may have got more homes";
+            let what = "which its first home held throughout, and its bucket may have gained homes";
             broken(Some(missing), &format!("lacks {missing}, {what}"));
         }
-        let entries = |key| self.entries(key, terms.get(key).map(|it| &it.of_any_state));
+        let entries = |key| self.entries(key, terms.get(key).map(|key_terms| &key_terms.of_any_state));
         let permitted: BTreeSet<Entry> = self.permitted.iter().flat_map(entries).collect();
         if let Some(unexpected) = returned.iter().find(|returned| !permitted.contains(**returned)) {
             let key = match &self.query {
@@ -360,7 +354,7 @@ fn states_of(snapshot: &ClusterSnapshot<'_>, keys: &BTreeSet<Key>) -> Vec<(Key, 
     states.into_iter().map(|(key, state)| (key.clone(), state.clone())).collect()
 }
 
-/// Returns the stored keys of `query` that have a value on a disk of the cluster, now or after a crash.
+/// Returns the stored keys matching `query` that have a value on some disk, now or after a crash.
 fn found_keys(snapshot: &ClusterSnapshot<'_>, query: &Query) -> BTreeSet<Key> {
     let is_stored = |key: &Key| snapshot.processes.iter().any(|process| process.disk.record(key).is_some());
     let mut keys: Vec<&Key> = Vec::new();
@@ -374,8 +368,7 @@ fn found_keys(snapshot: &ClusterSnapshot<'_>, query: &Query) -> BTreeSet<Key> {
     keys.into_iter().cloned().collect()
 }
 
-/// Returns the keys that a listing at `node` must get from their first homes. There are none if `node` cannot ask a
-/// first home.
+/// Returns the keys that a listing at `node` must get from their first homes, omitting those whose first home `node` cannot ask.
 fn keys_of_first_homes(
     snapshot: &ClusterSnapshot<'_>,
     node: NodeId,

@@ -15,11 +15,11 @@ pub struct Losses {
     keys: Lookup<(NodeId, Key), u64>,
     disks: BTreeMap<NodeId, u64>,
     drops: Lookup<(NodeId, Key), u64>,
-    /// Nodes whose disks have lost some records.
+    /// The nodes whose disks have lost some records.
     damaged: BTreeSet<NodeId>,
-    /// The time at which each node was destroyed for good.
+    /// When each node was permanently destroyed.
     destroyed: BTreeMap<NodeId, u64>,
-    /// The expired or stamped tombstones that writes have replaced unread, and all that they knew.
+    /// The spent tombstones (expired, or with a retention timestamp) that writes replaced without reading them, and everything they superseded.
     pub spent: Lookup<Key, WriteSet>,
 }
 
@@ -33,33 +33,32 @@ impl Losses {
         self.damaged.insert(node);
     }
 
-    /// `node` continues with an empty disk or an old copy.
+    /// Called when `node` continues with an empty or stale disk.
     pub fn on_disk_lost(&mut self, at_ns: u64, node: NodeId) {
         self.disks.insert(node, at_ns);
     }
 
-    /// Returns whether this is news.
+    /// Records the destruction of `node`. Returns `false` if it was already recorded at an earlier time.
     pub fn on_node_destroyed(&mut self, at_ns: u64, node: NodeId) -> bool {
         *self.destroyed.entry(node).or_insert(at_ns) == at_ns
     }
 
-    /// Returns whether a fault at `since_ns` or later has destroyed `node`, or its copy of `key`.
+    /// Returns whether a fault at or after `since_ns` destroyed `node` or its copy of `key`.
     pub fn is_hit_since(&self, since_ns: u64, node: NodeId, key: &Key) -> bool {
         self.destroyed.get(&node) >= Some(&since_ns) || self.is_lost_since(since_ns, node, key)
     }
 
-    /// Returns whether `node` may hold the last copy of a write: another node has lost data, or its own store is damaged
-    /// and so has the latest writes.
+    /// Returns whether `node` may hold the last copy of a write: either another node has lost data, or a store is only damaged and so still has the latest writes.
     pub fn may_have_last_copy(&self, node: NodeId) -> bool {
         !self.damaged.is_empty() || self.disks.keys().chain(self.destroyed.keys()).any(|other| *other != node)
     }
 
-    /// `node` dropped its copy of `key` after a handoff, a hint delivery or the reaping of a tombstone.
+    /// Called when `node` drops its copy of `key` after a handoff, a hint delivery or reaping.
     pub fn on_copy_dropped(&mut self, at_ns: u64, node: NodeId, key: &Key) {
         self.drops.insert((node, key.clone()), at_ns);
     }
 
-    /// Returns the versions of `state` that a node has to hold, or something whose client had read them.
+    /// Returns `state` without its spent tombstones. A node must hold the remaining versions, or writes whose clients had read them.
     pub fn without_spent(&self, truth: &Truth, key: &Key, state: &Siblings) -> Siblings {
         let Some(spent) = self.spent.get(key) else { return state.clone() };
         let is_needed =
@@ -71,18 +70,18 @@ impl Losses {
         self.disks.get(&node).copied()
     }
 
-    /// Returns whether a fault has ever destroyed data of `node`.
+    /// Returns whether a fault has ever destroyed data on `node`.
     pub fn has_lost(&self, node: NodeId) -> bool {
         self.disks.contains_key(&node) || self.damaged.contains(&node)
     }
 
-    /// Only a fault at `since_ns` or later counts. A copy that the node dropped itself does not.
+    /// Returns whether a fault at or after `since_ns` destroyed `node`'s copy of `key`. A copy that the node dropped itself does not count.
     pub fn is_lost_since(&self, since_ns: u64, node: NodeId, key: &Key) -> bool {
-        let later = |at: Option<&u64>| at.is_some_and(|at| *at >= since_ns);
+        let later = |at_ns: Option<&u64>| at_ns.is_some_and(|at_ns| *at_ns >= since_ns);
         later(self.disks.get(&node)) || later(self.keys.get(&(node, key.clone())))
     }
 
     pub fn is_dropped_since(&self, since_ns: u64, node: NodeId, key: &Key) -> bool {
-        self.drops.get(&(node, key.clone())).is_some_and(|at| *at >= since_ns)
+        self.drops.get(&(node, key.clone())).is_some_and(|at_ns| *at_ns >= since_ns)
     }
 }

@@ -1,10 +1,8 @@
-//! Checks the promise `NoUndo` of buckets with a single value: no write wins against one whose client had seen it.
+//! The `NoUndo` invariant for single-value buckets: no write wins against one whose client had seen it.
 //!
-//! If all clocks are exact, this also applies to two writes that one client made one after the other without reading,
-//! if the first was acknowledged before the second began.
+//! If all clocks are exact, this also applies to two consecutive blind writes by one client, provided that the first was acknowledged before the second started.
 //!
-//! Writes that a client has sent more than once are not checked. The last attempt may arrive long after the first one, and
-//! then wins with its later time.
+//! Retried writes are not checked, because the last attempt may arrive long after the first, and then wins with its later timestamp.
 
 use cartwheel_check::{ViolationKind, WriteId};
 use cartwheel_core::Key;
@@ -29,7 +27,7 @@ impl UndoOracle {
         Self { has_exact_clocks: is_exact && !may_jump && !scenario.all_faults().any(jumps) }
     }
 
-    /// Checks an update of the disk of `node`, which held or received `writes` of `key`, and now holds `after`.
+    /// Checks an update to `node`'s disk, which held or received `writes` of `key`, and now holds `after`.
     pub fn on_update(
         &self,
         (snapshot, node): (&ClusterSnapshot<'_>, NodeIndex),
@@ -46,10 +44,10 @@ impl UndoOracle {
         };
         findings.count(Promise::NoUndo, 1);
         for write in writes {
-            let how = if truth.has_seen(write, winner) {
-                "had been shown it"
+            let knew = if truth.has_seen(write, winner) {
+                "had seen it"
             } else if self.has_exact_clocks && truth.follows(write, winner) {
-                "had been told before that it was done"
+                "had already been told that it was applied"
             } else {
                 continue;
             };
@@ -60,7 +58,7 @@ impl UndoOracle {
             findings.add(Promise::NoUndo, facts, || {
                 let at = seconds(snapshot.at_ns);
                 format!(
-                    "{winner} of {key} is shown at {node} since {at}, and undoes {write}, whose writer {how}"
+                    "{winner} of {key} is shown at {node} since {at}, and undoes {write}, whose writer {knew}"
                 )
             });
         }
@@ -75,8 +73,7 @@ mod tests {
     use super::*;
     use crate::judging::oracle::test_history::{TestHistory, dot, key, siblings, version};
 
-    /// Returns the findings for two siblings. The second client has read the first write if `has_read` is set. The
-    /// first write has the later time if `is_later` is set.
+    /// Returns the findings for two siblings. The second client read the first write if `has_read` is set. The first write has the later timestamp if `is_later` is set.
     fn check_siblings(has_exact_clocks: bool, has_read: bool, is_later: bool) -> Vec<String> {
         let mut history = TestHistory::new(3);
         let first = history.write(&[]);
@@ -104,7 +101,7 @@ mod tests {
     fn a_write_may_not_win_against_one_whose_client_had_seen_it() {
         assert_eq!(
             check_siblings(false, true, true),
-            ["w1 of b/k is shown at n2 since 0.007 s, and undoes w2, whose writer had been shown it"]
+            ["w1 of b/k is shown at n2 since 0.007 s, and undoes w2, whose writer had seen it"]
         );
         assert_eq!(check_siblings(true, true, false), [] as [&str; 0]);
     }
@@ -115,8 +112,8 @@ mod tests {
         assert_eq!(
             check_siblings(true, false, true),
             [
-                "w1 of b/k is shown at n2 since 0.007 s, and undoes w2, whose writer had been told before that it was \
-                 done"
+                "w1 of b/k is shown at n2 since 0.007 s, and undoes w2, whose writer had already been told that it was \
+                 applied"
             ]
         );
     }

@@ -5,7 +5,6 @@ use cartwheel_check::{Outage, Part};
 use super::ClusterSnapshot;
 use crate::node_index::NodeIndex;
 
-/// Nodes are counted from 0 here.
 #[derive(Clone, Debug, Default)]
 pub struct NodeOutages {
     ended: Vec<Outage>,
@@ -15,7 +14,7 @@ pub struct NodeOutages {
 #[derive(Clone, Debug, Default)]
 struct NodeState {
     down_since_ns: Option<u64>,
-    /// The node runs, but does not serve yet.
+    /// Since when the node has been running but not yet serving.
     starting_since_ns: Option<u64>,
 }
 
@@ -33,7 +32,7 @@ impl NodeOutages {
         }));
     }
 
-    /// Ends all outages of `node`, and gives it a new state.
+    /// Ends all of `node`'s outages, and gives it a new state.
     fn replace(&mut self, at_ns: u64, node: NodeIndex, state: NodeState) {
         let before = std::mem::replace(&mut self.nodes[node.position()], state);
         self.add(node, before.down_since_ns, at_ns, true);
@@ -48,12 +47,12 @@ impl NodeOutages {
         self.add(node, Some(at_ns), until_ns, true);
     }
 
-    /// The node has found that its disk is an old copy, and begins as after a start.
+    /// Called when the node detects that its disk is stale, and starts over as after a restart.
     pub fn on_old_copy(&mut self, at_ns: u64, node: NodeIndex) {
         self.nodes[node.position()].starting_since_ns.get_or_insert(at_ns);
     }
 
-    /// A node gets its first input when it starts.
+    /// Tracks startup, which a node's first input marks.
     pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         let at_ns = snapshot.at_ns;
         let state = &self.nodes[node.position()];
@@ -65,7 +64,7 @@ impl NodeOutages {
         }
     }
 
-    /// Returns all outages, as if those that last had ended at `at_ns`.
+    /// Returns all outages, treating ongoing ones as ending at `at_ns`.
     pub fn until(&self, at_ns: u64) -> Vec<Outage> {
         let mut all = self.clone();
         NodeIndex::all(self.nodes.len()).for_each(|node| all.replace(at_ns, node, NodeState::default()));

@@ -1,8 +1,6 @@
-//! Checks a part of `RingConverge`: a node notices that its disk lacks an update which it has acknowledged to a peer. Once that peer
-//! has answered its greeting, the node must not serve without having noticed.
+//! Part of `RingConverge`: a node notices when its disk is missing an update that it acknowledged to a peer. Once that peer has answered its greeting, the node must not serve without having noticed.
 //!
-//! Peers keep this evidence only in memory, and drop it when the node reports a loss. So only the first loss of each node is judged, and
-//! only until either node stops.
+//! Peers keep this evidence only in memory, and drop it when the node reports a loss. Only each node's first loss is therefore checked, and only until either node stops.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,11 +14,11 @@ use crate::simulator::lookup::Lookup;
 
 #[derive(Debug, Default)]
 pub struct OldCopyOracle {
-    /// The last acknowledgement that the first node has got from the second one.
+    /// The last acknowledgement that the first node received from the second.
     acknowledged: Lookup<(NodeId, NodeId), StoreMark>,
-    /// The nodes that have lacked data before.
+    /// The nodes that have been missing data before.
     judged: BTreeSet<NodeId>,
-    /// The running nodes that lack data and do not know it.
+    /// The running nodes that are missing data and do not know it.
     unaware: BTreeMap<NodeId, Unaware>,
 }
 
@@ -30,13 +28,13 @@ struct Unaware {
     witnesses: BTreeMap<NodeId, Witness>,
 }
 
-/// A peer that has got an acknowledgement of the missing data.
+/// The progress of a peer that received an acknowledgement of the missing data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Witness {
     Silent,
-    /// It has got a greeting of the present boot.
+    /// It received a greeting from the current boot.
     Greeted,
-    /// It has then sent a greeting with this mark.
+    /// It then sent a greeting with this mark.
     Answered(Option<StoreMark>),
     /// Its answer arrived at this time.
     Heard(u64),
@@ -47,7 +45,7 @@ impl OldCopyOracle {
         self.acknowledged.insert((peer, node), mark);
     }
 
-    /// `held` says what the disk of `node` holds at this start.
+    /// Called when `node` starts. `held` describes what its disk holds.
     pub fn on_start(&mut self, node: NodeId, held: StoreMark) {
         let mut witnesses = BTreeMap::new();
         self.acknowledged.retain(|(peer, of), mark| {
@@ -56,7 +54,7 @@ impl OldCopyOracle {
             }
             true
         });
-        // A copy with a boot number that was used before is noticed by that number.
+        // A copy that reuses a boot count is detected by that count instead.
         if !witnesses.is_empty()
             && self.judged.insert(node)
             && witnesses.values().all(|is_earlier| *is_earlier)
@@ -74,7 +72,7 @@ impl OldCopyOracle {
         }
     }
 
-    /// `node` has reported an old copy, or has recovered data.
+    /// Called when `node` reports a stale disk, or has recovered data.
     pub fn on_noticed(&mut self, node: NodeId) {
         self.judged.insert(node);
         self.unaware.remove(&node);
@@ -108,7 +106,7 @@ impl OldCopyOracle {
         self.unaware.get_mut(&node)?.witnesses.get_mut(&peer)
     }
 
-    /// Call this between the inputs of nodes. A node that `is_recovering` has noticed the loss in another way.
+    /// Must be called between node inputs. A node that `is_recovering` has noticed the loss some other way.
     pub fn inspect(
         &mut self,
         is_recovering: impl Fn(NodeId) -> bool,

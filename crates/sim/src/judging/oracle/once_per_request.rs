@@ -1,13 +1,9 @@
-//! Checks the promise `OncePerRequest`: a request that its client sent once gets at most one dot.
+//! The `OncePerRequest` invariant: a request that its client sent once gets at most one dot.
 //!
-//! - A node coordinates a request only if the client asked it, or if a node that the client had asked forwarded the
-//!   request without coordinating it.
-//! - Even if the client repeats the request, a node issues at most one dot for it between two starts, and none if its
-//!   record has the version already. The core can promise this only while the record remembers the request: not if a
-//!   fault removed the key, if a fallback handed its copy over, or if a causal history was pruned.
+//! - A node coordinates a request only if the client sent it there, or if a node that the client contacted forwarded it without coordinating it.
+//! - Even if the client retries, a node issues at most one dot for the request between two restarts, and none if its record already has the version. The core can guarantee this only while the record remembers the request: not if a fault removed the key, a fallback handed off its copy, or a causal history was pruned.
 //!
-//! A client may repeat a request at a node that does not know of the first attempt. The oracle counts such requests. If the
-//! client has numbered its attempts, no state may hold an earlier one after it has seen a later one.
+//! A client may retry at a node that is unaware of the first attempt. The oracle counts such requests. If the client numbered its attempts, no state may hold an earlier attempt after it has seen a later one.
 
 use std::collections::BTreeMap;
 
@@ -25,21 +21,21 @@ use crate::simulator::lookup::Lookup;
 
 #[derive(Debug, Default)]
 pub struct OncePerRequestOracle {
-    /// The limits that the scenario has lowered.
+    /// The limits, if the scenario lowered them.
     puts_max: Option<u32>,
     retries_max: Option<u32>,
     dots: Lookup<RequestId, Vec<DotRecord>>,
     starts: BTreeMap<NodeIndex, u64>,
-    /// The number of puts that each node has applied since its start.
+    /// The number of puts that each node has applied since it started.
     puts: BTreeMap<NodeId, u64>,
-    /// The requests with several dots, each with whether its client had repeated it.
-    done_twice: BTreeMap<RequestId, bool>,
+    /// The requests with several dots, each with whether its client retried it.
+    applied_twice: BTreeMap<RequestId, bool>,
     /// The number of such requests that the oracle has forgotten.
-    done_twice_earlier: u64,
-    /// The numbers of the repetitions that have got a dot.
+    applied_twice_earlier: u64,
+    /// The dot and attempt number of each numbered retry that got a dot.
     numbered: Lookup<RequestId, Vec<(Dot, u64)>>,
     by_clients: Lookup<(RequestId, NodeId), ()>,
-    /// The nodes that may coordinate each request, with the number of times that clients or other nodes asked them to.
+    /// The nodes that may coordinate each request, with how often clients or other nodes asked them to.
     times_asked: Lookup<(RequestId, NodeId), u64>,
 }
 
@@ -62,12 +58,12 @@ impl OncePerRequestOracle {
         }
     }
 
-    /// Each put that `node` applies can take the place of an older one in its memory.
+    /// Counts a put, since each one that `node` applies can evict an older one from its memory.
     pub fn on_put_applied(&mut self, node: NodeId) {
         *self.puts.entry(node).or_default() += 1;
     }
 
-    /// After a start, `node` does not remember earlier requests.
+    /// After a restart, `node` does not remember earlier requests.
     pub fn on_start(&mut self, node: NodeIndex) {
         *self.starts.entry(node).or_default() += 1;
         self.puts.remove(&node.id());
@@ -78,7 +74,7 @@ impl OncePerRequestOracle {
         *self.times_asked.get_or_insert_with((request, node), || 0) += 1;
     }
 
-    /// `node` asks `to` to coordinate the request. After several requests, it may also coordinate one attempt itself.
+    /// Called when `node` asks `to` to coordinate the request. If `node` received it several times, it may also coordinate one attempt itself.
     pub fn on_forward(&mut self, node: NodeId, to: NodeId, request: RequestId) {
         let has_coordinated = |made: &Vec<DotRecord>| made.iter().any(|made| made.node.id() == node);
         let asked = self.times_asked.get(&(request, node)).copied().unwrap_or(0);
@@ -101,7 +97,7 @@ impl OncePerRequestOracle {
         findings.count(Promise::OncePerRequest, 1);
         let start = self.starts.get(&node).copied().unwrap_or(0);
         let count = self.puts.get(&node.id()).copied().unwrap_or(0);
-        // Puts that have begun earlier, or begin anew, also take places. In a small memory these matter.
+        // Puts that started earlier, or were restarted, also use up slots. That matters when the limit is small.
         let is_remembered = |made: &DotRecord| match self.puts_max {
             Some(max) => 2 * count <= max.into(),
             None => count - made.count <= PUTS_MIN as u64,
@@ -144,11 +140,11 @@ let before = seconds(before);
         {
             findings.add(Promise::OncePerRequest, facts(ViolationKind::DoneTwice), || {
                 let at = seconds(at_ns);
-                format!("{node} issued {dot} for {key} at {at}, and {other} {first}, although the client had sent the request once")
+                format!("{node} issued {dot} for {key} at {at}, and {other} issued {first}, although the client had sent the request once")
             });
         }
         if !made.is_empty() {
-            self.done_twice.insert(request, is_repeated);
+            self.applied_twice.insert(request, is_repeated);
         }
         made.push(now);
     }
@@ -157,18 +153,17 @@ let before = seconds(before);
         self.numbered.get_or_insert_with(request, Vec::new).push((dot, number));
     }
 
-    /// Returns a version of `state` and a later attempt of its request that the state has seen. A past with many attempt entries may
-    /// have forgotten the attempt.
+    /// Returns a version in `state`, and a later attempt of the same request that `state` has seen. A causal history with many attempt entries may have forgotten the attempt.
     pub fn find_earlier_attempt(&self, state: &Siblings) -> Option<(Dot, Dot)> {
         let remembers = |dot: Dot| {
-            state.versions().iter().any(|it| {
-                it.dot == dot
-                    || (it.past.contains(dot)
-                        && it.past.attempt_entries().len()
+            state.versions().iter().any(|version| {
+                version.dot == dot
+                    || (version.past.contains(dot)
+                        && version.past.attempt_entries().len()
                             < self.retries_max.map_or(RETRIES_MIN, |max| max as usize))
             })
         };
-        state.versions().iter().filter(|it| state.versions().len() > 1 && !it.has_expired()).find_map(
+        state.versions().iter().filter(|version| state.versions().len() > 1 && !version.has_expired()).find_map(
             |version| {
                 let attempts = self.numbered.get(&version.request)?;
                 let own =
@@ -179,13 +174,13 @@ let before = seconds(before);
         )
     }
 
-    /// Returns whether `request` was done twice because its client had repeated it.
+    /// Returns whether `request` was applied twice because its client retried it.
     pub fn is_excused(&self, request: RequestId) -> bool {
-        self.done_twice.get(&request) == Some(&true)
+        self.applied_twice.get(&request) == Some(&true)
     }
 
-    pub fn done_twice_count(&self) -> u64 {
-        self.done_twice.len() as u64 + self.done_twice_earlier
+    pub fn applied_twice_count(&self) -> u64 {
+        self.applied_twice.len() as u64 + self.applied_twice_earlier
     }
 
     /// `may_be_held` returns whether a disk may still hold a version of a request.
@@ -195,8 +190,8 @@ let before = seconds(before);
         self.by_clients.retain(|(request, _), ()| !is_old(*request));
         self.times_asked.retain(|(request, _), _| !is_old(*request));
         let forgotten =
-            self.done_twice.extract_if(.., |request, _| is_old(*request) && !may_be_held(*request));
-        self.done_twice_earlier += forgotten.count() as u64;
+            self.applied_twice.extract_if(.., |request, _| is_old(*request) && !may_be_held(*request));
+        self.applied_twice_earlier += forgotten.count() as u64;
     }
 }
 
@@ -269,12 +264,12 @@ mod tests {
         let mut oracle = OncePerRequestOracle::default();
         let mut findings = Findings::new(Policy::KeepSiblings);
         issue(&mut oracle, &mut findings, 1, 1, None);
-        assert_eq!(oracle.done_twice_count(), 0);
+        assert_eq!(oracle.applied_twice_count(), 0);
         issue(&mut oracle, &mut findings, 2, 1, None);
         oracle.on_start(NodeIndex::FIRST);
         issue(&mut oracle, &mut findings, 1, 2, None);
         assert_eq!(findings.examples(Promise::OncePerRequest), [] as [&str; 0]);
-        assert_eq!(oracle.done_twice_count(), 1);
+        assert_eq!(oracle.applied_twice_count(), 1);
         issue(&mut oracle, &mut findings, 1, 3, None);
         assert_eq!(
             findings.examples(Promise::OncePerRequest),

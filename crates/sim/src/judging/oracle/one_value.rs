@@ -1,6 +1,6 @@
-//! Tracks the buckets that keep only one value, because of `last_write_wins`, `write_once` or `allow_mult = false`.
+//! Tracks the single-value buckets: those with `last_write_wins`, `write_once` or `allow_mult = false`.
 //!
-//! Only an operator's request makes a bucket one of these. A node that drops versions without such a request is to blame.
+//! Only an operator's request makes a bucket single-valued. A node that drops versions without such a request is at fault.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
@@ -18,26 +18,26 @@ use crate::simulator::lookup::Lookup;
 #[derive(Clone, Debug, Default)]
 pub struct OneValueBuckets {
     is_default: bool,
-    /// The end of a period is `u64::MAX` until all nodes keep siblings again.
+    /// When each bucket was single-valued. A period ends at `u64::MAX` until all nodes keep siblings again.
     periods: BTreeMap<Vec<u8>, RangeInclusive<u64>>,
-    /// The time since which a bucket type, or any bucket of it, may keep one value. Only applications use such buckets.
+    /// Since when a bucket type, or any of its buckets, may be single-valued. Only applications use typed buckets this way.
     types: BTreeMap<Vec<u8>, u64>,
     keys: Lookup<Key, Rivalry>,
 }
 
-/// The versions of a key that no other one may have displaced.
+/// The versions of a key that no other version can have displaced.
 #[derive(Clone, Debug, Default)]
 struct Rivalry {
     latest: Option<WallTime>,
     last_write: Option<WriteId>,
-    /// These are the last version if it also has the latest time, and all that were written after the bucket's period.
+    /// The last version if it also has the latest timestamp, and all versions written after the bucket's single-value period.
     safe: VecDeque<(Option<WriteId>, Dot)>,
 }
 
-/// The oracles look at recent versions, so a long run need not remember more.
+/// The oracles look only at recent versions, so a long run need not remember more than this.
 const SAFE_VERSIONS_MAX: usize = 64;
 
-/// The thing that an oracle has not found.
+/// What an oracle found to be missing.
 #[derive(Clone, Copy, Debug)]
 pub enum Missing<'a> {
     Write(WriteId),
@@ -80,11 +80,11 @@ impl OneValueBuckets {
         }
     }
 
-    /// Ends the periods of buckets whose siblings all nodes keep again. A node that is down may not know that yet.
+    /// Ends the periods of buckets for which all nodes keep siblings again. A node that is down may not know that yet.
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) {
         for (bucket, period) in &mut self.periods {
             let key = Key::new(bucket, b"any");
-            let mut statuses = snapshot.processes.iter().filter(|it| !it.is_gone()).map(|it| it.status());
+            let mut statuses = snapshot.processes.iter().filter(|process| !process.is_gone()).map(|process| process.status());
             let is_open = *period.end() == u64::MAX;
             let keeps_one = statuses.any(|status| {
                 status.map_or(is_open, |status| {
@@ -99,13 +99,13 @@ impl OneValueBuckets {
         }
     }
 
-    /// A coordinator has made a version of `key`.
+    /// Called when a coordinator creates a version of `key`.
     pub fn on_version(&mut self, key: &Key, (write, dot): (Option<WriteId>, Dot), written_at: WallTime) {
         let is_over = self.is_over(key);
         let rivalry = self.keys.get_or_insert_with(key.clone(), Rivalry::default);
         let kept = if is_over { SAFE_VERSIONS_MAX } else { 0 };
         rivalry.safe.drain(..rivalry.safe.len().saturating_sub(kept));
-        // An earlier attempt of a repeated write may have been displaced.
+        // An earlier attempt of a retried write may have been displaced.
         if write > rivalry.last_write && (is_over || Some(written_at) > rivalry.latest) {
             rivalry.safe.push_back((write, dot));
         }
@@ -113,7 +113,7 @@ impl OneValueBuckets {
         rivalry.last_write = rivalry.last_write.max(write);
     }
 
-    /// A late message or an old disk can bring the setting back to `node` for a moment, between two inspections.
+    /// Called when `node` uses `key`. A late message or a stale disk can briefly bring the setting back between two inspections.
     pub fn on_use(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) {
         let keeps_one =
             |status: Status<'_>| status.effective_props_of_key(key).policy != Policy::KeepSiblings;
@@ -126,7 +126,7 @@ impl OneValueBuckets {
         self.period(key).is_some_and(|period| *period.end() < u64::MAX)
     }
 
-    /// Checks whether the bucket may have dropped what is `missing` for a rival version.
+    /// Returns whether the bucket may have dropped what is `missing` in favour of a concurrent version.
     pub fn may_have_dropped(&self, key: &Key, missing: Missing<'_>) -> bool {
         let safe = || self.keys.get(key).into_iter().flat_map(|rivalry| &rivalry.safe);
         let is_safe = |dot| safe().any(|(_, safe)| *safe == dot);
@@ -138,7 +138,7 @@ impl OneValueBuckets {
             }
     }
 
-    /// Returns `None` if the bucket of `key` has always kept its siblings.
+    /// Returns when `key`'s bucket was single-valued, or `None` if it has always kept siblings.
     pub fn period(&self, key: &Key) -> Option<RangeInclusive<u64>> {
         let of_type = if self.is_default { Some(0) } else { self.types.get(key.bucket_type()).copied() };
         of_type.map(|since_ns| since_ns..=u64::MAX).or_else(|| self.periods.get(key.bucket()).cloned())

@@ -1,5 +1,4 @@
-//! Checks a part of the promise `RingConverge`: what a node has acknowledged to an operator takes effect, unless that node loses its
-//! disk, or a later act replaces it.
+//! Part of `RingConverge`: an operator action that a node acknowledged takes effect, unless that node loses its disk or a later action overrides it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,12 +15,12 @@ use crate::node_index::NodeIndex;
 
 #[derive(Debug, Default)]
 pub struct OperatorActOracle {
-    /// The calls whose effect must last.
+    /// The calls whose effect must persist.
     calls: BTreeSet<(NodeId, CallId)>,
-    /// The state that each node had saved when it acknowledged an act, with the time.
+    /// The state that each node had saved when it acknowledged an action, with the time.
     acknowledged: Vec<(NodeId, u64, Arc<Cluster>)>,
     was_cancel_tried: bool,
-    /// The commits that let a member leave although their node knows that an earlier leave was cancelled. A later cancel voids them.
+    /// The commits that make a member leave, on a node that knows an earlier leave was cancelled. A later cancel voids them.
     second_leaves: Vec<(NodeId, CallId, NodeId)>,
 }
 
@@ -50,7 +49,7 @@ impl OperatorActOracle {
 
     pub fn on_reply(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, reply: &AdminReply) {
         if reply.result.is_err() {
-            self.second_leaves.retain(|(at, call, _)| (*at, *call) != (node, reply.call));
+            self.second_leaves.retain(|(other, call, _)| (*other, *call) != (node, reply.call));
         }
         if self.calls.remove(&(node, reply.call)) && reply.result.is_ok() {
             self.acknowledged
@@ -59,9 +58,9 @@ impl OperatorActOracle {
     }
 
     pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, losses: &Losses, findings: &mut Findings) {
-        // A run that has not settled is reported as such.
+        // A run that did not settle is reported elsewhere.
         let mut serving = snapshot.statuses().filter(cartwheel_core::Status::serves);
-        let Some(last) = serving.next().map(|it| it.cluster()).filter(|it| it.ring.phase().is_none()) else {
+        let Some(last) = serving.next().map(|status| status.cluster()).filter(|cluster| cluster.ring.phase().is_none()) else {
             return;
         };
         let is_lost = |node: NodeId| {
@@ -71,7 +70,7 @@ impl OperatorActOracle {
             let is_acknowledged = !self.calls.contains(&(node, call));
             if is_acknowledged && !is_lost(node) && last.status(member) == Some(MemberStatus::Member) {
                 findings.add(Promise::RingConverge, found(ViolationKind::Other, node, snapshot.at_ns), || {
-                    format!("{node} acknowledged the second leave of {member}, but at the end that is still a member")
+                    format!("{node} acknowledged the second leave of {member}, but at the end it is still a member")
                 });
             }
         }
@@ -80,7 +79,7 @@ impl OperatorActOracle {
                 continue;
             }
             findings.count(Promise::RingConverge, 1);
-            if let Some(what) = self.find_lost_act(saved, last) {
+            if let Some(what) = self.find_lost_action(saved, last) {
                 findings.add(Promise::RingConverge, found(ViolationKind::Other, *node, *at_ns), || {
                     format!(
                         "{node} acknowledged {what} to an operator at {}, but at the end it has no effect",
@@ -91,13 +90,13 @@ impl OperatorActOracle {
         }
     }
 
-    fn find_lost_act(&self, saved: &Cluster, last: &Cluster) -> Option<&'static str> {
+    fn find_lost_action(&self, saved: &Cluster, last: &Cluster) -> Option<&'static str> {
         let lacks_props = saved.props.iter().any(|(bucket, props)| last.props.get(bucket) < Some(props));
         let lacks_type =
-            saved.types.iter().any(|(name, it)| last.types.get(name).map(|it| &it.props) < Some(&it.props));
+            saved.types.iter().any(|(name, acked)| last.types.get(name).map(|kept| &kept.props) < Some(&acked.props));
         let may_stay = |node: NodeId| {
             let has_begun_to_leave =
-                last.members.get(&node).is_some_and(|it| it.status == MemberStatus::Leaving);
+                last.members.get(&node).is_some_and(|member| member.status == MemberStatus::Leaving);
             self.was_cancel_tried && has_begun_to_leave && saved.is_active(node)
         };
         let lacks_status =
@@ -105,9 +104,9 @@ impl OperatorActOracle {
         let lacks_homes =
             usize::from(last.homes_per_get()) < usize::from(saved.wanted_n()).min(last.active().count());
         let acts = [
-            (lacks_props, "properties of a bucket"),
+            (lacks_props, "bucket properties"),
             (lacks_type, "a bucket type"),
-            (lacks_status, "a change of members"),
+            (lacks_status, "a membership change"),
             (lacks_homes && !self.was_cancel_tried, "a higher N"),
         ];
         acts.into_iter().find_map(|(is_lost, what)| is_lost.then_some(what))
@@ -121,22 +120,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_final_state_without_an_acknowledged_act_is_found() {
+    fn a_final_state_without_an_acknowledged_action_is_reported() {
         let before = Cluster::new_node(&Ring::new(&[NodeId(1)], 8, 1).unwrap(), 1);
         let mut after = before.clone();
-        after.members.update(NodeId(2), |it| it.status = MemberStatus::Member);
+        after.members.update(NodeId(2), |member| member.status = MemberStatus::Member);
         let oracle = OperatorActOracle::default();
-        assert_eq!(oracle.find_lost_act(&before, &after), None);
-        assert_eq!(oracle.find_lost_act(&after, &before), Some("a change of members"));
+        assert_eq!(oracle.find_lost_action(&before, &after), None);
+        assert_eq!(oracle.find_lost_action(&after, &before), Some("a membership change"));
     }
 
     #[test]
     fn a_cancel_does_not_excuse_a_leave_that_has_vanished() {
         let mut before = Cluster::new_node(&Ring::new(&[NodeId(1)], 8, 1).unwrap(), 1);
-        before.members.update(NodeId(2), |it| it.status = MemberStatus::Member);
+        before.members.update(NodeId(2), |member| member.status = MemberStatus::Member);
         let mut after = before.clone();
-        after.members.update(NodeId(2), |it| it.status = MemberStatus::Leaving);
+        after.members.update(NodeId(2), |member| member.status = MemberStatus::Leaving);
         let oracle = OperatorActOracle { was_cancel_tried: true, ..OperatorActOracle::default() };
-        assert_eq!(oracle.find_lost_act(&after, &before), Some("a change of members"));
+        assert_eq!(oracle.find_lost_action(&after, &before), Some("a membership change"));
     }
 }

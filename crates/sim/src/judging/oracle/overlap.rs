@@ -1,18 +1,11 @@
-//! Checks the promise `Overlap`: while partitions change their owners, the quorums of successive ring versions overlap.
+//! The `Overlap` invariant: while partitions change owners, the quorums of successive ring versions overlap.
 //!
 //! The oracle checks this in two ways:
 //!
-//! - *Requests*: at least h homes acknowledged a put in each set of homes that the put had to reach. A later get was
-//!   answered by hr homes of the set that it reads from. If h + hr > N, the get must return the write, or a version
-//!   that has seen it, whatever happened to the ring in between.
-//! - *Rings*: whenever a node changes to another ring version, the oracle compares all ring versions that running nodes
-//!   and their unanswered requests use. In each partition, the homes that a get asks by one version must contain a
-//!   complete set of homes that a put must reach by the other version.
+//! - *Requests*: suppose at least h homes acknowledged a put in each set of homes that it had to reach, and a later get was answered by hr homes of the set it reads from. If h + hr > N, the get must return the write or a version that has seen it, whatever happened to the ring in between.
+//! - *Rings*: whenever a node switches ring versions, the oracle compares all versions in use by running nodes and their in-flight requests. In each partition, the homes that a get asks under one version must include a complete set of homes that a put must reach under the other.
 //!
-//! Two kinds of writes are exempt. The first are those that were acknowledged before a fault took a copy of their key.
-//! The others are those that were acknowledged while rival rings were in use, or before: after the commits of two operators
-//! have collided, or an old copy of a disk has brought an old ring back. That ends when all nodes rest on one ring. Both
-//! are exempt only until all homes hold them again, or until the homes that lost them have [fetched their data](rebuilds).
+//! Two kinds of writes are exempt: those acknowledged before a fault destroyed a copy of their key, and those acknowledged before or while rival rings were in use. Rival rings arise when two operators' commits collide or a stale disk brings back an old ring, and last until all nodes settle on one ring. Both exemptions end once all homes hold the writes again, or the homes that lost them have [fetched their data](rebuilds).
 
 mod rebuilds;
 
@@ -36,7 +29,7 @@ use crate::simulator::workload::{Truth, WriteSet};
 pub struct OverlapOracle {
     rings: BTreeMap<RingVersion, Ring>,
     compared: BTreeSet<(RingVersion, RingVersion)>,
-    /// Two commits have collided, or an old ring version has returned, and the nodes do not yet rest on one ring.
+    /// Whether two commits collided or an old ring version reappeared, and the nodes have not yet settled on one ring.
     is_contested: bool,
     acked: Lookup<Key, Arc<AckedWrites>>,
     puts: Lookup<(NodeId, RequestId), Ring>,
@@ -45,16 +38,15 @@ pub struct OverlapOracle {
 
 #[derive(Clone, Debug, Default)]
 struct AckedWrites {
-    /// The number of homes of the key. When it changes, the oracle forgets the earlier writes.
+    /// The key's number of homes. When it changes, the oracle forgets the earlier writes.
     n: u8,
-    /// The oracle needs any one of the writes to look up the others in the ground truth.
+    /// Any one of the writes, for looking up the others in the ground truth.
     example: Option<WriteId>,
-    /// The writes by the number of homes that acknowledged them. If a put had to reach two sets of homes, the lower
-    /// number counts.
+    /// The writes, indexed by how many homes acknowledged them. If a put had to reach two sets of homes, the lower number counts.
     by_homes: Vec<WriteSet>,
-    /// The writes that a get may miss, by the reason.
+    /// The writes that a get may miss, by exemption.
     exempt: BTreeMap<Exemption, WriteSet>,
-    /// The homes that have lost their copy while writes were exempt, each with the number of its losses since it last fetched the key.
+    /// The homes that lost their copy while writes were exempt, each with its number of losses since it last fetched the key.
     losses: BTreeMap<NodeId, u32>,
 }
 
@@ -73,7 +65,7 @@ impl OverlapOracle {
         }
     }
 
-    /// `node` acknowledges the put. The nodes in `by` hold `write`.
+    /// Called when `node` acknowledges the put. The nodes in `by` hold `write`.
     pub fn on_put_acknowledged(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -85,7 +77,7 @@ impl OverlapOracle {
         let Some(then) = self.puts.get(&(node, request)) else { return };
         let Some(now) = snapshot.ring(node) else { return };
         let Some(place) = snapshot.truth.place(write) else { return };
-        // A key with all homes keeps its writes here while N is raised. A home that a smaller set does not have cannot miss them.
+        // A key with the full N keeps its writes here while N is raised. A home that is not in the smaller set cannot miss them.
         let n = snapshot.replicas(node, key);
         let has_all = snapshot.status(node).is_some_and(|status| status.cluster().homes_per_key() == n);
         let n = if has_all { snapshot.n } else { n };
@@ -94,13 +86,13 @@ impl OverlapOracle {
             .flat_map(|ring| ring.write_home_sets(ring.partition(key.token()), n).zip(ring.n_of_sets()));
         let homes = sets
             .map(|(set, size)| match count_homes(set, by) {
-                // A new home copies from the old ones, and not from fallbacks.
+                // A new home copies from the old homes, not from fallbacks.
                 0 => 0,
                 homes => homes + usize::from(n.saturating_sub(size)),
             })
             .min()
             .unwrap_or(0);
-        // A pending get keeps the set of writes that were acknowledged when it began.
+        // Copy on write: a pending get keeps the writes that were acknowledged when it started.
         let acked = Arc::make_mut(self.acked.get_or_insert_with(key.clone(), Arc::default));
         if acked.n != n {
             let by_homes = vec![WriteSet::default(); usize::from(n) + 1];
@@ -156,7 +148,7 @@ impl OverlapOracle {
 let at = seconds(snapshot.at_ns);
 let by = join(&answer.by, "+");
             format!(
-                "a read of {} that began at {began} was answered by {node} at {at} in the name of {by}, a quorum of the \
+                "a read of {} that began at {began} was answered by {node} at {at} on behalf of {by}, a quorum of the \
                  homes of {}, without {write}, which a quorum of all homes had acknowledged before, or anything that had \
                  seen it",
                 get.key,
@@ -165,7 +157,7 @@ let by = join(&answer.by, "+");
         });
     }
 
-    /// A fault has destroyed the copies that `node` had of the keys for which `is_lost` is true.
+    /// Called when a fault destroys `node`'s copies of the keys that satisfy `is_lost`.
     pub fn on_data_lost(&mut self, node: NodeId, is_lost: impl Fn(&Key) -> bool) {
         self.acked.retain(|key, acked| {
             if is_lost(key) {
@@ -181,7 +173,7 @@ let by = join(&answer.by, "+");
         self.is_contested
     }
 
-    /// A restored disk with the ring `saved` disturbs nothing if that is the latest one, and at rest.
+    /// Called when a disk with the ring `saved` is restored. That is harmless only if it is the latest ring, with no change in progress.
     pub fn on_disk_restored(&mut self, saved: Option<&Ring>) {
         let is_latest = |latest: &RingVersion| {
             saved.is_some_and(|ring| ring.version() == *latest && ring.phase().is_none())
@@ -189,7 +181,7 @@ let by = join(&answer.by, "+");
         self.is_contested |= !self.rings.keys().next_back().is_none_or(is_latest);
     }
 
-    /// Ends the exemptions of the writes of `key` that all its homes hold again. A running get may have missed them before.
+    /// Ends the exemptions for the writes to `key` that all its homes hold again, unless an in-flight get may already have missed them.
     fn end_exemptions(&mut self, snapshot: &ClusterSnapshot<'_>, key: &Key) {
         let Some(acked) = self.acked.get_mut(key).filter(|acked| !acked.exempt.is_empty()) else { return };
         let holds = |home: &NodeId, writes: &WriteSet| {
@@ -205,7 +197,7 @@ let by = join(&answer.by, "+");
         }
     }
 
-    /// Ends a contest of rings when all nodes rest on the same one.
+    /// Clears `is_contested` once all nodes have settled on the same ring.
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) {
         let resting_ring = |process: &Process| {
             let status = process.status().filter(|status| status.serves() && status.membership_idle())?;
@@ -229,8 +221,8 @@ let by = join(&answer.by, "+");
     }
 
     pub fn on_crash(&mut self, node: NodeId) {
-        self.gets.retain(|(at, _), _| *at != node);
-        self.puts.retain(|(at, _), _| *at != node);
+        self.gets.retain(|(other, _), _| *other != node);
+        self.puts.retain(|(other, _), _| *other != node);
     }
 
     /// Compares all ring versions that are in use with each other.
@@ -252,7 +244,7 @@ let by = join(&answer.by, "+");
         self.rings.insert(version, ring.clone());
     }
 
-    /// Compares the homes that gets ask by `reader` with those that puts must reach by `writer`.
+    /// Compares the homes that gets ask under `reader` with those that puts must reach under `writer`.
     fn compare(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -265,7 +257,7 @@ let by = join(&answer.by, "+");
         }
         let Some(read) = self.rings.get(&reader) else { return };
         let Some(written) = self.rings.get(&writer) else { return };
-        // A bucket may have fewer than N homes, and each number of homes gives different sets. Check all of them.
+        // A bucket may have fewer than N homes, and each count gives different sets, so check all of them.
         findings.count(Promise::Overlap, 1);
         let Some(partition) = (1..=snapshot.n).find_map(|n| find_gap(read, written, n)) else { return };
         if self.is_contested {
@@ -274,7 +266,7 @@ let by = join(&answer.by, "+");
         let facts = Violation::of(ViolationKind::Other).at_ns(snapshot.at_ns);
         findings.add(Promise::Overlap, facts, || {
             format!(
-                "at {} gets still go by {reader} and puts by {writer}, whose quorums of partition {} need not meet",
+                "at {} gets still use {reader} and puts {writer}, whose quorums for partition {} need not overlap",
                 seconds(snapshot.at_ns),
                 partition.0
             )
@@ -295,8 +287,7 @@ impl AckedWrites {
     }
 }
 
-/// Returns the ring versions that serving nodes use for new gets, and those that they use for puts, including
-/// unanswered ones. Unanswered gets do not matter, because a get need not return a put that began after it.
+/// Returns the ring versions that serving nodes use for new gets, and those they use for puts, including in-flight ones. In-flight gets do not matter, because a get need not return a put that started after it.
 fn rings_in_use(snapshot: &ClusterSnapshot<'_>) -> (BTreeSet<RingVersion>, BTreeSet<RingVersion>) {
     let all: Vec<_> = snapshot.statuses().filter(|status| status.serves()).collect();
     let newest = all.iter().map(|status| status.cluster()).max_by_key(|cluster| cluster.ring.version());
@@ -311,7 +302,7 @@ fn count_homes(homes: &[NodeId], by: &[NodeId]) -> usize {
     by.iter().filter(|node| homes.contains(node)).count()
 }
 
-/// Finds a partition in which a get by `reader` can miss a put by `writer`.
+/// Finds a partition in which a get under `reader` can miss a put under `writer`.
 fn find_gap(reader: &Ring, writer: &Ring, n: u8) -> Option<Partition> {
     (0..reader.partitions()).map(Partition).find(|partition| {
         let read = reader.read_homes(*partition, n);
@@ -367,7 +358,7 @@ mod tests {
             acked.find_missing(snapshot.truth, &places, homes)
         };
         assert_eq!(find_missing(&[first], 2), Some(second));
-        assert_eq!(find_missing(&[first], 1), None, "2 + 1 homes of 3 need not meet");
+        assert_eq!(find_missing(&[first], 1), None, "2 + 1 homes of 3 need not overlap");
         assert_eq!(find_missing(&[first, second], 3), None);
     }
 }

@@ -1,16 +1,12 @@
-//! Checks the promise `Placement`: each ring version distributes the partitions as promised, and at the end each record
-//! is at one of its homes.
+//! The `Placement` invariant: each ring version distributes the partitions correctly, and at the end each record is on one of its homes.
 //!
-//! For a ring version that comes into force, the oracle checks the following:
+//! When a ring version takes effect, the oracle checks that:
 //!
 //! - Each partition has N distinct homes, if there are at least N owners.
-//! - Partitions move only to active members. If a new owner is declared dead in the meantime, it is replaced after the
-//!   move.
+//! - Partitions move only to active members. If a new owner is declared dead in the meantime, it is replaced after the move.
 //! - The ring lists distinct homes for each partition.
-//! - The new homes of a partition lie in as many zones as possible.
-//! - If all members have equal shares, the numbers of partitions that two nodes keep differ by [`IMBALANCE_MAX`] at
-//!   most, or by as much as in the first ring. The scenario defines that ring, and a new node can take over the place of
-//!   another one in it.
+//! - A partition's new homes span as many zones as possible.
+//! - If all members have equal shares, their partition counts differ by at most [`IMBALANCE_MAX`], or by as much as in the first ring. The scenario defines that ring, and a joining node can take over another node's position in it.
 //!
 //! Nodes that have left are not checked at the end.
 
@@ -26,8 +22,7 @@ use super::findings::found;
 use super::{ClusterSnapshot, Findings, Promise, seconds};
 use crate::node_index::NodeIndex;
 
-/// The maximum difference between the numbers of partitions that two members with equal shares keep. It is a measured
-/// value (see [`cartwheel_core::ring::claim_homes`]).
+/// The maximum difference between the partition counts of two members with equal shares. Determined empirically (see [`cartwheel_core::ring::claim_homes`]).
 const IMBALANCE_MAX: usize = 2;
 
 #[derive(Debug, Default)]
@@ -46,7 +41,7 @@ impl PlacementOracle {
             return;
         }
         let homes = cluster.ring.next_homes().unwrap_or(cluster.ring.homes());
-        // Nodes that start with a saved ring report no change before they copy data for the next one.
+        // Nodes that start with a saved ring report no change until they copy data for the next one.
         if version.epoch.0 <= RingEpoch::FIRST.0 + 1 {
             self.first_imbalance = imbalance(&cluster.ring.homes_of_all(snapshot.n));
         }
@@ -63,7 +58,7 @@ impl PlacementOracle {
             .or_else(|| find_crowded_zone(cluster, homes).filter(|_| is_copying))
             .or_else(|| find_double_home(homes, cluster.ring.partitions() as usize))
             .or_else(|| {
-                is_uneven.then(|| format!("one node keeps {imbalance} partitions more than another one"))
+                is_uneven.then(|| format!("one node holds {imbalance} more partitions than another"))
             });
         if let Some(problem) = problem {
             let at = seconds(snapshot.at_ns);
@@ -74,7 +69,7 @@ impl PlacementOracle {
         }
     }
 
-    /// Checks at the end of a run that each record is at one of its homes. `ring` is the final ring of all nodes.
+    /// Checks at the end of a run that each record is on one of its homes. `ring` is the final ring of all nodes.
     pub fn finish(snapshot: &ClusterSnapshot<'_>, ring: &Ring, findings: &mut Findings) {
         for (node, process) in
             NodeIndex::all(snapshot.processes.len()).map(NodeIndex::id).zip(snapshot.processes)
@@ -100,8 +95,8 @@ fn has_distinct_homes(ring: &Ring, n: u8) -> bool {
     let homes_min = count(ring.homes()).min(count(ring.next_homes().unwrap_or(ring.homes())));
     let homes_min = ring.n_of_sets().into_iter().map(usize::from).fold(homes_min, usize::min);
     let fits = |homes: &[NodeId]| count(homes) == homes.len() && homes.len() >= homes_min;
-    (0..ring.partitions()).map(Partition).all(|at| {
-        let placement = ring.partition_placement(at, n);
+    (0..ring.partitions()).map(Partition).all(|partition| {
+        let placement = ring.partition_placement(partition, n);
         fits(placement.list.homes()) && placement.joint.is_none_or(|joint| fits(joint.homes()))
     })
 }
@@ -110,7 +105,7 @@ fn find_crowded_zone(cluster: &Cluster, homes: &[NodeId]) -> Option<String> {
     let zone_of = |node: &NodeId| cluster.members.get(node).map(|member| &member.share.value.zone);
     let zones: Vec<_> = homes.iter().map(zone_of).collect();
     let n = homes.len() / cluster.ring.partitions() as usize;
-    // A replacement takes over the places of one node, even in the ring of an earlier release.
+    // A replacement takes over one node's positions unchanged, even in a ring from an earlier release.
     if cluster.ring.homes_of_all(n as u8).iter().map(zone_of).eq(zones.iter().copied()) {
         return None;
     }
@@ -125,7 +120,7 @@ fn find_non_member(cluster: &Cluster, homes: &[NodeId]) -> Option<String> {
     Some(format!("{home} is a home of a partition but is not a member"))
 }
 
-/// The shares of `homes` count too, because one of them may have begun to leave since the ring was made.
+/// Returns whether all members have equal shares. `homes` count too, because one of them may have started leaving since the ring was created.
 fn has_equal_shares(cluster: &Cluster, homes: &[NodeId]) -> bool {
     let nodes = cluster.claimants().chain(homes.iter().copied());
     let mut shares = nodes.filter_map(|node| Some(&cluster.members.get(&node)?.share.value));
@@ -133,7 +128,7 @@ fn has_equal_shares(cluster: &Cluster, homes: &[NodeId]) -> bool {
     shares.all(|share| Some(share) == first)
 }
 
-/// `homes` contains the homes of each partition, one partition after the other.
+/// Finds a partition that lists a home twice. `homes` is the concatenation of each partition's homes.
 fn find_double_home(homes: &[NodeId], partitions: usize) -> Option<String> {
     homes.chunks(homes.len() / partitions).enumerate().find_map(|(partition, homes)| {
         let twice = homes.iter().find(|home| homes.iter().filter(|other| other == home).count() > 1)?;
@@ -141,7 +136,7 @@ fn find_double_home(homes: &[NodeId], partitions: usize) -> Option<String> {
     })
 }
 
-/// Returns the difference between the numbers of partitions that two nodes keep.
+/// Returns the largest difference between two nodes' partition counts.
 fn imbalance(homes: &[NodeId]) -> usize {
     let mut kept: BTreeMap<NodeId, usize> = BTreeMap::new();
     homes.iter().for_each(|home| *kept.entry(*home).or_default() += 1);
@@ -169,7 +164,7 @@ mod tests {
     fn homes_must_use_all_zones() {
         let mut cluster = Cluster::new_node(&Ring::new(&[1, 2].map(NodeId), 8, 2).unwrap(), 2);
         for (node, zone) in [(1, 1), (2, 1), (3, 2)] {
-            cluster.members.update(NodeId(node), |it| it.share.value = crate::scenario::share(1, zone));
+            cluster.members.update(NodeId(node), |member| member.share.value = crate::scenario::share(1, zone));
         }
         let find = |homes: [u64; 4]| find_crowded_zone(&cluster, &homes.map(NodeId).repeat(4));
         assert_eq!(find([1, 3, 3, 2]), None);

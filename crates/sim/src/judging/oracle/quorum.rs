@@ -1,8 +1,6 @@
-//! Checks the promise `QuorumTruth`: a response names enough distinct nodes, and each has really answered.
+//! The `QuorumTruth` invariant: a response lists enough distinct nodes, and each of them actually answered.
 //!
-//! For a put, each named node durably holds the write or a later version at the moment of the response. For a get, each
-//! was asked after the get began. The result contains what these nodes returned, and nothing else. A fallback without the
-//! key counts only beside a home or a node with a copy.
+//! For a put, each listed node durably holds the write or a later version at the time of the response. For a get, each was asked after the get started, and the result contains what they returned and nothing else. A fallback without the key counts only together with a home or a node that has a copy.
 
 use std::collections::BTreeMap;
 
@@ -25,14 +23,14 @@ use crate::simulator::workload::Truth;
 
 #[derive(Clone, Debug)]
 pub struct PendingPut {
-    /// The time at which the coordinator, or the node that forwarded the put, received it.
+    /// When the coordinator, or the forwarding node, received the put.
     pub at_ns: u64,
     pub request: RequestId,
     pub key: Key,
     pub needs: QuorumNeeds,
 }
 
-/// Facts about the nodes that other oracles have found.
+/// Facts about the nodes collected by other oracles.
 #[derive(Debug, Default)]
 pub struct NodeKnowledge {
     pub losses: Losses,
@@ -48,7 +46,7 @@ pub struct QuorumNeeds {
     pub total: usize,
     /// The minimum number of homes among these nodes.
     pub homes: usize,
-    /// Fallbacks count towards the quorum.
+    /// Whether fallbacks count towards the quorum.
     pub sloppy: bool,
 }
 
@@ -59,26 +57,26 @@ struct PendingGet {
     needs: QuorumNeeds,
     notfound_ok: bool,
     answers: Vec<(NodeId, Siblings)>,
-    /// The nodes that have sent only the digest of their state.
+    /// The nodes that sent only a digest of their state.
     digests: Vec<(NodeId, Digest)>,
 }
 
 #[derive(Debug, Default)]
 pub struct QuorumOracle {
-    /// The requests that may have to wait for the start of their node, or for readings of clocks.
+    /// The requests that may have to wait for their node to start, or for clock readings.
     waiting: BTreeMap<(NodeId, CallId), ClientOp>,
     puts: BTreeMap<(NodeId, CallId), PendingPut>,
-    /// The time at which each put was first received. A repeated put may join an attempt that runs since then.
+    /// When each put was first received. A retry may join an attempt that has been running since then.
     first_received: Lookup<RequestId, u64>,
-    /// Forwarded puts by the node that forwarded them, and its operation.
+    /// The forwarded puts, by forwarding node and operation.
     forwards: Lookup<(NodeId, OpId), PendingPut>,
-    /// The responses to each put, because nodes may forward and repeat them.
+    /// The responses already seen for each put, since nodes may forward and resend them.
     responses: Lookup<RequestId, Vec<(Dot, Vec<NodeId>)>>,
     gets: BTreeMap<(NodeId, CallId), PendingGet>,
 }
 
 impl QuorumOracle {
-    /// `id` is the id that only this request has.
+    /// Registers a request. `id` is unique to it, even if the client reused a request ID.
     pub fn on_request(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -107,7 +105,7 @@ impl QuorumOracle {
         }
     }
 
-    /// Determines what the requests need that `node` has begun after a wait. It may have learnt other properties meanwhile.
+    /// Recomputes the quorums of the requests that `node` started after a wait, since it may have learned new bucket properties in the meantime.
     pub fn end_waits(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         if self.waiting.is_empty() {
             return;
@@ -131,8 +129,7 @@ impl QuorumOracle {
         self.forwards.get_or_insert_with((node, op), || put);
     }
 
-    /// `node` learns the state of `key`, or only its digest, from `from` or from its own disk. It asked for the state at
-    /// `asked_ns`.
+    /// Called when `node` receives the state of `key`, or only its digest, from `from` or its own disk. It asked at `asked_ns`.
     pub fn on_replica_state(
         &mut self,
         node: NodeId,
@@ -166,8 +163,7 @@ impl QuorumOracle {
         self.forwards.get(&(node, op)).cloned()
     }
 
-    /// Checks the acknowledgement of `put` by `node`. If the response is new, the function returns the put, with the time
-    /// at which it was first received.
+    /// Checks `node`'s acknowledgement of `put`. If the response is new, returns the put with the time it was first received.
     pub fn check_put(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -181,19 +177,19 @@ impl QuorumOracle {
         let at_ns = self.first_received.get(&request).copied().unwrap_or(received_ns);
         let dot = answer.dot?;
         let earlier = self.responses.get_or_insert_with(request, || Vec::with_capacity(1));
-        // The nodes may have changed their roles since an earlier response, but they must be enough for a repetition too.
+        // Nodes may have changed roles since an earlier response, but there must still be enough of them for a retry.
         let is_enough = answer.by.len() >= needs.total.max(needs.homes);
         if is_enough && earlier.iter().any(|(first, by)| (*first, by) == (dot, &answer.by)) {
             return None;
         }
         earlier.push((dot, answer.by.clone()));
-        // Nodes send complete states. So a node with the write has everything that its coordinator held then.
+        // Nodes send full states, so a node with the write has everything that its coordinator held at the time.
         let state = &answer.siblings;
         let hides_versions = answer.seen.is_some() && findings.one_value.period(&key).is_some();
         let shown = (state, if hides_versions { Policy::OneValue } else { Policy::KeepSiblings });
         let has_acknowledged = |by| replica_requests.has_acknowledged(node, by, &key, shown);
         let homes = snapshot.first_homes(&key, needs.n);
-        // A node repeats its first response to a repeated request, even after the write was deleted and reaped.
+        // A node answers a retry with its first response, even after the write was deleted and reaped.
         let write = snapshot.truth.of_request(request);
         let is_reaped = write.is_some_and(|write| reaped_tombstones.is_optional(snapshot.truth, &key, write));
         let facts = |problem: &str| {
@@ -258,12 +254,12 @@ impl QuorumOracle {
     }
 
     pub fn on_crash(&mut self, node: NodeId) {
-        self.puts.retain(|(at, _), _| *at != node);
-        self.gets.retain(|(at, _), _| *at != node);
+        self.puts.retain(|(other, _), _| *other != node);
+        self.gets.retain(|(other, _), _| *other != node);
     }
 }
 
-/// Returns the quorum of `op`, and whether "not found" counts for it.
+/// Returns the quorum of `op`, and whether "not found" counts towards it.
 fn needs_of(op: &ClientOp, props: &EffectiveProps) -> (QuorumNeeds, bool) {
     match op {
         ClientOp::Put { options, .. }
@@ -291,7 +287,7 @@ fn quorum_needs(n: u8, quorum: Quorum, default: Quorum, homes: Option<Quorum>, s
     QuorumNeeds { n, total: resolve(quorum, default), homes, sloppy }
 }
 
-/// A get does not ask the new homes of a higher N until they have fetched their data.
+/// Returns the properties that apply to `op`. After N is raised, gets do not ask the new homes until those have fetched their data.
 fn props_of(op: &ClientOp, status: &cartwheel_core::Status<'_>, key: &Key) -> EffectiveProps {
     let props = status.effective_props_of_key(key);
     let n_max = if let ClientOp::Get(_) = op { status.cluster().homes_per_get() } else { props.n };
@@ -299,7 +295,7 @@ fn props_of(op: &ClientOp, status: &cartwheel_core::Status<'_>, key: &Key) -> Ef
 }
 
 impl QuorumNeeds {
-    /// Relaxes the needs if the number of homes has changed meanwhile, because the node may have used either.
+    /// Relaxes the requirements if the number of homes has changed in the meantime, because the node may have used either.
     fn relaxed_for(self, n: u8) -> Self {
         if n == self.n { self } else { Self { n: n.max(self.n), total: 1, homes: 0, ..self } }
     }
@@ -309,15 +305,15 @@ fn describe(at_ns: u64, node: NodeId, key: &Key, dot: Option<Dot>, answer: &Answ
     let what = dot.map_or_else(|| "a read".to_string(), |dot| format!("the write {dot}"));
     let at = seconds(at_ns);
     let by = if answer.by.is_empty() { "no node".into() } else { join(&answer.by, "+") };
-    format!("{node} responded to {what} of {key} at {at}, and named {by} for it, but {problem}")
+    format!("{node} responded to {what} of {key} at {at}, with a quorum of {by}, but {problem}")
 }
 
 /// Describes the problem if `by` contains too few nodes, one node twice, or a node with the wrong role.
 fn find_quorum_problem(needs: QuorumNeeds, homes: &[NodeId], by: &[NodeId]) -> Option<String> {
-    let repeated = by.iter().enumerate().find(|(at, node)| by[..*at].contains(node));
+    let repeated = by.iter().enumerate().find(|(index, node)| by[..*index].contains(node));
     let at_homes = by.iter().filter(|node| homes.contains(node)).count();
     if let Some((_, node)) = repeated {
-        Some(format!("{node} is named twice"))
+        Some(format!("{node} is counted twice"))
     } else if by.len() < needs.total {
         Some(format!("the request needs {} nodes", needs.total))
     } else if at_homes < needs.homes {
@@ -329,15 +325,14 @@ fn find_quorum_problem(needs: QuorumNeeds, homes: &[NodeId], by: &[NodeId]) -> O
     }
 }
 
-/// The write is missing if `state` neither contains it nor has seen it.
+/// Describes the problem if `state` neither contains the write nor has seen it.
 fn find_missing_write(truth: &Truth, request: RequestId, dot: Dot, state: &Siblings) -> Option<String> {
     let knows =
         || truth.of_request(request).is_some_and(|write| truth.is_among(write, &truth.known_in(state)));
     (!has_seen(state, dot) && !knows()).then(|| "the response has neither this write nor a later one".into())
 }
 
-/// A put that has begun under a lower N must not be acknowledged with the W of that N once gets rely on the higher one. Properties
-/// can change W while a put runs, so this checks only clusters without them.
+/// Checks that a put started under a lower N is not acknowledged with that N's W once gets rely on the higher N. Bucket properties can change W while a put runs, so only clusters without them are checked.
 pub fn check_n_in_force(
     snapshot: &ClusterSnapshot<'_>,
     node: NodeId,
@@ -362,7 +357,7 @@ pub fn check_n_in_force(
     }
 }
 
-/// If the bucket `keeps_one_value`, the response may contain a later version instead of the one that a node has sent.
+/// Describes what is wrong with the response to a get. If the bucket `keeps_one_value`, the response may contain a later version instead of the one a node sent.
 fn find_get_problem(
     losses: &Losses,
     truth: &Truth,
@@ -375,13 +370,13 @@ fn find_get_problem(
     // Without `notfound_ok`, the homes may all have nothing. The response is then empty, and R does not matter.
     let is_last_word = !notfound_ok && answer.siblings.is_empty();
     let needs = if is_last_word { QuorumNeeds { total: 0, homes: 0, ..*needs } } else { *needs };
-    // The time of an attempt does not count once a later one has replaced it.
+    // An attempt's timestamp does not count once a later attempt has superseded it.
     let latest = |state: &Siblings| {
         let seen = answer.context().0;
         let current = state
             .versions()
             .iter()
-            .filter(|it| seen.attempt_of(it.request) <= it.past.attempt_of(it.request));
+            .filter(|version| seen.attempt_of(version.request) <= version.past.attempt_of(version.request));
         current.map(|version| version.written_at).max()
     };
     let has_copy = |by: &NodeId| {
@@ -436,7 +431,7 @@ mod tests {
     #[test]
     fn each_node_counts_once_and_fallbacks_do_not_count_as_homes() {
         assert_eq!(problem(needs(2, 0, true), &[1, 4]), None);
-        assert_eq!(problem(needs(2, 0, true), &[1, 1]).unwrap(), "n1 is named twice");
+        assert_eq!(problem(needs(2, 0, true), &[1, 1]).unwrap(), "n1 is counted twice");
         assert_eq!(problem(needs(2, 0, true), &[1]).unwrap(), "the request needs 2 nodes");
         assert_eq!(problem(needs(2, 2, true), &[1, 4]).unwrap(), "the request needs 2 homes, not 1");
         assert_eq!(problem(needs(2, 0, false), &[1, 4]).unwrap(), "one of them is not a home of the key");
@@ -462,7 +457,7 @@ mod tests {
     }
 
     #[test]
-    fn a_get_must_contain_what_the_named_nodes_returned() {
+    fn a_get_must_contain_what_the_listed_nodes_returned() {
         let old = siblings(&[version(dot(1, 1), &[], 1)]);
         let none = Siblings::default();
         let new = siblings(&[version(dot(1, 2), &[dot(1, 1)], 2)]);
@@ -488,7 +483,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_reply_of_a_fallback_counts_only_beside_a_home_or_a_copy() {
+    fn an_empty_reply_of_a_fallback_counts_only_with_a_home_or_a_copy() {
         let some = siblings(&[version(dot(1, 1), &[], 1)]);
         let none = Siblings::default();
         let stand_in = get(true, &[(1, &some), (4, &none)]);
@@ -498,6 +493,6 @@ mod tests {
         assert_eq!(read(&home, &some, &[1, 2]), None);
         let strict = get(false, &[(1, &some), (2, &none)]);
         assert!(read(&strict, &some, &[1, 2]).is_some(), "notfound_ok is off");
-        assert_eq!(read(&get(false, &[(1, &none)]), &none, &[]), None, "the last word");
+        assert_eq!(read(&get(false, &[(1, &none)]), &none, &[]), None, "no home has the key");
     }
 }

@@ -1,9 +1,6 @@
-//! Checks the promise `NoResurrect` during a run: after all nodes have reaped a tombstone, the versions that it had
-//! superseded must not return.
+//! The `NoResurrect` invariant during a run: once all nodes have reaped a tombstone, the versions it superseded must not reappear.
 //!
-//! Until then, a copy of the tombstone suppresses these versions. Afterwards, no node knows what the client of the delete
-//! had seen, so gets need not return that. Even an old copy of a disk must bring nothing back, because its node detects
-//! the copy. A version may return only if the causal history of a version was pruned, or if a request was executed twice.
+//! Until then, a copy of the tombstone suppresses those versions. Afterwards, no node knows what the delete's client had seen, so gets need not return that. Even a stale disk must not bring anything back, because its node detects that it is stale. A version may reappear only if a causal history was pruned, or if a request was executed twice.
 
 use std::collections::BTreeMap;
 
@@ -23,11 +20,11 @@ pub struct ReapedTombstones {
 
 #[derive(Debug, Default)]
 struct KeyTombstones {
-    /// Tombstones that any node has reaped, and what their clients had seen. Gets need not return these writes.
+    /// The tombstones that any node has reaped, and what their clients had seen. Gets need not return these writes.
     optional_writes: WriteSet,
-    /// Tombstones that at least one node has reaped, but perhaps not all nodes.
+    /// The tombstones that at least one node has reaped, but perhaps not all.
     partly_reaped: Vec<Siblings>,
-    /// The writes that were superseded by tombstones that all nodes have reaped. They must not return.
+    /// The writes superseded by tombstones that all nodes have reaped. They must not reappear.
     superseded: WriteSet,
     last_reaped: Option<WriteId>,
 }
@@ -42,7 +39,7 @@ impl ReapedTombstones {
         }
     }
 
-    /// A write has replaced tombstones that its client had not read. For gets, they are like reaped ones.
+    /// Called when a write replaces tombstones that its client had not read. For gets, they count as reaped.
     pub fn on_replaced_unread(&mut self, key: &Key, known_to_them: &WriteSet) {
         self.keys.entry(key.clone()).or_default().optional_writes.join(known_to_them);
     }
@@ -54,15 +51,14 @@ impl ReapedTombstones {
         }
     }
 
-    /// All nodes have old copies of their disks, which may be older than the deletes.
+    /// Called when all nodes are restored from snapshots, which may predate the deletes.
     pub fn on_rollback(&mut self) {
         for known in self.keys.values_mut() {
             (known.partly_reaped, known.superseded) = Default::default();
         }
     }
 
-    /// Returns the writes that a get of `key` accounts for if it returns `state`: those that the state knows, and those
-    /// that gets need not return any more.
+    /// Returns the writes that a get of `key` accounts for by returning `state`: those that `state` has seen, and those that gets need not return any more.
     pub fn shown_by(&self, truth: &Truth, key: &Key, state: &Siblings) -> WriteSet {
         let mut shown = truth.known_in(state);
         if let Some(known) = self.keys.get(key) {
@@ -84,7 +80,7 @@ impl ReapedTombstones {
         truth.of_siblings(state).all(|write| self.is_optional(truth, key, write))
     }
 
-    /// Checks an update of the disk of `node`, which receives `incoming`, and then holds `after`.
+    /// Checks an update to `node`'s disk, which receives `incoming` and then holds `after`.
     pub fn on_merge(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -106,7 +102,7 @@ impl ReapedTombstones {
             let facts = found(ViolationKind::Returned, node, snapshot.at_ns).key(key).write(write);
             findings.add(Promise::NoResurrect, facts, || {
                 format!(
-                    "{write} of {key} came to {node} at {}: it had been deleted, and the tombstone was reaped by everybody",
+                    "{write} of {key} reached {node} at {}: it had been deleted, and all nodes had reaped the tombstone",
                     seconds(snapshot.at_ns)
                 )
             });
@@ -115,7 +111,7 @@ impl ReapedTombstones {
 }
 
 impl KeyTombstones {
-    /// Finds the tombstones that all nodes have reaped: no disk holds them, or a version that has seen them.
+    /// Finds the tombstones that all nodes have reaped, meaning that no disk holds them or a version that has seen them.
     fn update_reaped(&mut self, snapshot: &ClusterSnapshot<'_>, disks: &[Siblings]) {
         let truth = snapshot.truth;
         let held = truth.known_to(disks.iter().flat_map(|held| truth.of_siblings(held)));
@@ -134,8 +130,7 @@ mod tests {
     use super::*;
     use crate::judging::oracle::test_history::{TestHistory, dot, key, siblings, version};
 
-    /// Returns the findings if `incoming` reaches a disk after the second write was reaped. That write is a tombstone
-    /// that had superseded the first one. The other disks then hold `left`.
+    /// Returns the findings if `incoming` reaches a disk after the second write, a tombstone that superseded the first, was reaped. The other disks hold `left`.
     fn check_merge(incoming: u128, left: &[u128]) -> Vec<String> {
         let mut history = TestHistory::new(3);
         let first = history.write(&[]);
@@ -157,7 +152,7 @@ mod tests {
         assert_eq!(
             check_merge(1, &[]),
             [
-                "w1 of b/k came to n3 at 0.002 s: it had been deleted, and the tombstone was reaped by everybody"
+                "w1 of b/k reached n3 at 0.002 s: it had been deleted, and all nodes had reaped the tombstone"
             ]
         );
         assert_eq!(check_merge(2, &[]), [] as [&str; 0], "the tombstone itself may, and is reaped again");

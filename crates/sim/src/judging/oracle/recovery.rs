@@ -1,5 +1,4 @@
-//! Checks a part of the promise `QuorumTruth`: a home that has lost its disk must not reply that it has no record of a
-//! key before it has fetched the partition again. The node that asks would conclude that the key does not exist.
+//! Part of `QuorumTruth`: a home that lost its disk must not reply "not found" until it has fetched the partition again. The requesting node would conclude that the key does not exist.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +15,7 @@ use super::{ClusterSnapshot, Findings, Promise, seconds};
 pub struct RecoveryOracle(BTreeMap<NodeId, BTreeSet<Partition>>);
 
 impl RecoveryOracle {
-    /// `node` has an empty disk. It differs from a first start only if the other nodes know of an earlier start.
+    /// Called when `node` gets an empty disk. That differs from a first start only if the other nodes know of an earlier one.
     pub fn on_disk_lost(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         self.0.remove(&node);
         let others: Vec<_> = snapshot.statuses().filter(|status| status.node() != node).collect();
@@ -33,7 +32,7 @@ impl RecoveryOracle {
         self.0.insert(node, (0..ring.partitions()).map(Partition).filter(is_home).collect());
     }
 
-    /// `node` lacks the partitions of its gaps, besides those that it had not fetched yet.
+    /// Marks the partitions in the store's gaps as lost, in addition to those that `node` had not fetched yet.
     pub fn on_store_renewed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         let before = self.0.remove(&node).unwrap_or_default();
         self.on_disk_lost(snapshot, node);
@@ -42,12 +41,12 @@ impl RecoveryOracle {
         }
     }
 
-    /// `node` may reply with the contents of the old copy of its disk.
+    /// A restored `node` may reply with the contents of its stale disk.
     pub fn on_disk_restored(&mut self, node: NodeId) {
         self.0.remove(&node);
     }
 
-    /// `node` does not fetch partitions that it is no longer a home of.
+    /// Drops the partitions that `node` is no longer a home of, since it will not fetch them.
     pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         if let (Some(lost), Some(ring)) = (self.0.get_mut(&node), snapshot.ring(node)) {
             lost.retain(|partition| ring.is_home_of(node, *partition, snapshot.n));
@@ -67,7 +66,7 @@ impl RecoveryOracle {
             .is_some_and(|(lost, ring)| lost.contains(&ring.partition(key.token())))
     }
 
-    /// `ok-to-stop` must not agree while another member is down, or lacks what it has lost.
+    /// Checks that `ok-to-stop` did not approve while another member was down or still missing lost data.
     pub fn on_stop_allowed(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
         let mut members = snapshot.status(node).into_iter().flat_map(|status| status.cluster().active());
         let is_missing = |other| {
@@ -97,7 +96,7 @@ impl RecoveryOracle {
             findings.add(Promise::QuorumTruth, facts, || {
                 let at = seconds(snapshot.at_ns);
                 format!(
-                    "{node} told {to} at {at} that there is nothing of {key}, but its disk was lost and it has not fetched \
+                    "{node} told {to} at {at} that {key} does not exist, but its disk was lost and it has not fetched \
                      that partition again"
                 )
             });

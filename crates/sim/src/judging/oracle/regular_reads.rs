@@ -1,13 +1,11 @@
-//! Checks the promise `Regular`: a get returns every write that was acknowledged before, or a later version.
+//! The `Regular` invariant: a get returns every previously acknowledged write, or a later version.
 //!
-//! Dynamo promises this only if the two quorums overlap: in a home that acknowledged the write durably, and that
-//! answers the get. For each home that a response names, the get must therefore return everything that this home had
-//! acknowledged before. This covers all gets and puts that count only homes, with R + W > N.
+//! Dynamo guarantees this only if the two quorums overlap in a home that durably acknowledged the write and answers the get. For each home listed in a response, the get must therefore return everything that home had previously acknowledged. This covers all gets and puts that count only homes, with R + W > N.
 //!
-//! There are these exceptions:
+//! The exceptions are:
 //!
-//! - Fallbacks are not checked, because they hand their copies over to the homes.
-//! - If a fault took a copy from a home, earlier acknowledgements of that home do not count.
+//! - Fallbacks are not checked, because they hand their copies off to the homes.
+//! - If a fault destroyed a home's copy, its earlier acknowledgements do not count.
 //! - Gets need not return what the client of a reaped delete had seen.
 
 use std::sync::Arc;
@@ -25,14 +23,14 @@ use crate::simulator::workload::WriteSet;
 
 #[derive(Debug, Default)]
 pub struct RegularOracle {
-    /// The writes by home. The homes are sorted.
+    /// For each key, the writes that each home acknowledged, sorted by home.
     acked: Lookup<Key, Vec<(NodeId, Arc<AckedWrites>)>>,
     gets: Lookup<(NodeId, CallId), PendingGet>,
 }
 
 #[derive(Clone, Debug, Default)]
 struct AckedWrites {
-    /// Any one of the writes. The oracle needs it to look up the others in the ground truth.
+    /// Any one of the writes, for looking up the others in the ground truth.
     example: Option<WriteId>,
     writes: WriteSet,
 }
@@ -41,7 +39,7 @@ struct AckedWrites {
 struct PendingGet {
     at_ns: u64,
     key: Key,
-    /// The writes that each home had acknowledged when the get began.
+    /// The writes that each home had acknowledged when the get started.
     acked: Vec<(NodeId, Arc<AckedWrites>)>,
 }
 
@@ -57,12 +55,12 @@ impl RegularOracle {
         let homes = snapshot.homes(key);
         let of_key = self.acked.get_or_insert_with(key.clone(), Vec::new);
         for home in by.iter().filter(|node| homes.contains(node)) {
-            let at = of_key.binary_search_by_key(home, |(home, _)| *home).unwrap_or_else(|at| {
-                of_key.insert(at, (*home, Arc::default()));
-                at
+            let index = of_key.binary_search_by_key(home, |(home, _)| *home).unwrap_or_else(|index| {
+                of_key.insert(index, (*home, Arc::default()));
+                index
             });
-            // A pending get keeps the set of writes that were acknowledged when it began.
-            let acked = Arc::make_mut(&mut of_key[at].1);
+            // Copy on write: a pending get keeps the writes that were acknowledged when it started.
+            let acked = Arc::make_mut(&mut of_key[index].1);
             acked.example = acked.example.max(Some(write));
             acked.writes.insert(place);
         }
@@ -99,14 +97,14 @@ impl RegularOracle {
 let at = seconds(snapshot.at_ns);
 let by = join(&answer.by, "+");
             format!(
-                "a read of {} that began at {began} was answered by {node} at {at} in the name of {by} without {write}, \
+                "a read of {} that began at {began} was answered by {node} at {at} on behalf of {by} without {write}, \
                  which {home} had acknowledged before, or anything that had seen it",
                 get.key
             )
         });
     }
 
-    /// `node` no longer has its copy of `key`, or of any key. Its earlier acknowledgements do not count any more.
+    /// Called when `node` loses its copy of `key`, or of all keys if `None`. Its earlier acknowledgements no longer count.
     pub fn on_copy_lost(&mut self, node: NodeId, key: Option<&Key>) {
         let forget = |acked: &mut Vec<(NodeId, _)>| acked.retain(|(home, _)| *home != node);
         match key {
@@ -127,7 +125,7 @@ let by = join(&answer.by, "+");
     }
 
     pub fn on_crash(&mut self, node: NodeId) {
-        self.gets.retain(|(at, _), _| *at != node);
+        self.gets.retain(|(other, _), _| *other != node);
     }
 }
 
@@ -138,8 +136,7 @@ mod tests {
     use super::*;
     use crate::judging::oracle::test_history::{TestHistory, dot, key, siblings, version};
 
-    /// Returns the findings for a get that returns `shown` and names the nodes in `by`, after nodes 1 and 2 have
-    /// acknowledged the second of two writes. The node `lost` has lost its copy before the response.
+    /// Returns the findings for a get that returns `shown` from the nodes in `by`, after nodes 1 and 2 acknowledged the second of two writes. The node `lost` loses its copy before the response.
     fn read(lost: Option<u64>, shown: &[u128], by: &[u64]) -> Vec<String> {
         let mut history = TestHistory::new(3);
         let first = history.write(&[]);
@@ -173,7 +170,7 @@ mod tests {
         assert_eq!(
             read(None, &[1], &[2, 3]),
             [
-                "a read of b/k that began at 0.002 s was answered by n3 at 0.003 s in the name of n2+n3 without w2, which \
+                "a read of b/k that began at 0.002 s was answered by n3 at 0.003 s on behalf of n2+n3 without w2, which \
               n2 had acknowledged before, or anything that had seen it"
             ]
         );

@@ -1,4 +1,4 @@
-//! Remembers the reads and writes between nodes, because a reply contains only the number of its operation.
+//! Remembers the reads and writes between nodes, because a reply contains only its operation number.
 
 use std::collections::VecDeque;
 
@@ -7,13 +7,13 @@ use cartwheel_core::id::{NodeId, OpId};
 use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::version::{Policy, Siblings, Value, Version};
 
-/// The number of operations that are remembered for each node. Replies to older operations are not checked.
+/// The number of operations remembered per node. Replies to older ones are not checked.
 const OPERATIONS_MAX: usize = 1 << 14;
 
 #[derive(Debug, Default)]
 pub struct ReplicaRequests(Vec<NodeRequests>);
 
-/// The requests of one node since its last start. It numbers its operations consecutively, from any number on.
+/// One node's requests since its last start. It numbers its operations consecutively, from an arbitrary start.
 #[derive(Debug, Default)]
 struct NodeRequests {
     first: u64,
@@ -22,10 +22,10 @@ struct NodeRequests {
 
 #[derive(Debug)]
 pub struct ReplicaRequest {
-    /// The time at which the request was first sent.
+    /// When the request was first sent.
     pub at_ns: u64,
     pub key: Key,
-    /// The state to store. `None`: the request is a read or a confirmation.
+    /// The state to store, or `None` for a read or a confirmation.
     pub state: Option<Siblings>,
     pub acknowledged_by: Vec<NodeId>,
 }
@@ -56,15 +56,15 @@ impl ReplicaRequests {
 
     pub fn on_acknowledgement(&mut self, node: NodeId, op: OpId, from: NodeId) {
         let Some(node_requests) = self.0.get_mut(node.0 as usize) else { return };
-        let Some(at) = op.0.checked_sub(node_requests.first) else { return };
-        if let Some(Some(request)) = node_requests.requests.get_mut(at as usize)
+        let Some(index) = op.0.checked_sub(node_requests.first) else { return };
+        if let Some(Some(request)) = node_requests.requests.get_mut(index as usize)
             && !request.acknowledged_by.contains(&from)
         {
             request.acknowledged_by.push(from);
         }
     }
 
-    /// Returns whether `from` has acknowledged to `node` exactly what `policy` shows as `state` of `key`.
+    /// Returns whether `from` acknowledged to `node` a state of `key` that is visible as exactly `state` under `policy`.
     pub fn has_acknowledged(
         &self,
         node: NodeId,
@@ -80,7 +80,7 @@ impl ReplicaRequests {
         })
     }
 
-    /// Returns when `node` sent the last request for `state` of `key` that `from` has acknowledged.
+    /// Returns when `node` sent the last request for `state` of `key` that `from` acknowledged.
     pub fn last_acknowledged_ns(
         &self,
         node: NodeId,
@@ -93,24 +93,24 @@ impl ReplicaRequests {
         last.state.as_ref().is_none_or(|sent| sent.is_same_set(state)).then_some(last.at_ns)
     }
 
-    /// After its next start, `node` numbers its operations from another number.
+    /// Forgets `node`'s requests, because it uses different operation numbers after a restart.
     pub fn on_crash(&mut self, node: NodeId) {
         *self.node_requests(node) = NodeRequests::default();
     }
 
     fn node_requests(&mut self, node: NodeId) -> &mut NodeRequests {
-        let at = node.0 as usize;
-        if self.0.len() <= at {
-            self.0.resize_with(at + 1, NodeRequests::default);
+        let index = node.0 as usize;
+        if self.0.len() <= index {
+            self.0.resize_with(index + 1, NodeRequests::default);
         }
-        &mut self.0[at]
+        &mut self.0[index]
     }
 }
 
 impl NodeRequests {
     /// Returns the entry of `op`, or `None` if it is too old. An operation may send its first message late.
     fn entry(&mut self, op: u64) -> Option<&mut Option<ReplicaRequest>> {
-        // A node without clients numbers many other operations between two requests.
+        // A node without clients may use many operation numbers between two requests.
         if self.requests.is_empty()
             || op.saturating_sub(self.first) >= (self.requests.len() + OPERATIONS_MAX) as u64
         {
@@ -122,18 +122,18 @@ impl NodeRequests {
             .filter(|missing| *missing <= OPERATIONS_MAX)?;
         (0..missing).for_each(|_| self.requests.push_front(None));
         self.first -= missing as u64;
-        let at = usize::try_from(op - self.first).ok()?;
-        if self.requests.len() <= at {
-            self.requests.resize_with(at + 1, || None);
+        let index = usize::try_from(op - self.first).ok()?;
+        if self.requests.len() <= index {
+            self.requests.resize_with(index + 1, || None);
         }
-        let excess = self.requests.len().saturating_sub(OPERATIONS_MAX).min(at);
+        let excess = self.requests.len().saturating_sub(OPERATIONS_MAX).min(index);
         self.requests.drain(..excess);
         self.first += excess as u64;
-        self.requests.get_mut(at - excess)
+        self.requests.get_mut(index - excess)
     }
 }
 
-/// Checks whether `shown` is `sent`, apart from values that have expired in between.
+/// Returns whether `shown` equals `sent`, apart from values that expired in between.
 fn is_shown_as(sent: &Siblings, shown: &Siblings) -> bool {
     let is_same = |(sent, shown): (&Version, &Version)| {
         sent == shown
@@ -182,7 +182,7 @@ mod tests {
         requests.on_crash(node);
         requests.on_message(7, node, &write(5, &Siblings::default()));
         requests.on_message(8, node, &write(3, &Siblings::default()));
-        assert_eq!(requests.get(node, OpId(3)).unwrap().at_ns, 8, "it was begun before the other one");
+        assert_eq!(requests.get(node, OpId(3)).unwrap().at_ns, 8, "it started before the other one");
         assert_eq!(requests.get(node, OpId(5)).unwrap().at_ns, 7);
     }
 }

@@ -1,7 +1,6 @@
-//! Checks the part of `HandoffSafe` that lets old copies of disks be merged: no home reaps a tombstone before `tombstone_retention` has
-//! passed since a node first stored it.
+//! The part of `HandoffSafe` that makes it safe to merge stale disks: no home reaps a tombstone until `tombstone_retention` has passed since a node first stored it.
 //!
-//! Nodes measure that time with their wall clocks, so it may be shorter by as much as two of these can have differed.
+//! Nodes measure that time on their wall clocks, so it may fall short by the maximum difference between two of them.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,13 +12,13 @@ use super::{ClusterSnapshot, Findings, Promise, seconds};
 use crate::internal::Scenario;
 use crate::scenario::Span;
 
-/// The number of deleted states that are remembered for each key. An older one is not checked.
+/// The number of deleted states remembered per key. Older ones are not checked.
 const STATES_MAX: usize = 8;
 
 #[derive(Debug, Default)]
 pub struct RetentionOracle {
     retention_ns: u64,
-    /// The deleted states of each key, and the times at which they were first stored.
+    /// The deleted states of each key, and when they were first stored.
     stored: BTreeMap<Key, VecDeque<(Digest, u64)>>,
 }
 

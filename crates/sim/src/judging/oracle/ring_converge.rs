@@ -1,15 +1,15 @@
-//! Checks the promise `RingConverge`: all nodes agree on members and ring in the end, and none goes back.
+//! The `RingConverge` invariant: all nodes eventually agree on the members and the ring, and none reverts to an earlier state.
 //!
-//! While a node runs, the ring's epoch, the status of every member and every known boot number may only increase.
+//! While a node runs, the ring's epoch, every member's status and every known boot count may only increase.
 //!
-//! At the end of a run, when the cluster has had time to settle, the oracle checks the following:
+//! At the end of a run, once the cluster has had time to settle, the oracle checks that:
 //!
-//! - All serving nodes agree on the cluster's state.
-//! - No ring change is under way.
-//! - A member that had left, as far as all serving nodes knew, has not returned.
-//! - The members know the current boot number of each running node.
+//! - All serving nodes agree on the cluster state.
+//! - No ring change is in progress.
+//! - No member that all serving nodes knew to have left has returned.
+//! - The members know the current boot count of each running node.
 //!
-//! A node may put its store aside only if the store is really an old copy.
+//! A node may quarantine its store only if the store really is stale.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,13 +24,13 @@ use crate::node_index::NodeIndex;
 #[derive(Debug, Default)]
 pub struct RingConvergeOracle {
     views: BTreeMap<NodeId, MembershipView>,
-    /// Members that had left, as far as all serving nodes knew.
+    /// The members that all serving nodes knew to have left.
     departed: BTreeSet<NodeId>,
-    /// The number of times that a node was started on each store, including copies of the store.
+    /// How often a node was started on each store, including copies of the store.
     starts: BTreeMap<StoreId, u64>,
 }
 
-/// The state of the cluster as one node knew it. Only views since the same `start` of the node are comparable.
+/// One node's view of the cluster state. Only views from the same `start` of the node are comparable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct MembershipView {
     start: u32,
@@ -71,8 +71,8 @@ impl RingConvergeOracle {
         *self.starts.entry(store).or_default() += 1;
     }
 
-    /// `node` puts its store aside as an old copy. It must have lost data, or another copy was started more often.
-    pub fn on_store_set_aside(
+    /// Called when `node` quarantines its store as stale. Either it must have lost data, or another copy must have been started more often.
+    pub fn on_store_quarantined(
         &self,
         snapshot: &ClusterSnapshot<'_>,
         node: NodeId,
@@ -86,7 +86,7 @@ impl RingConvergeOracle {
                 let at = seconds(snapshot.at_ns);
 let boots = disk.boots;
                 format!(
-                    "at {at}, {node} puts its store aside, which it was started on for the {boots}th time, although \
+                    "at {at}, {node} quarantines its store, whose boot count is {boots}, although \
                      there is no newer copy of it"
                 )
             });
@@ -101,7 +101,7 @@ let boots = disk.boots;
         if let Some(what) = before.and_then(|before| now.find_regression(&before)) {
             let facts = found(ViolationKind::Other, node, snapshot.at_ns);
             findings.add(Promise::RingConverge, facts, || {
-                format!("at {}, to {node}, {what}", seconds(snapshot.at_ns))
+                format!("at {}, in the view of {node}, {what}", seconds(snapshot.at_ns))
             });
         }
     }
@@ -138,7 +138,7 @@ let boots = disk.boots;
             }
             let is_back = |gone: &&NodeId| !cluster.status(**gone).is_some_and(|status| status.is_gone());
             if let Some(back) = self.departed.iter().find(is_back) {
-                add(facts(), format!("{back}, which had gone, is back, as {node} sees it"));
+                add(facts(), format!("{back}, which had left, is back in the view of {node}"));
             }
             let disk = snapshot.disk(*node);
             let boot = cluster.members.get(node).and_then(|member| member.boots.get(&disk.store));
@@ -147,14 +147,14 @@ let boots = disk.boots;
                 let known = boot.map(|boot| boot.number);
                 add(
                     facts(),
-                    format!("{node} runs for the {boots}th time on its store, and {known:?} is known"),
+                    format!("the boot count of {node} is {boots}, but its cluster state has {known:?}"),
                 );
             }
         }
     }
 }
 
-/// Returns the cluster state that each active member knows.
+/// Returns each serving node's view of the cluster state.
 fn serving_nodes<'a>(snapshot: &ClusterSnapshot<'a>) -> Vec<(NodeId, &'a Cluster)> {
     let running = NodeIndex::all(snapshot.processes.len())
         .map(NodeIndex::id)

@@ -1,9 +1,6 @@
-//! Checks the promise `NewHomesWhole`: gets switch to the new homes of a partition only when these durably hold what the
-//! old homes had.
+//! The `NewHomesWhole` invariant: gets switch to a partition's new homes only once those durably hold what the old homes had.
 //!
-//! New homes fetch a partition after every member has learned of the change. So the oracle notes the records of the old
-//! homes whenever a member learns of it, and looks at the disks of the new homes as soon as any node takes the next step.
-//! It needs no get of a client, and anti-entropy has no time to hide a gap.
+//! New homes fetch a partition after every member has learned of the change. The oracle therefore records the old homes' records whenever a member learns of it, and inspects the new homes' disks as soon as any node takes the next step. This needs no client get, and gives anti-entropy no time to hide a gap.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +20,7 @@ use crate::node_index::NodeIndex;
 
 #[derive(Debug, Default)]
 pub struct RingStepOracle {
-    /// Each change under the version of its next step. The entry remains empty after the check.
+    /// Each change, keyed by the ring version of its next step. The entry is `None` once checked.
     changes: BTreeMap<RingVersion, Option<RingChange>>,
 }
 
@@ -32,7 +29,7 @@ struct RingChange {
     ring: Ring,
     began_ns: u64,
     informed_members: BTreeSet<NodeId>,
-    /// The durable records of the old homes, when the last of these members learned of the change.
+    /// The old homes' durable records at the time the last of these members learned of the change.
     records: Vec<(NodeId, Key, Siblings)>,
 }
 
@@ -51,7 +48,7 @@ impl RingStepOracle {
             let new = || {
                 Some(RingChange { ring: ring.clone(), began_ns: snapshot.at_ns, informed_members, records })
             };
-            // Nobody waits for a node that is no member, so it may learn of the change after the fetching has begun.
+            // Nobody waits for a non-member, so it may learn of the change after fetching has started.
             let is_awaited = snapshot.status(node).is_some_and(|status| status.cluster().is_active(node))
                 && !is_gone(snapshot, node);
             if let Some(change) = self.changes.entry(ring.advanced().version()).or_insert_with(new)
@@ -62,13 +59,13 @@ impl RingStepOracle {
             }
             return;
         }
-        // One merge of two states can take both remaining steps.
+        // A single merge of two cluster states can take both remaining steps.
         let is_due = |version: RingVersion, change: &RingChange| {
             version == ring.version() || change.ring.advanced().advanced().version() == ring.version()
         };
         for (version, entry) in &mut self.changes {
             if let Some(mut change) = entry.take_if(|change| is_due(*version, change)) {
-                change.records.retain(|(_, key, _)| !ledger.judges(key));
+                change.records.retain(|(_, key, _)| !ledger.owns(key));
                 change.check(snapshot, losses, node, findings);
             }
         }
@@ -92,12 +89,12 @@ impl RingChange {
     fn check(&self, snapshot: &ClusterSnapshot<'_>, losses: &Losses, node: NodeId, findings: &mut Findings) {
         let since_ns = self.began_ns;
         for (old, key, state) in &self.records {
-            // A write that the run has forgotten has left all disks, and nothing tells any more what has replaced it.
+            // A forgotten write has left all disks, and there is no longer any record of what replaced it.
             let is_forgotten = |version| {
                 snapshot.truth.of_version(version).is_some_and(|write| snapshot.truth.is_forgotten(write))
             };
             let state = &Siblings::from_versions(
-                state.versions().iter().filter(|it| !is_forgotten(*it)).cloned().collect(),
+                state.versions().iter().filter(|version| !is_forgotten(*version)).cloned().collect(),
             );
             let is_still_there = !losses.is_lost_since(since_ns, *old, key)
                 && covers(snapshot.truth, snapshot.disk(*old).read(key), state);
@@ -122,7 +119,7 @@ let at = seconds(snapshot.at_ns);
     }
 }
 
-/// Checks whether `node` was destroyed, or any node takes it for gone.
+/// Returns whether `node` was destroyed, or any node considers it gone.
 fn is_gone(snapshot: &ClusterSnapshot<'_>, node: NodeId) -> bool {
     !snapshot.processes[NodeIndex::from_id(node).position()].exists
         || snapshot.statuses().any(|status| status.cluster().is_gone(node))

@@ -1,7 +1,6 @@
-//! Checks the promise `DurableAck` for the state of the cluster: a node agrees to a reaping, and reports a step of a ring
-//! change, only if it would still know the fence or the ring after a crash at that moment.
+//! `DurableAck` for the cluster state: a node agrees to a reaping, or reports a step of a ring change, only if it would still know the fence or the ring after a crash at that moment.
 //!
-//! Peers rely on both at once. Clients would notice a mistake only after a crash and several further coincidences.
+//! Peers rely on both immediately. Clients would notice an error only after a crash and several more coincidences.
 
 use std::collections::BTreeMap;
 
@@ -16,9 +15,9 @@ use super::{ClusterSnapshot, Findings, Promise, seconds};
 
 #[derive(Debug, Default)]
 pub struct SavedStateOracle {
-    /// The last round of reaping that each node has begun, with its fence.
+    /// The last reaping round that each node started, with its fence.
     rounds: BTreeMap<NodeId, (OpId, u64)>,
-    /// The latest ring that each node has reported. A node that has lost its disk repeats this report from its peers.
+    /// The latest ring that each node reported. A node that lost its disk relearns this report from its peers, and repeats it.
     reports: BTreeMap<NodeId, RingVersion>,
 }
 

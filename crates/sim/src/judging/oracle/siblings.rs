@@ -1,7 +1,6 @@
-//! Checks the promise `SiblingBound` during a run: of two siblings on one disk, neither was written by a client that
-//! had seen the other. A key therefore never has more siblings than concurrent writes.
+//! The `SiblingBound` invariant during a run: of two siblings on one disk, neither was written by a client that had seen the other. A key therefore never has more siblings than concurrent writes.
 //!
-//! A write is exempt if its own dot was pruned from a past, or if its client has repeated it and it was done twice.
+//! A write is exempt if its own dot was pruned from a causal history, or if it was retried and applied twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,18 +17,17 @@ use crate::simulator::workload::Truth;
 
 #[derive(Debug, Default)]
 pub struct SiblingOracle {
-    /// The writes whose dots a coordinator has rightly pruned from a past.
+    /// The writes whose dots a coordinator legitimately pruned from a causal history.
     forgotten: BTreeSet<WriteId>,
-    /// The highest counter of each actor that was pruned.
+    /// The highest pruned counter of each actor.
     pruned_through: BTreeMap<(Key, Actor), u64>,
-    /// The deleted writes that a node has kept on an old copy of its disk, because the others lacked data too.
+    /// The deleted writes that a node kept on a stale disk, because the other nodes were missing data too.
     pub revived: BTreeSet<WriteId>,
 }
 
-/// Returns the dots that a coordinator has rightly pruned from the past of a write with `context`.
+/// Returns the dots that a coordinator legitimately pruned from the causal history of a write with `context`.
 ///
-/// It must not prune the newest actor of a store, nor one with a version in the record, nor any other while it keeps an older one that has no
-/// version in the record.
+/// It must not prune a store's newest actor, an actor with a version in the record, or any actor while it keeps an older one that has no version in the record.
 pub fn pruned_dots(
     context: &VersionVector,
     entries_max: usize,
@@ -48,7 +46,7 @@ pub fn pruned_dots(
         let of_store = past.entries().iter().filter(|kept| kept.actor.store == pruned.store);
         of_store.map(|kept| kept.actor).any(|kept| first_lane(kept) < first_lane(pruned) && !is_parent(kept))
     };
-    // In a bucket with one value, a write also replaces versions that are not in its context.
+    // In a single-value bucket, a write also replaces versions that are not in its context.
     let replaced = before.versions().iter().filter(|version| past.contains(version.dot));
     let known = context.entries().iter().chain(replaced.flat_map(|version| version.past.entries()));
     let keeps_newer = |pruned: Actor| {
@@ -63,7 +61,7 @@ pub fn pruned_dots(
 }
 
 impl SiblingOracle {
-    /// A coordinator has applied a write with `context`, and may keep `entries_max` entries of its past.
+    /// Called when a coordinator applies a write with `context`. Its causal history is limited to `entries_max` entries.
     pub fn on_coordinated(
         &mut self,
         contexts: &ContextOracle,
@@ -98,7 +96,7 @@ impl SiblingOracle {
         (snapshot, node): (&ClusterSnapshot<'_>, NodeIndex),
         key: &Key,
         (before, after): (&Siblings, &Siblings),
-        is_done_twice: impl Fn(&Version) -> bool,
+        is_applied_twice: impl Fn(&Version) -> bool,
         findings: &mut Findings,
     ) {
         if after.versions().len() < 2 {
@@ -109,7 +107,7 @@ impl SiblingOracle {
             for other in after.versions().iter().filter(|other| other.dot != new.dot) {
                 for (old, newer) in [(new, other), (other, new)] {
                     let pair = self.find_false_pair(snapshot.truth, old, newer);
-                    let Some((old_id, newer_id)) = pair.filter(|_| !is_done_twice(old)) else { continue };
+                    let Some((old_id, newer_id)) = pair.filter(|_| !is_applied_twice(old)) else { continue };
                     let facts = found(ViolationKind::KeptBeside, node.id(), snapshot.at_ns)
                         .key(key)
                         .write(old_id)
@@ -175,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn pruned_pasts_and_repeated_requests_are_not_reported() {
+    fn pruned_histories_and_retried_requests_are_not_reported() {
         assert_eq!(check_siblings(true, false), [] as [&str; 0]);
         assert_eq!(check_siblings(false, true), [] as [&str; 0]);
     }

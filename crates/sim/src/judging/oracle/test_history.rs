@@ -1,4 +1,4 @@
-//! Helps tests to build small histories of writes.
+//! Test helpers for building small histories of writes.
 
 use cartwheel_check::WriteId;
 use cartwheel_core::Key;
@@ -46,7 +46,7 @@ fn scenario() -> Scenario {
     Scenario::parse("test", text).unwrap()
 }
 
-/// Calls `test` with three nodes with exact clocks, at the end of a short run.
+/// Calls `test` with a three-node cluster with exact clocks, at the end of a short run.
 pub fn with_running_cluster(test: impl FnOnce(&ClusterSnapshot<'_>)) {
     let scenario = scenario();
     let mut simulator = Simulator::new(&scenario, 1, Observers::default());

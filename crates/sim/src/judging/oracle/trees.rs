@@ -1,4 +1,4 @@
-//! Checks the promise `TreeTruth`: each hash tree of a disk equals one that is newly built from the disk's records.
+//! The `TreeTruth` invariant: each Merkle tree on a disk equals one rebuilt from the disk's records.
 
 use cartwheel_check::ViolationKind;
 
@@ -7,7 +7,7 @@ use super::{Findings, Promise, seconds};
 use crate::node_index::NodeIndex;
 use crate::simulator::nodes::disk::Disk;
 
-/// Checks all hash trees of `node` (counted from 1). `what` says when: `after a crash`.
+/// Checks all Merkle trees of `node`. `what` describes the occasion, such as `after a crash`.
 pub fn check(at_ns: u64, node: NodeIndex, what: &str, disk: &Disk, findings: &mut Findings) {
     findings.count(Promise::TreeTruth, 1);
     for partition in disk.wrong_trees() {

@@ -1,4 +1,4 @@
-//! Passes the updates of disks on to the oracles.
+//! Dispatches disk updates to the oracles.
 
 use cartwheel_check::{ViolationKind, WriteId};
 use cartwheel_core::Key;
@@ -18,7 +18,7 @@ use crate::node_index::NodeIndex;
 use crate::simulator::workload::{Truth, WriteSet};
 
 impl Oracle {
-    /// The simulator calls this after a disk has applied an update.
+    /// Called after a disk has applied an update.
     pub fn on_update(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -39,7 +39,7 @@ impl Oracle {
         self.growth.on_update((snapshot.at_ns, node), key, update, (before, change), &mut self.findings);
         let entries_max = snapshot.processes[node.position()].config.past_entries_max as usize;
         match update {
-            _ if self.ledger.judges(key) => {
+            _ if self.ledger.owns(key) => {
                 return self.on_ledger_update(snapshot, node, key, update, before, change);
             }
             Update::Stamp { .. } => return self.contexts.on_stamped(snapshot.truth, key, before),
@@ -96,7 +96,7 @@ impl Oracle {
         self.check_stored(snapshot, node, key, update, before, change);
     }
 
-    /// Runs the checks that apply to each new state of a record, whatever has changed it.
+    /// Runs the checks that apply to every new state of a record, whatever changed it.
     fn check_stored(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -114,15 +114,15 @@ impl Oracle {
         }
         self.check_attempts(snapshot, node, key, &change.siblings);
         self.listing.on_key_changed(key, || snapshot.disk(node.id()).read(key));
-        let is_done_twice = |version: &Version| {
+        let is_applied_twice = |version: &Version| {
             self.once_per_request.is_excused(snapshot.truth.own_request(version.request, &version.value))
         };
         let states = (before, &change.siblings);
         self.expiry.on_update(snapshot, node.id(), key, states, &mut self.findings);
-        self.siblings.on_update((snapshot, node), key, states, is_done_twice, &mut self.findings);
+        self.siblings.on_update((snapshot, node), key, states, is_applied_twice, &mut self.findings);
     }
 
-    /// Old copies hold deleted versions until their nodes find out, and share them. These must not get anywhere else.
+    /// Stale disks hold and share deleted versions until their nodes find out. Those versions must not spread any further.
     fn check_for_reaped(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -132,9 +132,9 @@ impl Oracle {
         after: &Siblings,
     ) {
         let is_old = self.outdated_disks.contains(&node.id());
-        // The other copy may also send back what it has got from this one.
+        // Another stale disk may also send back what it received from this one.
         let has_other_copy = is_old && self.restored_writes.keys().any(|other| *other != node);
-        let is_shared = |write| has_other_copy && self.restored_writes.values().any(|it| it.contains(&write));
+        let is_shared = |write| has_other_copy && self.restored_writes.values().any(|held| held.contains(&write));
         let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
         let is_excused = |write| may_return(write) || is_shared(write);
         let states = (incoming, if is_old { incoming } else { after });
@@ -167,7 +167,7 @@ impl Oracle {
             self.findings.add(Promise::OncePerRequest, facts, || {
                 let at = seconds(snapshot.at_ns);
                 format!(
-                    "{node} holds {earlier} of {key} at {at}, although it has seen its repetition {later}"
+                    "{node} holds {earlier} of {key} at {at}, although it has seen its retry {later}"
                 )
             });
         }
@@ -211,8 +211,7 @@ impl Oracle {
         self.known.losses.on_copy_dropped(snapshot.at_ns, node, key);
     }
 
-    /// The node has relied on one of the lists in `receivers`. If all its nodes have acknowledged the record, and a fault has taken
-    /// it from each since, the drop only completes the work of these faults.
+    /// Checks that a drop did not remove the last copy. The node relied on one of the lists in `receivers`. If all nodes in a list acknowledged the record and then lost it to faults, the loss is attributed to those faults.
     pub(super) fn check_last_copy(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -270,7 +269,7 @@ impl Oracle {
     ) {
         let Some(dot) = change.dot else { return };
         let has_version = |state: &Siblings| state.versions().iter().any(|version| version.dot == dot);
-        // A state contains the complete history of each actor: with a dot, it has seen all earlier dots of the actor.
+        // A state has the complete history of each actor: if it has seen a dot, it has seen all the actor's earlier dots.
         let was_known = before.counter(dot.actor) >= dot.counter;
         let is_new = !was_known || (has_version(&change.siblings) && !has_version(before));
         if !is_new {
@@ -278,7 +277,7 @@ impl Oracle {
         }
         let request = snapshot.truth.own_request_of(write.request, &write.value);
         let is_own = |held: &&Version| snapshot.truth.own_request(held.request, &held.value) == request;
-        // An expired version no longer shows whether a request with its id has the same value.
+        // An expired version no longer reveals whether a request with the same ID has the same value.
         let held = before
             .versions()
             .iter()
@@ -318,12 +317,12 @@ impl Oracle {
                 value: value.clone(),
                 expiry: write.expiry,
             },
-            // A change of a data type replaces the value that the coordinator holds, even an unseen one.
+            // A data type update replaces the value that the coordinator holds, even if the client had not seen it.
             (WriteContent::Changed(_), Some(version)) => {
                 self.data_types.on_dot_issued(request, write, before, version);
                 self.expiry.on_changed(snapshot, node.id(), key, before, version, &mut self.findings);
                 if let Some(lineage) = &mut self.data_types.lineage {
-                    // The context of a change carries the microsecond before its coordinator's time.
+                    // An update's context carries its coordinator's time minus one microsecond.
                     lineage.on_version(before, version, WallTime(write.context.0.latest().0 + 1));
                 }
                 version.clone()
@@ -334,7 +333,7 @@ impl Oracle {
         self.findings.one_value.on_version(
             key,
             (id, dot),
-            version.map_or(raw.written_at, |it| it.written_at),
+            version.map_or(raw.written_at, |version| version.written_at),
         );
         if let Some(id) = id {
             self.requests.insert(id, request);

@@ -1,4 +1,4 @@
-//! Records which replica dropped which version, and why. The report uses this to explain lost writes.
+//! Records which replica dropped which version and why, so that the report can explain lost writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,14 +12,14 @@ use crate::simulator::lookup::Lookup;
 use crate::simulator::nodes::clock::since_epoch;
 use crate::simulator::workload::Truth;
 
-/// The first drop of each write, over all disks.
+/// The first drop of each write, across all disks.
 ///
 /// A drop is *justified* if the writer of the replacement had seen the write. Any other drop may lose the write.
 #[derive(Debug, Default)]
 pub struct VersionDrops {
     /// For each write, the replacement in its first justified drop.
     justified: Lookup<WriteId, WriteId>,
-    /// Only the first drop of each write is kept.
+    /// For each write, its first unjustified drop.
     unjustified: BTreeMap<WriteId, VersionDrop>,
 }
 
@@ -31,8 +31,7 @@ struct VersionDrop {
     written_at: WallTime,
     replacement: WriteId,
     replacement_written_at: WallTime,
-    /// This is true if the past of the replacement contains the dropped version. Otherwise, last-write-wins has dropped
-    /// it.
+    /// Whether the replacement's causal history contains the dropped version. Otherwise last-write-wins dropped it.
     is_causal: bool,
 }
 
@@ -46,7 +45,7 @@ impl VersionDrops {
         incoming: &[Version],
         after: &Siblings,
     ) {
-        // The result of an update is mostly one of the two states themselves.
+        // Fast path: the result of an update is usually one of the two input states.
         let states =
             [before.versions(), incoming].into_iter().filter(|state| !std::ptr::eq(*state, after.versions()));
         for version in states.flatten() {
@@ -85,7 +84,7 @@ impl VersionDrops {
         self.unjustified.retain(|write, _| keep(write));
     }
 
-    /// Explains how `lost` was lost, as the end of a sentence that starts with the write, if any drop explains it.
+    /// Explains how `lost` was lost, as the end of a sentence about the write. Returns `None` if no drop explains it.
     pub fn explain(&self, lost: WriteId) -> Option<String> {
         let (current, unjustified) = self.find_unjustified(lost)?;
         let prefix = (current != lost).then(|| format!("lived on in {current}, which "));
@@ -97,8 +96,7 @@ impl VersionDrops {
         self.find_unjustified(lost).map(|(_, unjustified)| (unjustified.replacement, unjustified.at_ns))
     }
 
-    /// Returns the first unjustified drop of `lost`, with the write that was dropped. After a justified drop, the write
-    /// lives on in its replacement, which the search therefore follows.
+    /// Returns the first unjustified drop of `lost`, with the write that was dropped. After a justified drop the write lives on in its replacement, so the search follows that.
     fn find_unjustified(&self, lost: WriteId) -> Option<(WriteId, &VersionDrop)> {
         let mut visited = BTreeSet::new();
         let mut current = lost;
@@ -120,8 +118,8 @@ impl VersionDrop {
         let at = seconds(self.at_ns);
         if self.is_causal {
             format!(
-                "was dropped at {node} at {at}, as if {replacement} had replaced it: its dot {dot} is in the past of \
-                 {replacement}, whose writer had never been shown it"
+                "was dropped at {node} at {at}, as if {replacement} had replaced it: its dot {dot} is in the causal history of \
+                 {replacement}, whose writer had never seen it"
             )
         } else {
             let clocks = if self.written_at == self.replacement_written_at {
@@ -130,7 +128,7 @@ impl VersionDrop {
                 format!("{replacement_written_at} for {replacement}, {written_at} for {lost}")
             };
             format!(
-                "was dropped at {node} at {at} in favour of {replacement}, whose writer had never been shown it: \
+                "was dropped at {node} at {at} in favour of {replacement}, whose writer had never seen it: \
                  last-write-wins keeps the later clock ({clocks})"
             )
         }

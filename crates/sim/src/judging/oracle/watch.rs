@@ -1,4 +1,4 @@
-//! Passes the inputs and outputs of nodes to the oracles that need no ground truth of the workload, and so judge all keys.
+//! Dispatches node inputs and outputs to the oracles that need no ground truth from the workload, and so cover all keys.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Defines the workload sections of scenario files. Each kind has its own section, with shared and specific settings.
+//! The workload sections of scenario files. Each kind has its own section, with shared and kind-specific settings.
 
 use serde::{Deserialize, Serialize};
 

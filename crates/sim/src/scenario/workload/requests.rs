@@ -1,25 +1,25 @@
-//! Defines the unusual requests that clients of any workload may send.
+//! The unusual requests that clients of any workload may send.
 
 use serde::{Deserialize, Serialize};
 
 use crate::scenario::{Latency, Probability, Span, VisitSpec};
 
-/// The table `requests` of a workload. By default, clients send none of these.
+/// The `requests` table of a workload. By default, clients send no unusual requests.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct RequestMix {
-    /// Each request draws a timeout of its own from this distribution. `None`: the `request_timeout` of the nodes applies.
+    /// The distribution of per-request timeouts, or `None` to use the nodes' `request_timeout`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout: Option<Latency>,
-    /// The probability that a put of a plain value takes the request id of the previous write, whatever its client and key.
+    /// The probability that a plain put reuses the request ID of the previous write, whatever its client and key.
     pub reuse_id: Probability,
-    /// The probability that a write after a read has the context of an earlier read of its key instead.
+    /// The probability that a write after a read uses the context of an earlier read of its key instead.
     pub stale_context: Probability,
-    /// The probability that a write after a read has the context of another key instead.
+    /// The probability that a write after a read uses the context of another key instead.
     pub foreign_context: Probability,
     /// The probability that a visit deletes a plain value without a context, so that the node reads the key itself.
     pub blind_delete: Probability,
-    /// If the scenario lists its visits, the settings above do not apply. Only the visits that are named here are unusual.
+    /// The unusual visits of a scenario that lists its visits. In such a scenario, the settings above do not apply.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub listed: Vec<UnusualVisit>,
 }
@@ -28,20 +28,20 @@ pub struct RequestMix {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct UnusualVisit {
-    /// The time at which the visit is due.
+    /// When the visit is due.
     pub at: Span,
-    /// Clients are counted from 1.
+    /// The client, numbered from 1.
     pub client: u32,
-    /// The default is `read`.
+    /// The context that the write uses. Defaults to `read`.
     #[serde(default, skip_serializing_if = "ContextSpec::is_read")]
     pub context: ContextSpec,
-    /// The default is the `request_timeout` of the nodes.
+    /// The read's timeout. Defaults to the nodes' `request_timeout`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_timeout: Option<Span>,
-    /// The default is the `request_timeout` of the nodes.
+    /// The write's timeout. Defaults to the nodes' `request_timeout`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub write_timeout: Option<Span>,
-    /// If `true`, a put of a plain value takes the request id of the previous write of any client.
+    /// Whether a plain put reuses the request ID of the previous write by any client.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reuse_id: bool,
 }
@@ -57,19 +57,18 @@ impl UnusualVisit {
     }
 }
 
-/// The context that a write after a read carries. Scenario files write this in snake case.
+/// The context that a write after a read carries. Written in snake case in scenario files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ContextSpec {
-    /// The context is that of the visit's read.
+    /// The context of the visit's own read.
     #[default]
     Read,
-    /// The context is that of an earlier visit of the client to this key, if there was one.
+    /// The context of the client's earlier visit to this key, if there was one.
     Stale,
-    /// The context is that of an earlier visit of the client to a key with a lower number, if there was one.
+    /// The context of the client's earlier visit to a lower-numbered key, if there was one.
     Foreign,
-    /// The visit does what a node does for a delete without a context. If its read cannot meet R, it reads again with
-    /// R = 1. It writes at the same node, and only if it has found the key.
+    /// Mimics how a node handles a delete without a context. If the read cannot meet R, the visit reads again with R = 1. It writes at the same node, and only if it found the key.
     None,
 }
 

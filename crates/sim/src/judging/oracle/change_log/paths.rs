@@ -1,4 +1,4 @@
-//! Flattens data types and their changes into paths, so that one rule holds for elements, fields, flags and registers.
+//! Flattens data types and their updates into paths, so that one rule covers elements, fields, flags and registers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ pub enum Part {
     Enabled,
 }
 
-/// The empty path stands for the whole value.
+/// The empty path is the whole value.
 pub type Path = Vec<Part>;
 
 fn child(path: &[Part], part: Part) -> Path {
@@ -31,7 +31,7 @@ pub fn in_words(path: &[Part]) -> String {
     if path.is_empty() { "its value".into() } else { Vec::from_iter(words).join(" in ") }
 }
 
-/// All that a value shows, or that a change adds.
+/// Everything that a value contains, or that an update adds.
 #[derive(Debug, Default)]
 pub struct Content {
     pub paths: BTreeSet<Path>,
@@ -39,7 +39,7 @@ pub struct Content {
 }
 
 impl Content {
-    /// A HyperLogLog shows no elements.
+    /// Flattens `state`. A HyperLogLog has no visible elements.
     pub fn of(state: &State) -> Self {
         let mut content = Self::default();
         match state {
@@ -77,7 +77,7 @@ impl Content {
     }
 }
 
-/// A remove takes away what its witness had seen.
+/// Whose view determines what a remove covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Witness {
     Client,
@@ -105,11 +105,11 @@ impl Effects {
     }
 
     fn remove(&mut self, path: Path, witness: Witness) {
-        // The coordinator has also seen the earlier parts of this change.
+        // The coordinator has also seen the earlier parts of this update.
         if witness == Witness::Coordinator {
             let Content { paths, sums } = &mut self.added;
             while let Some(added) =
-                paths.range::<Path, _>(&path..).next().filter(|it| it.starts_with(&path)).cloned()
+                paths.range::<Path, _>(&path..).next().filter(|added| added.starts_with(&path)).cloned()
             {
                 paths.remove(&added);
                 sums.remove(&added);

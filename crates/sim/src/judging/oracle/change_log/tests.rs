@@ -5,7 +5,7 @@ use cartwheel_core::version::Actor;
 
 use super::*;
 
-/// A store that acknowledges each write, but may do something else.
+/// A store that acknowledges every write, but may apply a different one.
 #[derive(Default)]
 struct Forger {
     log: ChangeLog,
@@ -33,7 +33,7 @@ impl Forger {
         let mut version = self.tombstone();
         let mutation = |op: &Op| Mutation { op: op.clone(), context: None };
         let mut value =
-            MergedValue::of_any(&self.state).map_or_else(|| DataType::new(done.kind()), |it| (*it).clone());
+            MergedValue::of_any(&self.state).map_or_else(|| DataType::new(done.kind()), |merged| (*merged).clone());
         value.apply(&mutation(done), version.dot, version.request).unwrap();
         version.value = Value::DataType(value.into());
         self.log.on_change((0, self.now), &self.state, &mutation(asked), &version);
@@ -75,7 +75,7 @@ fn adding(element: &'static str) -> [Op; 7] {
 }
 
 #[test]
-fn a_change_that_is_not_done_as_asked_is_found() {
+fn a_change_that_is_not_applied_as_requested_is_reported() {
     let remove = nested(MapOp {
         removes: vec![Field { name: "f".into(), kind: FieldKind::Flag }],
         updates: Vec::new(),
@@ -92,7 +92,7 @@ fn a_change_that_is_not_done_as_asked_is_found() {
 }
 
 #[test]
-fn a_value_goes_with_its_delete_and_not_without() {
+fn a_value_disappears_only_with_its_delete() {
     for op in adding("a") {
         let mut forger = Forger::after(&op);
         assert!(!forger.log.check(&Siblings::default(), &[]).is_empty(), "{op:?}");

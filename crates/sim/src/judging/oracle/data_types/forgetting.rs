@@ -1,4 +1,4 @@
-//! Chooses the changes of data types that a long run can forget, because the others demand the same of the final value.
+//! Chooses the data type updates that a long run can forget, because the remaining ones constrain the final value just as much.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use crate::simulator::workload::changes::{Change, Effect, Path, effect, register
 use crate::simulator::workload::{Obsolete, Truth};
 
 impl DataTypeOracle {
-    /// Returns the acknowledged changes that all `states` of their key contain, except assignments that one of them still holds.
+    /// Returns the acknowledged updates that all `states` of their key contain, except assignments that one of them still holds.
     pub fn settled(&self, truth: &Truth, states: &BTreeMap<&Key, Vec<&Siblings>>) -> BTreeSet<RequestId> {
         let mut values: BTreeMap<&Key, Vec<_>> = BTreeMap::new();
         let mut is_settled = |change: &Change, key| {
@@ -23,7 +23,7 @@ impl DataTypeOracle {
                 let values = values.entry(key).or_insert_with(merged);
                 values.iter().any(|value| register_values(value, path).any(|held| held == assigned))
             };
-            // A change that may yet expire cannot stand for others.
+            // An update that may still expire cannot stand in for others.
             change.is_acked
                 && self.lineage.is_none()
                 && self.dots(change).all(|dot| states.iter().all(|state| contains(state, dot)))
@@ -33,12 +33,11 @@ impl DataTypeOracle {
             .changes()
             .iter()
             .filter(|(change, key)| is_settled(change, key))
-            .map(|(it, _)| it.request)
+            .map(|(change, _)| change.request)
             .collect()
     }
 
-    /// One increment of each counter takes over the sum of the others. Each element keeps two adds, one that no acknowledged remove
-    /// has seen, and a remove for each add that remains.
+    /// Returns the updates to forget. One increment of each counter absorbs the sum of the others. Each element keeps its last two adds, one add that no acknowledged remove has seen, and a remove for each remaining add.
     pub fn obsolete(&self, truth: &Truth, settled: &BTreeSet<RequestId>) -> Obsolete {
         let mut obsolete = Obsolete::default();
         let mut sums: BTreeMap<(usize, Path), (RequestId, i64)> = BTreeMap::new();
@@ -72,7 +71,7 @@ impl DataTypeOracle {
                 let removes = removes.filter(|(what, _)| what.as_ref().is_none_or(|what| what == element));
                 self.keep_element(
                     adds,
-                    &removes.map(|(_, it)| *it).collect::<Vec<_>>(),
+                    &removes.map(|(_, remove)| *remove).collect::<Vec<_>>(),
                     &mut obsolete.changes,
                 );
             }
@@ -80,7 +79,7 @@ impl DataTypeOracle {
         obsolete
     }
 
-    /// Takes the changes that one element needs out of `obsolete`.
+    /// Removes from `obsolete` the updates that one element still needs.
     fn keep_element(&self, adds: &[&Change], removes: &[&Change], obsolete: &mut BTreeSet<RequestId>) {
         let old: Vec<&Change> = adds.iter().copied().filter(|add| obsolete.contains(&add.request)).collect();
         let unseen = old.iter().rfind(|add| !self.is_removed(add, removes));
@@ -97,11 +96,11 @@ impl DataTypeOracle {
         self.dots(add).all(|dot| removes.iter().any(|remove| remove.is_acked && has_seen(remove, dot)))
     }
 
-    /// Notes which retries may count again, because that depends on changes that the run is about to forget.
+    /// Records which retries may count again, since that depends on updates that the run is about to forget.
     pub fn note_recounts(&mut self, truth: &Truth) {
         let changes = || truth.changes().iter().map(|(change, _)| change);
         let keys: BTreeSet<usize> =
-            changes().filter(|it| self.is_repeated_increment(it)).map(|it| it.key).collect();
+            changes().filter(|change| self.is_repeated_increment(change)).map(|change| change.key).collect();
         for key in keys {
             let (history, executions) =
                 self.history(changes().filter(|change| change.key == key), |_, _| true, |_, _| true);

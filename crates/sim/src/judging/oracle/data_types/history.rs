@@ -1,4 +1,4 @@
-//! Describes the changes of a data type, and its final value, in the terms of the [specification](cartwheel_spec).
+//! Translates a data type's updates and final value into the terms of the [specification](cartwheel_spec).
 
 use std::collections::BTreeMap;
 
@@ -10,10 +10,10 @@ use cartwheel_spec::{Action, History, Reading, Seen, Time};
 use crate::simulator::workload::changes::{Change, Effect, effect};
 use crate::simulator::workload::log::text;
 
-/// The facts of one dot that a change has got.
+/// One execution of an update, identified by the dot it was given.
 #[derive(Clone, Debug)]
 pub struct Execution {
-    /// The executions of a run are numbered in their order.
+    /// The position among all executions in the run.
     pub number: usize,
     pub dot: Dot,
     attempt: u32,
@@ -22,17 +22,17 @@ pub struct Execution {
     earliest: Time,
     latest: Time,
     expiry: Expiry,
-    /// The specification has allowed this retry to count again, by changes that the run has forgotten since.
+    /// Whether the specification allowed this retry to count again, because of updates that the run has since forgotten.
     pub may_count_again: bool,
 }
 
 impl Execution {
-    /// The coordinator held `before`, and has made `version` of `write`.
+    /// Describes the execution in which a coordinator holding `before` created `version` for `write`.
     pub fn new(number: usize, write: &Write, before: &Siblings, version: &Version) -> Self {
-        // The context of a change carries the microsecond before its coordinator's time, if clocks are compared.
+        // If clocks are compared, an update's context carries its coordinator's time minus one microsecond.
         let coordinated_at = Some(write.context.0.latest().0).filter(|time| *time > 0).map(|time| time + 1);
         let times = [write.written_at.0, coordinated_at.unwrap_or(write.written_at.0)];
-        // An assignment is later than the earlier ones of its coordinator, and another clock may have let a value expire.
+        // An assignment is ordered after its coordinator's earlier ones, and another node's clock may have expired a value.
         let known_times = [version.dot.counter, latest_expiry(before)];
         Self {
             number,
@@ -46,13 +46,13 @@ impl Execution {
         }
     }
 
-    /// Adds this change and its base to `dots`.
+    /// Adds this update and its base to `dots`.
     pub fn add_to(&self, dots: &mut VersionVector) {
         dots.join(&self.base);
         dots.insert(self.dot);
     }
 
-    /// Returns whether the tombstone of this change may have been reaped, so that `known` has no trace of it or its base.
+    /// Returns whether this update's tombstone may have been reaped, leaving no trace of it or its base in `known`.
     pub fn may_be_reaped(&self, known: &VersionVector) -> bool {
         self.expiry != Expiry::NEVER && !self.base.entries().iter().any(|dot| known.contains(*dot))
     }
@@ -63,15 +63,15 @@ fn latest_expiry(state: &Siblings) -> Time {
     expired.map(|version| version.expiry.0.0).max().unwrap_or(0)
 }
 
-/// Returns the latest time that the nodes may have reached when they left `state`. Another oracle checks their clocks.
+/// Returns the latest time that the nodes may have reached when they ended up in `state`. Another oracle checks their clocks.
 pub fn end_time(state: &Siblings) -> Time {
     let values = state.versions().iter().filter(|version| matches!(version.value, Value::DataType(_)));
     let first_expiry = values.map(|version| version.expiry).min().unwrap_or(Expiry::NEVER);
     first_expiry.0.0.saturating_sub(1).max(latest_expiry(state))
 }
 
-/// Appends `executions`, which must be in their order, to the empty `history`.
-pub fn write_down(
+/// Appends `executions`, which must be in order, to the empty `history`.
+pub fn append_executions(
     history: &mut History,
     executions: &[(&Change, &Execution)],
     is_certain: impl Fn(&Change, &Execution) -> bool,

@@ -1,4 +1,4 @@
-//! Works out which changes of data types may have expired. A change lives as long as any version that was built on it in time.
+//! Determines which data type updates may have expired. An update lives as long as any version that was built on it before it expired.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use cartwheel_core::version::{Dot, Expiry, Siblings, Value, Version};
 
 #[derive(Debug, Default)]
 pub struct Lineage {
-    /// The versions whose content each version has taken over.
+    /// For each version, the versions whose content it inherited.
     parents: BTreeMap<Dot, Vec<Dot>>,
     /// The versions that have a time to live.
     mortal: Vec<Dot>,
@@ -18,7 +18,7 @@ fn data_types(state: &Siblings) -> impl Iterator<Item = &Version> {
 }
 
 impl Lineage {
-    /// A coordinator that held `before` has made `version` at the time `now`.
+    /// Records that a coordinator holding `before` created `version` at time `now`.
     pub fn on_version(&mut self, before: &Siblings, version: &Version, now: WallTime) {
         if data_types(before).any(|held| !held.expiry.is_due(now)) {
             self.parents.insert(version.dot, data_types(before).map(|held| held.dot).collect());
@@ -26,7 +26,7 @@ impl Lineage {
         self.mortal.extend((version.expiry != Expiry::NEVER).then_some(version.dot));
     }
 
-    /// Returns the dots that were given a time to live, and those whose content the `states` must still have.
+    /// Returns the dots that were given a time to live, and those whose content `states` must still contain.
     pub fn mortal_and_living<'a>(&self, states: impl Iterator<Item = &'a Siblings>) -> [BTreeSet<Dot>; 2] {
         let held = states.flat_map(data_types).map(|version| version.dot).collect();
         [self.mortal.clone(), held].map(|dots| self.with_ancestors(dots))

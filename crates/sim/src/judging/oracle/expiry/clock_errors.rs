@@ -1,11 +1,11 @@
-//! Works out how wrong the time of a node may be, from the true errors of the clocks that it was able to read.
+//! Bounds the error in a node's time, given the true errors of the clocks it could read.
 
 use crate::node_index::NodeIndex;
 use crate::simulator::nodes::clock::Clock;
 use crate::simulator::nodes::clock_readings::Measurement;
 use crate::simulator::nodes::process::Process;
 
-/// The limits of a time minus the true time of the run, in microseconds.
+/// Bounds on how far a time is ahead of the run's true time, in microseconds.
 #[derive(Clone, Copy, Debug)]
 pub struct Leads {
     pub least: i64,
@@ -18,10 +18,10 @@ impl Leads {
         *all = Some(Self { least: self.least.min(other.least), most: self.most.max(other.most) });
     }
 
-    /// Returns the limits of the lead that has the place `rank` in ascending order.
+    /// Returns the bounds on the lead at index `rank` in ascending order.
     fn ranked<T>(all: &mut [T], rank: usize, of: impl Fn(&T) -> Self) -> Self {
-        let least = of(all.select_nth_unstable_by_key(rank, |it| of(it).least).1).least;
-        Self { least, most: of(all.select_nth_unstable_by_key(rank, |it| of(it).most).1).most }
+        let least = of(all.select_nth_unstable_by_key(rank, |item| of(item).least).1).least;
+        Self { least, most: of(all.select_nth_unstable_by_key(rank, |item| of(item).most).1).most }
     }
 }
 
@@ -29,7 +29,7 @@ impl Leads {
 pub struct ClockErrors {
     pub of_reads: Leads,
     pub of_writes: Leads,
-    /// The node has read the clocks of more than half of the members, including its own.
+    /// Whether the node has read the clocks of more than half the members, including its own.
     pub has_majority: bool,
 }
 
@@ -44,7 +44,7 @@ impl ClockErrors {
         for peer in status.cluster().active().filter(|peer| *peer != status.node()) {
             members += 1;
             let measured = process.peer_clocks.last.get(&NodeIndex::from_id(peer));
-            all.extend(measured.map(|it| leads_of(it, &process.clock, own_us, now_ns)));
+            all.extend(measured.map(|measurement| leads_of(measurement, &process.clock, own_us, now_ns)));
         }
         let known = all.len();
         let has_majority = 2 * known > members;
@@ -55,7 +55,7 @@ impl ClockErrors {
     }
 }
 
-/// Returns the leads that a node with the clock `own` and its lead may assume for its peer, in reads and in writes.
+/// Returns the leads that a node may assume for its peer, for reads and for writes, given its clock `own` and its own lead `own_us`.
 fn leads_of(measurement: &Measurement, own: &Clock, own_us: i64, now_ns: u64) -> [Leads; 2] {
     let Measurement { asked_ns, arrived_ns, own: own_before, peer_lead_us, peer_drift_ppb } = *measurement;
     let micros = |ns: u64| (ns / 1_000) as i64;
@@ -63,12 +63,12 @@ fn leads_of(measurement: &Measurement, own: &Clock, own_us: i64, now_ns: u64) ->
         (micros(now_ns - asked_ns) / 1_000 + 1) * (own.drift_ppb.abs() + peer_drift_ppb.abs()) / 1_000_000;
     let blur = drift + 2 * own.tick_us + 4;
     let round_trip = micros(arrived_ns - asked_ns);
-    // The round trip can only hide an error of the node's own clock.
+    // The round trip can only mask an error in the node's own clock.
     let around = |lead: i64| {
         let hidden = own_us.clamp(lead - round_trip, lead + round_trip);
         Leads { least: lead.min(hidden) - blur, most: lead.max(hidden) + blur }
     };
-    // A node cannot tell a jump ahead from a sleep.
+    // A node cannot distinguish a forward jump from a suspend.
     let slept = micros(own.suspended_ns - own_before.suspended_ns);
     let jumped = own.offset_us - own_before.offset_us;
     [around(peer_lead_us - slept), around(peer_lead_us + jumped.max(-slept))]

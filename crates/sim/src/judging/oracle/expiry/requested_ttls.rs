@@ -1,15 +1,15 @@
-//! Remembers each `ttl` that an application has asked for as a property. A node may go by any of them while they spread.
+//! Every `ttl` property that an application has requested. A node may use any of them while they propagate.
 
 use std::collections::BTreeSet;
 
 use cartwheel_core::{AdminOp, Key};
 
-/// Each entry has a bucket type, one of its buckets unless it is for all, and the seconds.
+/// Entries are `(bucket type, bucket, seconds)`. The bucket is `None` for the whole type.
 #[derive(Debug, Default)]
 pub struct RequestedTtls(BTreeSet<(Vec<u8>, Option<Vec<u8>>, u32)>);
 
 impl RequestedTtls {
-    /// Returns the `ttl` that `op` sets.
+    /// Records and returns the `ttl` that `op` sets.
     pub fn add(&mut self, op: &AdminOp) -> Option<u32> {
         let (bucket_type, bucket, ttl) = match op {
             AdminOp::SetProps { bucket, props } => (&bucket.bucket_type, Some(&bucket.name), props.ttl?),
@@ -26,7 +26,7 @@ impl RequestedTtls {
     pub fn of(&self, key: &Key) -> impl Iterator<Item = u32> {
         let of_type = self.0.iter().filter(|(bucket_type, ..)| bucket_type == key.bucket_type());
         of_type
-            .filter(|(_, bucket, _)| bucket.as_ref().is_none_or(|it| it == key.bucket()))
+            .filter(|(_, bucket, _)| bucket.as_ref().is_none_or(|name| name == key.bucket()))
             .map(|(.., ttl)| *ttl)
     }
 }

@@ -1,5 +1,4 @@
-//! Ends the exemption `copy_lost`. A home that has rebuilt a record or recovered a partition has asked all other homes, so it must hold
-//! each write that more homes had acknowledged than have lost their copy.
+//! Ends the `copy_lost` exemption. A home that rebuilt a record or recovered a partition has asked all other homes, so it must hold every write that more homes acknowledged than have lost their copy.
 
 use std::sync::Arc;
 
@@ -44,7 +43,7 @@ impl Oracle {
         key: &Key,
         state: &Siblings,
     ) {
-        // A second loss exempts writes that are later than the replies of the other homes.
+        // A second loss exempts writes that are newer than the other homes' replies.
         if self.overlap.acked.get(key).is_some_and(|acked| acked.losses.get(&node) == Some(&1)) {
             self.check_fetched(snapshot, node, key, state);
         }
@@ -76,7 +75,7 @@ impl Oracle {
                 format!("{node} had fetched its lost copy of {key} at {at}, but lacks {write}, which another home has")
             });
         }
-        // A running get may have asked the node before.
+        // An in-flight get may already have asked the node.
         let has_running_get = self.overlap.gets.any(|get| get.key == *key);
         let acked = Arc::make_mut(acked);
         acked.losses.insert(node, 0);
@@ -90,7 +89,7 @@ impl Oracle {
 }
 
 impl AckedWrites {
-    /// Returns the writes that are exempt because of lost copies, although a home without a loss has acknowledged them.
+    /// Returns the writes that are exempt because of lost copies, although a home that lost nothing acknowledged them.
     fn surviving(&self) -> impl Iterator<Item = usize> {
         static NONE: std::sync::LazyLock<super::WriteSet> = std::sync::LazyLock::new(Default::default);
         let exempt = self.exempt.get(&Exemption::CopyLost).unwrap_or(&NONE);
