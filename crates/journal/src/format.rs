@@ -3,19 +3,19 @@ use alloc::vec::Vec;
 use crate::files::{FileError, Files};
 use crate::read::DamageReport;
 
-/// Each frame begins at a multiple of this size.
+/// The alignment of frames.
 pub const PAGE_BYTES: usize = 4096;
-/// The offset of the first frame of a segment, behind the two segment headers.
+/// The offset of a segment's first frame, which follows the two segment headers.
 pub const FRAMES_BEGIN: usize = 2 * PAGE_BYTES;
 
 const MAGIC: &[u8; 8] = b"CWJRNL\x01\0";
 const SEGMENT_HEADER_BYTES: usize = 36;
 const FRAME_HEADER_BYTES: usize = 20;
-/// A header has room for this many known losses. The journal reports further ones at each start, until their segments are retired.
+/// The most known losses that fit in a header. Any others are reported on every start until their segments are retired.
 const KNOWN_RANGES_MAX: usize = 200;
 const KNOWN_SEGMENTS_MAX: usize = 100;
 
-/// On the disk, a segment header has this layout:
+/// The header of a segment. Its layout on disk is:
 ///
 /// | bytes | content |
 /// |---|---|
@@ -41,14 +41,14 @@ pub struct SegmentHeader {
     pub first: u64,
     /// All batches up to this sequence number were synced when the header was written.
     pub synced: u64,
-    /// The start value for the checksums of all frames in the segment.
+    /// The seed for the checksums of all frames in the segment.
     pub salt: u32,
     /// The losses in earlier segments that the store has handled.
     pub known_losses: Option<DamageReport>,
 }
 
 impl SegmentHeader {
-    /// Each segment begins with two such pages.
+    /// Encodes the header as a page. Every segment starts with two copies.
     pub fn page(&self) -> [u8; PAGE_BYTES] {
         let mut page = [0; PAGE_BYTES];
         page[..8].copy_from_slice(MAGIC);
@@ -64,7 +64,7 @@ impl SegmentHeader {
         page
     }
 
-    /// `bytes` are the first bytes of a segment. If both copies are valid, the second one counts, because it is newer.
+    /// Parses the header at the start of a segment. If both copies are valid, the second wins, because it is newer.
     pub fn read(bytes: &[u8]) -> Option<Self> {
         let copies = bytes.chunks(PAGE_BYTES).take(2).filter_map(Self::read_page);
         copies.reduce(|first, second| Self {
@@ -75,8 +75,8 @@ impl SegmentHeader {
 
     fn read_page(page: &[u8]) -> Option<Self> {
         let (page, rest) = page.split_first_chunk::<SEGMENT_HEADER_BYTES>()?;
-        let is_whole = page.starts_with(MAGIC) && crc32c::crc32c(&page[..32]) == u32_at(page, 32);
-        is_whole.then(|| Self {
+        let is_intact = page.starts_with(MAGIC) && crc32c::crc32c(&page[..32]) == u32_at(page, 32);
+        is_intact.then(|| Self {
             first: u64_at(page, 8),
             synced: u64_at(page, 16),
             salt: u32_at(page, 24),
@@ -90,7 +90,7 @@ fn encode_losses(DamageReport { damaged, lost_segments, .. }: &DamageReport) -> 
     let segments = lost_segments.iter().take(KNOWN_SEGMENTS_MAX);
     let mut bytes = Vec::from([ranges.len() as u8, segments.len() as u8]);
     bytes.extend(
-        ranges.flat_map(|(from, through)| [from, through]).chain(segments).flat_map(|it| it.to_le_bytes()),
+        ranges.flat_map(|(from, through)| [from, through]).chain(segments).flat_map(|number| number.to_le_bytes()),
     );
     [&crc32c::crc32c(&bytes).to_le_bytes()[..], &bytes].concat()
 }
@@ -99,16 +99,15 @@ fn decode_losses(bytes: &[u8]) -> Option<DamageReport> {
     let ([.., ranges, segments], rest) = bytes.split_first_chunk::<6>()?;
     let (ranges, rest) = rest.split_at_checked(16 * usize::from(*ranges))?;
     let segments = rest.get(..8 * usize::from(*segments))?;
-    let is_whole = crc32c::crc32c(&bytes[4..6 + ranges.len() + segments.len()]) == u32_at(bytes, 0);
-    is_whole.then(|| DamageReport {
+    let is_intact = crc32c::crc32c(&bytes[4..6 + ranges.len() + segments.len()]) == u32_at(bytes, 0);
+    is_intact.then(|| DamageReport {
         damaged: ranges.chunks(16).map(|range| (u64_at(range, 0), u64_at(range, 8))).collect(),
         lost_segments: segments.chunks(8).map(|segment| u64_at(segment, 0)).collect(),
         torn: None,
     })
 }
 
-/// Describes the payload of a frame. The header is stored twice: before the payload, and in the last bytes of the
-/// frame's last page.
+/// The header of a frame. It is stored twice: before the payload, and at the very end of the frame's last page.
 ///
 /// | bytes | content |
 /// |---|---|
@@ -138,8 +137,8 @@ impl FrameHeader {
 
     fn read(bytes: &[u8], salt: u32) -> Option<Self> {
         let bytes = bytes.first_chunk::<FRAME_HEADER_BYTES>()?;
-        let is_whole = crc32c::crc32c_append(salt, &bytes[..16]) == u32_at(bytes, 16);
-        is_whole.then(|| Self {
+        let is_intact = crc32c::crc32c_append(salt, &bytes[..16]) == u32_at(bytes, 16);
+        is_intact.then(|| Self {
             payload_bytes: u32_at(bytes, 0),
             payload_checksum: u32_at(bytes, 4),
             sequence: u64_at(bytes, 8),
@@ -155,8 +154,7 @@ impl FrameHeader {
         frame_bytes(self.payload_bytes as usize)
     }
 
-    /// Returns the payload of the frame that begins at `at`, if it is complete and its checksum is correct. A frame
-    /// without its full padding is invalid too: in this case the disk was full, and the journal refused the batch.
+    /// Returns the payload of the frame at offset `at`, if it is complete and its checksum matches. A frame with truncated padding is also invalid: the disk was full, and the journal rejected the batch.
     pub fn payload<'a>(&self, segment: &'a [u8], at: usize, salt: u32) -> Option<&'a [u8]> {
         let frame = segment.get(at..at + self.frame_bytes())?;
         let payload = &frame[FRAME_HEADER_BYTES..FRAME_HEADER_BYTES + self.payload_bytes as usize];
@@ -170,14 +168,13 @@ fn frame_bytes(payload_bytes: usize) -> usize {
 
 /// Returns all readable frame headers of a segment with the offsets of their frames, ordered by offset.
 ///
-/// One offset can have several headers: that of an incomplete batch, and that of the seal that the batch was
-/// overwriting.
+/// An offset can have several headers: one from an incomplete batch, and one from the seal that the batch was overwriting.
 pub fn frame_headers(segment: &[u8], salt: u32) -> Vec<(usize, FrameHeader)> {
     let mut found = Vec::new();
     let pages = (0..).step_by(PAGE_BYTES).zip(segment.chunks(PAGE_BYTES));
     for (at, page) in pages.skip(FRAMES_BEGIN / PAGE_BYTES) {
         found.extend(FrameHeader::read(page, salt).map(|head| (at, head)));
-        let second = page.get(PAGE_BYTES - FRAME_HEADER_BYTES..).and_then(|it| FrameHeader::read(it, salt));
+        let second = page.get(PAGE_BYTES - FRAME_HEADER_BYTES..).and_then(|tail| FrameHeader::read(tail, salt));
         found
             .extend(second.and_then(|head| Some(((at + PAGE_BYTES).checked_sub(head.frame_bytes())?, head))));
     }
@@ -202,7 +199,7 @@ impl Frame {
         self.payload_bytes = self.bytes.len() - FRAME_HEADER_BYTES;
     }
 
-    /// Adds both frame headers, and writes the frame at the offset `at` of a file.
+    /// Adds both frame headers and writes the frame to the file at offset `at`.
     pub fn write(
         &mut self,
         files: &mut impl Files,
@@ -231,7 +228,7 @@ pub fn seal(next: u64, salt: u32) -> [u8; FRAME_HEADER_BYTES] {
     FrameHeader::encode(next, &[], salt)
 }
 
-/// Returns bytes that have zeros between `head` and `tail`.
+/// Returns `head` and `tail` with zero padding between them.
 #[inline]
 pub fn padded<const BYTES: usize>(head: &[u8], tail: &[u8]) -> [u8; BYTES] {
     let mut bytes = [0; BYTES];

@@ -7,29 +7,26 @@ use crate::format::{FRAMES_BEGIN, Frame, PAGE_BYTES, SegmentHeader, seal};
 use crate::read::{DamageReport, Replay, replay};
 use crate::segments::{self, Span, name};
 
-/// The second segment header is updated after this number of batches.
+/// The number of batches between updates of the second segment header.
 pub const SYNCED_EVERY: u64 = 64;
 
 const SPARE: &str = "spare";
 const NEXT: &str = "next";
 
-/// A sequence of batches on a disk, in the order in which they were written.
+/// A durable, ordered sequence of batches.
 ///
-/// [`write`](Self::write) writes a batch, and [`sync`](Self::sync) makes it durable. Each batch must be synced before the next one is
-/// written. When the batches of the current segments are also stored elsewhere, [`rotate`](Self::rotate) and [`retire`](Self::retire) free
-/// these segments.
+/// [`write`](Self::write) writes a batch, and [`sync`](Self::sync) makes it durable. Each batch must be synced before the next is written. Once the batches in the current segments are also stored elsewhere, [`rotate`](Self::rotate) and [`retire`](Self::retire) free those segments.
 ///
 /// An opened journal writes nothing until [`begin`](Self::begin), so it can be opened on a full disk.
 ///
-/// If a batch can be written neither to the current segment nor to a new one, the content of the disk is unknown. The journal then refuses
-/// all operations until it is opened again.
+/// If a batch cannot be written to either the current segment or a new one, the state of the disk is unknown, and every operation fails until the journal is reopened.
 #[derive(Clone, Debug)]
 pub struct Journal<F> {
     files: F,
     state: State,
     /// The number of the current segment, which receives new batches.
     segment: u64,
-    /// The name of the current segment's file. It is empty until this run has started a segment.
+    /// The file name of the current segment. Empty until this run has started a segment.
     file_name: String,
     header: SegmentHeader,
     /// The oldest segment that is still needed.
@@ -42,29 +39,28 @@ pub struct Journal<F> {
     frame: Frame,
     /// The number of bytes that were written to earlier segments since the last rotation.
     earlier_bytes: u64,
-    /// All that was missing when the journal was opened, whether it was known or not.
+    /// Everything that was missing when the journal was opened, including known losses.
     losses: DamageReport,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// The journal was opened, and has not written anything yet. If `rewrites_last` is true, the frame contains the last batch. This batch
-    /// may be only in the page cache, so it must be written again.
+    /// Nothing has been written since the journal was opened. If `rewrites_last` is set, `frame` holds the last batch, which may exist only in the page cache and must be rewritten.
     Opened { rewrites_last: bool },
     /// Everything is durable.
     Synced,
     /// The last batch is not durable yet.
     Written,
-    /// The content of the disk is unknown. The journal must be opened again.
+    /// The state of the disk is unknown, and the journal must be reopened.
     Failed,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SegmentStart {
     Empty,
-    /// The segment is empty. Its header names the losses in earlier segments that the store knows.
+    /// The segment is empty, and its header lists the losses in earlier segments that the store has acknowledged.
     LossesKnown,
-    /// The segment contains the batch in the frame, which has this sequence number.
+    /// The segment starts with the batch in `frame`, which has this sequence number.
     Frame(u64),
 }
 
@@ -77,11 +73,9 @@ impl<F: Files> Journal<F> {
         Ok(journal)
     }
 
-    /// Opens the journal in a directory, and passes all readable batches with their sequence numbers to `take`. The batches up to
-    /// `checkpoint` are also stored elsewhere, so the next batch will get a higher number.
+    /// Opens the journal in a directory, and passes every readable batch and its sequence number to `take`. Batches up to `checkpoint` are also stored elsewhere, so the next batch always gets a higher number.
     ///
-    /// Each start reports a [loss](DamageReport::is_loss) again, until the caller has called
-    /// [`acknowledge_losses`](Self::acknowledge_losses).
+    /// A [loss](DamageReport::is_loss) is reported on every start until the caller calls [`acknowledge_losses`](Self::acknowledge_losses).
     pub fn open(
         files: F,
         checkpoint: u64,
@@ -126,8 +120,7 @@ impl<F: Files> Journal<F> {
         }
     }
 
-    /// Starts the first segment of this run, unless that was done before. All batches that were read are durable afterwards. After
-    /// [`NoRoom`](FileError::NoRoom) nothing has changed, and the caller can try again.
+    /// Starts this run's first segment, if it has none yet. Afterwards, every batch that was replayed is durable. On [`NoRoom`](FileError::NoRoom), nothing has changed and the caller can retry.
     pub fn begin(&mut self) -> Result<(), FileError> {
         match self.state {
             State::Opened { rewrites_last: true } => self.start_segment(SegmentStart::Frame(self.next - 1)),
@@ -137,16 +130,15 @@ impl<F: Files> Journal<F> {
         }
     }
 
-    /// Writes the bytes that `fill` appends as one batch, and returns its sequence number. The batch must not be empty, and the previous
-    /// one must be synced. After [`NoRoom`](FileError::NoRoom), the caller can try again.
+    /// Writes the bytes that `fill` appends as one batch, and returns its sequence number. The batch must not be empty, and the previous one must have been synced. On [`NoRoom`](FileError::NoRoom), the caller can retry.
     pub fn write(&mut self, fill: impl FnOnce(&mut Vec<u8>)) -> Result<u64, FileError> {
         self.begin()?;
-        assert_eq!(self.state, State::Synced, "a batch is synced before the next one is written");
+        assert_eq!(self.state, State::Synced, "a batch must be synced before the next is written");
         self.frame.fill(fill);
         let sequence = self.next;
         match self.write_frame(sequence) {
             Ok(()) => self.state = State::Written,
-            // The next batch overwrites the part that was written.
+            // The next batch overwrites the partial write.
             Err(FileError::NoRoom) => return Err(FileError::NoRoom),
             Err(_) => self.save_frame(sequence)?,
         }
@@ -164,8 +156,7 @@ impl<F: Files> Journal<F> {
 
     /// Makes the last batch durable.
     ///
-    /// After a failed sync, the operating system may treat data as written that is not on the disk. So the journal abandons the file, and
-    /// writes the batch, which is still in memory, to a new one.
+    /// After a failed sync, the OS may treat data as written although it never reached the disk. The journal therefore abandons the file and rewrites the batch, which is still in memory, to a new one.
     pub fn sync(&mut self) -> Result<(), FileError> {
         match self.state {
             State::Written => {}
@@ -180,32 +171,29 @@ impl<F: Files> Journal<F> {
         self.state = State::Synced;
         self.position += self.frame.len();
         let seal = seal(self.next, self.header.salt);
-        // Errors are ignored, because the seal behind the last batch is only needed if the disk damages that batch.
+        // Errors are ignored: the seal only matters if the disk later corrupts the last batch.
         drop(self.files.write_page(&self.file_name, self.position, &seal, &seal));
         Ok(())
     }
 
-    /// Starts a new segment, and returns the number of the old one. When the batches of the old segment and of all segments before it are
-    /// also stored elsewhere, the caller can [retire](Self::retire) them. The last batch must be synced. After
-    /// [`NoRoom`](FileError::NoRoom) nothing has changed.
+    /// Starts a new segment and returns the number of the old one. Once the batches in that segment and all earlier ones are also stored elsewhere, the caller can [retire](Self::retire) them. The last batch must have been synced. On [`NoRoom`](FileError::NoRoom), nothing has changed.
     pub fn rotate(&mut self) -> Result<u64, FileError> {
         self.begin()?;
-        assert_eq!(self.state, State::Synced, "a batch is synced before its segment is left");
+        assert_eq!(self.state, State::Synced, "a batch must be synced before a new segment starts");
         let old = self.segment;
         self.start_segment(SegmentStart::Empty)?;
         self.earlier_bytes = 0;
         Ok(old)
     }
 
-    /// Records that the store has handled the reported losses. Later starts do not report them again. The last batch must be synced.
+    /// Records that the store has handled the reported losses, so that later starts do not report them. The last batch must have been synced.
     pub fn acknowledge_losses(&mut self) -> Result<(), FileError> {
         self.begin()?;
-        assert_eq!(self.state, State::Synced, "a batch is synced before its segment is left");
+        assert_eq!(self.state, State::Synced, "a batch must be synced before a new segment starts");
         self.start_segment(SegmentStart::LossesKnown)
     }
 
-    /// Frees the segments up to `through`, which must be before the current one. All their batches must be stored elsewhere. One of the
-    /// files is kept, and a later segment overwrites it. Its blocks are already allocated, so a sync has to write only data.
+    /// Frees the segments up to and including `through`, which must precede the current one. All their batches must be stored elsewhere. One file is kept as a spare for a later segment to overwrite: its blocks are already allocated, so syncing it writes no metadata.
     pub fn retire(&mut self, through: u64) -> Result<(), FileError> {
         assert!(through < self.segment, "the current segment cannot be retired");
         // The new range is published before any file is renamed, because all segments in the published range must exist.
@@ -218,19 +206,18 @@ impl<F: Files> Journal<F> {
         old.try_for_each(|old| self.files.rename(&name(old), SPARE))
     }
 
-    /// Deletes the file that is kept for a later segment, if there is one. The disk may need its space for something else.
+    /// Deletes the spare file, if there is one, to free disk space.
     pub fn remove_spare(&mut self) -> Result<(), FileError> {
         let is_there = self.files.list()?.iter().any(|name| name == SPARE);
         if is_there { self.files.remove(SPARE) } else { Ok(()) }
     }
 
-    /// Returns false if the last batch may be lost in a power cut. This is also possible before [`begin`](Self::begin) has succeeded: the
-    /// batch can come from a process that was killed before its sync.
+    /// Returns `false` if a power cut could lose the last batch. That is possible even before [`begin`](Self::begin) has succeeded, because the batch may come from a process that was killed before it synced.
     pub fn is_durable(&self) -> bool {
         matches!(self.state, State::Synced | State::Opened { rewrites_last: false })
     }
 
-    /// Returns the number of bytes that the next start would read, from all segments that cannot be retired yet.
+    /// Returns the number of bytes that the next start would replay, across all segments that cannot be retired yet.
     pub fn bytes(&self) -> u64 {
         self.earlier_bytes + self.position
     }
@@ -243,13 +230,12 @@ impl<F: Files> Journal<F> {
         &self.files
     }
 
-    /// Lets a simulator make the disk fail while the journal is in use.
+    /// Lets a simulator inject disk faults while the journal is in use.
     pub fn files_mut(&mut self) -> &mut F {
         &mut self.files
     }
 
-    /// Abandons the file that failed, and writes the batch in the frame to a new segment. If this fails too, the state of the batch is
-    /// unknown, so the error is never [`NoRoom`](FileError::NoRoom).
+    /// Abandons the failed file and writes the batch in `frame` to a new segment. If that also fails, the batch may or may not be on disk, so the error is never [`NoRoom`](FileError::NoRoom).
     fn save_frame(&mut self, sequence: u64) -> Result<(), FileError> {
         self.start_segment(SegmentStart::Frame(sequence)).map_err(|error| {
             self.state = State::Failed;
@@ -276,8 +262,7 @@ impl<F: Files> Journal<F> {
             }
             return Err(error);
         }
-        // The file gets its segment name only now, because with the header from its earlier use it could be taken for an old segment. After
-        // the rename, the new segment voids the batches from `first` on in the previous segment. So any later error is final.
+        // The file gets its segment name last, because a reused file with its old header could be mistaken for an old segment. After the rename, the new segment invalidates the previous segment's batches from `first` on, so any later error is fatal.
         let before = mem::replace(&mut self.state, State::Failed);
         let file_name = name(segment);
         let named = self.files.rename(NEXT, &file_name);
@@ -305,11 +290,11 @@ impl<F: Files> Journal<F> {
             self.frame.write(&mut self.files, (NEXT, FRAMES_BEGIN as u64), header.first, header.salt)?;
         }
         self.files.sync(NEXT)?;
-        // Without this sync, a power cut could undo the rename that made this file the spare one, but keep the renames that follow.
+        // Without this sync, a power cut could undo the rename that made this file the spare, yet keep the renames that follow.
         self.files.sync_directory()
     }
 }
 
 fn failure() -> FileError {
-    FileError::Failed("the journal has failed: its directory must be opened again".into())
+    FileError::Failed("the journal has failed: its directory must be reopened".into())
 }

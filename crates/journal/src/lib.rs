@@ -1,7 +1,6 @@
-//! Implements the journal of the store. It keeps batches of bytes safe from every failure that a correct disk may have.
+//! The store's write-ahead journal. It protects batches of bytes from every failure that a correct disk may have.
 //!
-//! [`Journal`] writes and reads the batches. It accesses its files through the trait [`Files`]. The store implements this trait with a
-//! directory, the simulator with simulated disks, and [`simulated_disk`] with a directory in memory that can lose power.
+//! [`Journal`] writes and reads the batches, and does all I/O through the [`Files`] trait. The store implements that trait with a real directory, the simulator with simulated disks, and [`simulated_disk`] with an in-memory directory that can lose power.
 //!
 //! # Files
 //!
@@ -9,37 +8,28 @@
 //! |---|---|
 //! | `1.wal`, `2.wal`, ... | segments: batches in the order of their sequence numbers |
 //! | `segments` | the numbers of the oldest and the newest segment that must exist |
-//! | `spare` | a segment that is not needed any more; a new segment will overwrite it |
+//! | `spare` | a retired segment, which a new segment will overwrite |
 //! | `next`, `segments.new` | files that are being written; they take effect when they are renamed |
 //!
-//! A segment has two pages with the same header (`SegmentHeader`), followed by frames, one for each batch. Each frame begins on a new page,
-//! so a torn write of the next frame cannot damage it. All numbers are little-endian.
+//! A segment starts with two pages holding the same header (`SegmentHeader`), followed by one frame per batch. Every frame starts on a new page, so a torn write of the next frame cannot damage it. All numbers are little-endian.
 //!
-//! # The difference between damage and a torn write
+//! # Telling corruption from a torn write
 //!
-//! After a power cut, the last batch may be incomplete. The journal drops it, because nobody was told that it is durable. In contrast, a
-//! batch that was synced and cannot be read any more is a loss, and the store must know about it ([`DamageReport`]). These rules
-//! distinguish the two cases (compare "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018):
+//! After a power cut, the last batch may be incomplete. The journal drops it, since it was never acknowledged as durable. A batch that was synced but has become unreadable, on the other hand, is a loss that the store must be told about ([`DamageReport`]). The following rules distinguish the two cases (see "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018):
 //!
-//! - Sequence numbers have no gaps, and a frame is written only after the previous one was synced. So each frame proves that all batches
-//!   before it were synced, even if the frame itself is damaged.
-//! - After each sync, the journal writes an empty frame, a *seal*, behind the last batch. The next batch overwrites it. The seal is not
-//!   synced: it only has to reach the disk before the disk damages the last batch.
-//! - Each frame has its header twice, before and behind the payload. So one flipped bit cannot hide that there was a batch.
-//! - Every `SYNCED_EVERY` batches, the journal updates the second segment header with the last synced batch. This reveals a file that has
-//!   lost its end.
-//! - The file `segments` reveals missing segments.
-//! - When the store has handled a loss, the header of a new segment names it. Any other loss is reported, even in the same segment.
+//! - Sequence numbers have no gaps, and a frame is written only after the previous one was synced. Each frame therefore proves that all earlier batches were synced, even if the frame itself is damaged.
+//! - After each sync, the journal writes an empty frame, a *seal*, after the last batch. The next batch overwrites it. The seal is not synced: it only has to reach the disk before the disk corrupts the last batch.
+//! - Each frame stores its header twice, before and after the payload, so a single flipped bit cannot hide a batch's existence.
+//! - Every `SYNCED_EVERY` batches, the journal records the last synced batch in the second segment header. This reveals a truncated file.
+//! - The `segments` file reveals missing segments.
+//! - Once the store has handled a loss, the header of a new segment records it. Any other loss is still reported, even in the same segment.
 //!
-//! One case remains: the very last batch is damaged after it was synced, but before its seal has reached the disk. The journal reports this
-//! as a torn write ([`DamageReport::torn`]). Only other nodes that remember the batch can detect the loss.
+//! One case remains: the very last batch is corrupted after it was synced but before its seal reaches the disk. The journal reports this as a torn write ([`DamageReport::torn`]), and only other nodes that remember the batch can detect the loss.
 //!
-//! # Bytes that the journal does not accept as batches
+//! # Stale frames
 //!
-//! - A segment voids all batches in earlier segments from its own first sequence number on. These are the remains of a failed write or
-//!   sync.
-//! - All checksums start from the segment's salt. So the journal does not accept frames from an earlier use of the file, or from a value
-//!   that contains a copy of a journal.
+//! - A segment invalidates all batches in earlier segments from its own first sequence number on. Those are left over from a failed write or sync.
+//! - All checksums are seeded with the segment's salt, so the journal ignores frames from an earlier use of the file, and frames inside a value that contains a copy of a journal.
 #![no_std]
 
 extern crate alloc;

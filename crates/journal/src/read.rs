@@ -1,4 +1,4 @@
-//! Reads a journal, and determines which batches are missing.
+//! Journal replay, and detection of missing batches.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -14,13 +14,12 @@ pub struct DamageReport {
     pub damaged: Vec<(u64, u64)>,
     /// Segments that are missing, or cannot be read at all.
     pub lost_segments: Vec<u64>,
-    /// The last batch, if it is incomplete. Usually the node lost power while it was writing the batch, and nobody was told that it is
-    /// durable. The batch can also have been durable if the disk damaged it immediately.
+    /// The last batch, if it is incomplete. Usually the node lost power while writing it, and it was never acknowledged as durable. It may also have been durable and then corrupted immediately.
     pub torn: Option<u64>,
 }
 
 impl DamageReport {
-    /// Returns whether synced batches are missing. If so, the store is not in the state that it has acknowledged.
+    /// Returns whether synced batches are missing, in which case the store has lost acknowledged writes.
     pub fn is_loss(&self) -> bool {
         !self.damaged.is_empty() || !self.lost_segments.is_empty()
     }
@@ -41,14 +40,14 @@ impl fmt::Display for DamageReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let damaged = self.damaged.iter();
         let damaged = damaged.map(|(from, through)| format!("batches {from} to {through} are damaged"));
-        let lost = self.lost_segments.iter().map(|lost| format!("{} is gone or unreadable", name(*lost)));
-        let torn = self.torn.iter().map(|torn| format!("batch {torn} was not written to its end"));
+        let lost = self.lost_segments.iter().map(|lost| format!("{} is missing or unreadable", name(*lost)));
+        let torn = self.torn.iter().map(|torn| format!("batch {torn} is incomplete"));
         f.write_str(&damaged.chain(lost).chain(torn).collect::<Vec<_>>().join(", "))
     }
 }
 
 pub struct Replay {
-    /// This includes the known losses.
+    /// All damage, including the known losses.
     pub report: DamageReport,
     pub known_losses: DamageReport,
     /// The sequence number of the next batch.
@@ -70,7 +69,7 @@ pub fn replay(files: &impl Files, mut take: impl FnMut(u64, &[u8])) -> Result<Re
     present.retain(|segment| span.is_none_or(|span| *segment >= span.oldest));
     let required = span.map(|span| span.oldest..=span.newest).into_iter().flatten();
     let mut report = DamageReport {
-        lost_segments: required.filter(|it| !present.contains(it)).collect(),
+        lost_segments: required.filter(|segment| !present.contains(segment)).collect(),
         ..DamageReport::default()
     };
     let mut headers = Vec::new();
@@ -87,11 +86,11 @@ pub fn replay(files: &impl Files, mut take: impl FnMut(u64, &[u8])) -> Result<Re
         newest,
         oldest: span.map(|span| span.oldest).or(present.first().copied()).unwrap_or(newest + 1),
         bytes: 0,
-        known_losses: headers.iter().rev().find_map(|(_, it)| it.known_losses.clone()).unwrap_or_default(),
+        known_losses: headers.iter().rev().find_map(|(_, header)| header.known_losses.clone()).unwrap_or_default(),
         report,
     };
-    for (place, (segment, header)) in headers.iter().enumerate() {
-        let end = headers.get(place + 1).map(|(_, next)| next.first);
+    for (index, (segment, header)) in headers.iter().enumerate() {
+        let end = headers.get(index + 1).map(|(_, next)| next.first);
         let bytes = files.read(&name(*segment), 0..u64::MAX)?;
         replayed.bytes += replayed.read_segment(&bytes, header, end, &mut take);
     }
@@ -99,7 +98,7 @@ pub fn replay(files: &impl Files, mut take: impl FnMut(u64, &[u8])) -> Result<Re
 }
 
 impl Replay {
-    /// Returns the number of bytes that are in use. `end` is the first sequence number of the next segment.
+    /// Replays one segment and returns the number of bytes in use. `end` is the first sequence number of the next segment.
     fn read_segment(
         &mut self,
         bytes: &[u8],

@@ -1,4 +1,4 @@
-//! Names the files of segments, and keeps the file `segments`, which says which segments must exist.
+//! Segment file names, and the `segments` file, which records which segments must exist.
 
 use alloc::format;
 use alloc::string::String;
@@ -23,7 +23,7 @@ pub fn list(files: &impl Files) -> Result<Vec<u64>, FileError> {
     Ok(segments)
 }
 
-/// The range of segments that must exist, without gaps. The file contains both numbers with 8 bytes each, and a crc32c of these.
+/// The contiguous range of segments that must exist. Stored as two 8-byte numbers followed by their crc32c.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span {
     /// Segments before this one are not needed. Their files may still exist.
@@ -39,11 +39,11 @@ impl Span {
             return Ok(None);
         }
         let bytes = files.read(NAME, 0..20)?;
-        let is_whole = bytes.len() == 20 && crc32c::crc32c(&bytes[..16]) == u32_at(&bytes, 16);
-        Ok(is_whole.then(|| Self { oldest: u64_at(&bytes, 0), newest: u64_at(&bytes, 8) }))
+        let is_intact = bytes.len() == 20 && crc32c::crc32c(&bytes[..16]) == u32_at(&bytes, 16);
+        Ok(is_intact.then(|| Self { oldest: u64_at(&bytes, 0), newest: u64_at(&bytes, 8) }))
     }
 
-    /// Writes the range to a new file. [`publish`] then replaces the file in use.
+    /// Writes the range to a temporary file, which [`publish`] renames into place.
     pub fn write_new(self, files: &mut impl Files) -> Result<(), FileError> {
         let mut bytes = [self.oldest.to_le_bytes(), self.newest.to_le_bytes()].concat();
         bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
@@ -52,7 +52,7 @@ impl Span {
     }
 }
 
-/// Replaces the file in use with the one that [`Span::write_new`] has written, and makes this durable.
+/// Durably replaces the `segments` file with the one written by [`Span::write_new`].
 pub fn publish(files: &mut impl Files) -> Result<(), FileError> {
     files.rename(NEW, NAME)?;
     files.sync_directory()

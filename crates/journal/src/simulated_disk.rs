@@ -1,7 +1,6 @@
-//! Simulates a directory in memory that can lose power, and whose disk can fail, fill up and damage data.
+//! An in-memory directory that can lose power, on a disk that can fail, fill up and corrupt data.
 //!
-//! The directory remembers all changes since the last syncs, in order. [`Directory::after_power_cut`] returns a directory as the next start
-//! could find it. It contains everything that was synced, and those other changes that a [`PowerCut`] lets survive.
+//! The directory logs all unsynced changes in order. [`Directory::after_power_cut`] returns the directory as the next start might find it: everything that was synced, plus the unsynced changes that a [`PowerCut`] lets survive.
 
 mod content;
 mod power_cut;
@@ -25,7 +24,7 @@ const SECTOR: usize = 512;
 /// Identifies the content of a file, regardless of its name.
 type FileId = u64;
 
-/// States and changes share the names of files.
+/// A file name, shared between states and changes.
 type Name = Arc<str>;
 
 #[derive(Clone, Debug, Default)]
@@ -46,13 +45,13 @@ enum Change {
 
 #[derive(Clone, Debug, Default)]
 pub struct Directory {
-    /// The content that running programs see.
+    /// What running programs see.
     visible: State,
-    /// The content that is certainly on the disk.
+    /// What is guaranteed to be on disk.
     synced: State,
-    /// The oldest change comes first.
+    /// Oldest first.
     unsynced: Vec<Change>,
-    /// Changes that a sync has reported as durable although they are not, in the order of these syncs.
+    /// Changes that an ignored sync reported as durable, in the order of those syncs.
     falsely_synced: Vec<Change>,
     ignores_syncs: bool,
     next_file: FileId,
@@ -63,7 +62,7 @@ pub struct Directory {
 }
 
 impl State {
-    /// A change to a name that does not exist has no effect.
+    /// Applies a change. Renaming or removing a file that does not exist has no effect.
     fn apply(&mut self, change: &Change) {
         match change {
             Change::Write { file, at, bytes } => self.contents.entry(*file).or_default().write(*at, bytes),
@@ -80,7 +79,7 @@ impl State {
         }
     }
 
-    /// If another file had this name, its content is deleted.
+    /// Names a file, deleting any other file with that name.
     fn assign_name(&mut self, name: &Name, file: FileId) {
         let replaced = self.remove_name(name);
         self.names.push((Arc::clone(name), file));
@@ -88,8 +87,8 @@ impl State {
     }
 
     fn remove_name(&mut self, name: &str) -> Option<FileId> {
-        let at = self.names.iter().position(|(other, _)| **other == *name)?;
-        Some(self.names.swap_remove(at).1)
+        let index = self.names.iter().position(|(other, _)| **other == *name)?;
+        Some(self.names.swap_remove(index).1)
     }
 
     fn find(&self, name: &str) -> Option<&(Name, FileId)> {
@@ -98,19 +97,17 @@ impl State {
 }
 
 impl Directory {
-    /// After `count` further operations, all operations fail and do nothing.
+    /// Makes every operation after the next `count` fail with no effect.
     pub fn cut_power_after(&mut self, count: u64) {
         self.operations_left = Some(count);
     }
 
-    /// Lets one sync of a file fail, after `count` further syncs. As on Linux, the program still sees the data that it wrote, later syncs
-    /// succeed, and the data never reaches the disk.
+    /// Makes one file sync fail, after `count` successful ones. As on Linux, the program still sees the data it wrote and later syncs succeed, but the data never reaches the disk.
     pub fn fail_sync_after(&mut self, count: u64) {
         self.syncs_until_failure = Some(count);
     }
 
-    /// While `ignore` is true, syncs report success, but do nothing. The first sync after that also writes everything that earlier syncs
-    /// have ignored.
+    /// While `ignore` is set, syncs report success but do nothing. The first real sync afterwards also persists everything that was skipped.
     pub fn set_ignores_syncs(&mut self, ignore: bool) {
         self.ignores_syncs = ignore;
     }
@@ -124,7 +121,7 @@ impl Directory {
         self.visible.names.iter().map(|(_, file)| self.len(*file)).sum()
     }
 
-    /// Returns the number of changes that are not durable, including those that an ignored sync has covered.
+    /// Returns the number of changes that are not durable, including those covered by an ignored sync.
     pub fn unsynced(&self) -> usize {
         self.falsely_synced.len() + self.unsynced.len()
     }
@@ -176,7 +173,7 @@ impl Directory {
                 self.next_file
             }
         };
-        let at = usize::try_from(at).map_err(|_| failure("too far"))?;
+        let at = usize::try_from(at).map_err(|_| failure("offset out of range"))?;
         let room = self.room(file, at, bytes.len());
         let fits = room == bytes.len();
         self.change(Change::Write { file, at, bytes: if fits { bytes } else { bytes.slice(0..room) } });
@@ -200,12 +197,12 @@ impl Directory {
         }
     }
 
-    /// Returns how many of `bytes` can be written at the offset `at` before the disk is full.
+    /// Returns how many of `bytes` can be written at offset `at` before the disk is full.
     fn room(&self, file: FileId, at: usize, bytes: usize) -> usize {
         let Some(bytes_max) = self.bytes_max else { return bytes };
-        let grows = (at + bytes).saturating_sub(self.len(file));
-        let lacks = (self.bytes() + grows).saturating_sub(bytes_max);
-        bytes.saturating_sub(lacks)
+        let growth = (at + bytes).saturating_sub(self.len(file));
+        let excess = (self.bytes() + growth).saturating_sub(bytes_max);
+        bytes.saturating_sub(excess)
     }
 }
 
@@ -238,7 +235,7 @@ impl Files for Directory {
         if self.syncs_until_failure == Some(0) {
             self.syncs_until_failure = None;
             self.unsynced.retain(|change| !is_write_to_file(change));
-            return Err(failure("the disk did not take it"));
+            return Err(failure("simulated sync failure"));
         }
         self.syncs_until_failure = self.syncs_until_failure.map(|left| left - 1);
         self.make_durable(is_write_to_file);

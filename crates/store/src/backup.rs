@@ -1,14 +1,8 @@
-//! Copies a store while it is in use. The copy is a data directory, in the state in which a crash at that moment would
-//! have left the original. In addition, it contains the commits that were not synced yet.
+//! Online backups. A backup is a data directory in the state that a crash at that moment would have left, plus any commits that were not synced yet.
 //!
-//! Records and indexes come from one snapshot of the engine, so that the copy shows a single moment. They go to a new
-//! engine in the order of their keys, and directly into its tables: neither its journal nor its memory holds them on
-//! the way. This also keeps the copy compact. The files beside the engine are copied first, so that the copied boot
-//! file never claims more commits than the copied engine has.
+//! Records and indexes come from a single engine snapshot, so the copy is consistent. They are written in key order straight into the tables of a new engine, bypassing its journal and memory, which also keeps the copy compact. The files next to the engine are copied first, so that the copied boot file never claims more commits than the copied engine has.
 //!
-//! A backup must not take the free space that writes need. It fails while its disk still has more free space than the
-//! store needs, and then deletes the incomplete copy. It also fails soon after the store was closed or has failed,
-//! because the directory stays locked until then.
+//! A backup must not use up the free space that writes need, so it fails, and deletes the partial copy, while its disk still has more free space than the store requires. It also fails soon after the store closes or fails, because it keeps the directory locked while it runs.
 
 use std::fs;
 use std::io;
@@ -24,28 +18,28 @@ use crate::identity::Identity;
 use crate::permissions::create_private_directory;
 use crate::sync::lock;
 
-/// The suffix of a backup that is not complete yet.
+/// The suffix of an incomplete backup.
 const PARTIAL: &str = ".partial";
-/// The files of a data directory beside its engine. Only the first two always exist.
+/// The files in a data directory besides the engine. Only the first two always exist.
 const FILES: [&str; 5] = ["identity", "boot", "secured", "cluster", "cluster.copy"];
-/// A backup checks whether it can go on whenever it has copied this many bytes. A single record can be larger.
+/// How many bytes a backup copies between checks that it may continue. A single record can be larger.
 const CHECK_INTERVAL_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Backup {
     pub records: u64,
-    /// The size of the records and of the indexes, in bytes.
+    /// The total size of the records and indexes.
     pub bytes: u64,
 }
 
-/// After each of these errors, the incomplete copy has been removed.
+/// Why a backup failed. In every case, the partial copy has been removed.
 #[derive(Debug, Error)]
 pub enum BackupError {
-    /// `is_own` is true if the path is a backup of this node.
-    #[error("{} is there already", path.display())]
+    /// The path exists. `is_own` is set if it holds a backup of this node.
+    #[error("{} already exists", path.display())]
     Exists { path: PathBuf, is_own: bool },
-    /// The path ends in `.partial`. This suffix is reserved for incomplete backups, which the next backup deletes.
-    #[error("{} ends in {PARTIAL}, as backups that are not complete do", path.display())]
+    /// The path ends in `.partial`, which is reserved for incomplete backups. The next backup deletes those.
+    #[error("{} ends in {PARTIAL}, which is reserved for incomplete backups", path.display())]
     Name { path: PathBuf },
     #[error("cannot copy to {}: less than {free_min} bytes would be left free on its disk", path.display())]
     NoRoom { path: PathBuf, free_min: u64 },
@@ -60,7 +54,7 @@ pub enum BackupError {
 }
 
 impl Engine {
-    /// Copies the whole store to `to`. The path must not exist yet, and must not end in [`PARTIAL`].
+    /// Copies the entire store to `to`, which must not exist and must not end in [`PARTIAL`].
     pub fn back_up(&self, to: &Path) -> Result<Backup, BackupError> {
         if self.is_fenced() {
             return Err(BackupError::Closed);
@@ -79,7 +73,7 @@ impl Engine {
             && let Err(error) = remove_directory(&partial)
         {
             let path = partial.display();
-            tracing::warn!(%path, %error, "what there is of a backup that failed could not be removed");
+            tracing::warn!(%path, %error, "could not remove the partial copy of a failed backup");
         }
         copied
     }
@@ -158,7 +152,7 @@ mod tests {
     use crate::testing::{directory, open};
 
     #[test]
-    fn a_running_backup_ends_with_its_store_and_keeps_the_directory_in_its_place_until_then() {
+    fn a_running_backup_keeps_the_directory_locked_and_fails_once_its_store_closes() {
         let parent = directory();
         let dir = parent.path().join("data");
         let opened = open(&dir);

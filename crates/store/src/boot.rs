@@ -1,9 +1,6 @@
-//! Reads and writes the boot file: the number of the last boot, and whether the store was stopped cleanly.
+//! The boot file: the boot count, and whether the store was stopped cleanly.
 //!
-//! The boot number is in a file of its own, and not in the engine. A dot is unique only if no boot number is ever used
-//! twice. So the number must not depend on the engine, which drops its latest writes after a crash. One atomic
-//! replacement of the file raises the number and removes the marker of a clean stop. The file also contains the number
-//! of durable commits, because the engine itself cannot tell whether it has lost some.
+//! The boot count has its own file, outside the engine. Dots are unique only if no count is ever reused, so it cannot depend on the engine, which loses its latest writes in a crash. A single atomic replacement of the file increments the count and clears the clean-stop marker. The file also records the number of durable commits, because the engine cannot tell by itself whether it has lost any.
 
 use std::path::{Path, PathBuf};
 
@@ -19,11 +16,11 @@ const COMMENT: &str = "How often this store was started. Written by Cartwheel; w
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BootFile {
     pub store: StoreId,
-    /// The number of the latest boot, counted from 1.
+    /// The boot count, starting at 1.
     pub number: u64,
-    /// The first boot since which every stop was clean.
+    /// The earliest boot since which every stop has been clean.
     pub continuous_since: u64,
-    /// The store was stopped, and everything was synced. Otherwise it is running, or has crashed.
+    /// Whether the store was stopped cleanly, with everything synced. Otherwise it is running or has crashed.
     pub is_stopped: bool,
     /// The number of commits that were durable when this file was written.
     pub commits: u64,
@@ -62,13 +59,12 @@ impl BootFile {
         StateFile::write(&Self::path(dir), COMMENT, &fields)
     }
 
-    /// The removal is durable. The next start then treats the data as that of another store.
+    /// Durably removes the file. The next start then treats the data as another store's.
     pub fn remove(dir: &Path) -> Result<(), OpenError> {
         remove_file(&Self::path(dir))
     }
 
-    /// Returns the boot file for the next boot of `store`, whose engine has `commits` commits. `continuous_since` stays
-    /// the same only after a clean stop of the same store.
+    /// Returns the boot file for the next boot of `store`, whose engine has `commits` commits. `continuous_since` is carried over only after a clean stop of the same store.
     pub fn next_boot(found: Option<Self>, store: StoreId, commits: u64) -> Self {
         let number = found.map_or(0, |found| found.number) + 1;
         let continuous_since = match found {

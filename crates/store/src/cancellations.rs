@@ -1,4 +1,4 @@
-//! Decides whether the committer applies an update or the node cancels it. Only one of them wins, so each update completes once.
+//! The race between the committer applying an update and the node cancelling it. Exactly one side wins, so each update completes once.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
@@ -18,14 +18,14 @@ struct State {
 }
 
 impl Cancellations {
-    /// Returns whether the caller must complete the update, because it was not cancelled.
+    /// Claims an update for the committer. Returns `true` if it was not cancelled, in which case the caller must complete it.
     pub fn take(&self, ticket: Ticket) -> bool {
         let mut state = lock(&self.0);
         state.last_taken = state.last_taken.max(Some(ticket));
         !state.cancelled.remove(&ticket)
     }
 
-    /// Returns whether the caller must complete the update, because the committer never will.
+    /// Cancels an update. Returns `true` if the committer will never apply it, in which case the caller must complete it.
     pub fn cancel(&self, ticket: Ticket) -> bool {
         let mut state = lock(&self.0);
         state.last_taken < Some(ticket) && state.cancelled.insert(ticket)

@@ -1,4 +1,4 @@
-//! Reads and writes the file with the last cluster state that this node saved. It is replaced as a whole.
+//! The file that holds the last cluster state this node saved. It is always replaced in full.
 //!
 //! | bytes | content |
 //! |---|---|
@@ -6,8 +6,7 @@
 //! | 4 | crc32c of the format byte and the payload, little-endian |
 //! | rest | payload: the state in protobuf ([`cartwheel_wire::encode_cluster`]) |
 //!
-//! The state holds the members, the users and the bucket types, so it is kept twice. If both files are lost and the store has
-//! records, the node asks its peers for the state, and does not trust the records.
+//! The state includes the members, users and bucket types, so it is stored twice. If both files are lost and the store has records, the node fetches the state from its peers and does not trust the records.
 
 use std::fs;
 use std::io;
@@ -39,14 +38,14 @@ fn read_file(path: PathBuf) -> Result<Option<Cluster>, OpenError> {
         Err(error) if is_unreadable(&error) => Vec::new(),
         Err(error) => return Err(OpenError::io("read", path)(error)),
     };
-    // A later format may have another checksum. If the checksum of this format is right, only the format number is damaged.
+    // A later format may use a different checksum. If this format's checksum matches, only the format byte is corrupt.
     if let Some(([found, crc @ ..], payload)) = bytes.split_first_chunk::<HEADER_BYTES>()
         && *found > FORMAT
         && u32::from_le_bytes(*crc) != checksum(payload)
     {
         return Err(OpenError::NewerFormat { path, found: (*found).into(), known: FORMAT.into() });
     }
-    let log = |reason: &String| tracing::error!(path = %path.display(), reason, "a file with the cluster's state is damaged");
+    let log = |reason: &String| tracing::error!(path = %path.display(), reason, "a cluster state file is damaged");
     Ok(decode(&bytes).inspect_err(log).ok())
 }
 
@@ -56,11 +55,11 @@ fn decode(bytes: &[u8]) -> Result<Cluster, String> {
             decode_cluster(payload).map_err(|error| error.to_string())
         }
         Some(_) => Err("it fails its checksum".into()),
-        None => Err("it is cut short".into()),
+        None => Err("it is truncated".into()),
     }
 }
 
-/// Returns whether there is a state. Unlike [`read`], this fails if a file is damaged, or if only the copy exists.
+/// Returns whether a state is saved. Unlike [`read`], this fails if either file is damaged or only the copy exists.
 pub fn check(dir: &Path) -> Result<bool, OpenError> {
     let [first, copy] = FILES.map(|name| dir.join(name));
     for path in [&first, &copy] {
@@ -69,24 +68,24 @@ pub fn check(dir: &Path) -> Result<bool, OpenError> {
         }
     }
     match first.exists() {
-        false if copy.exists() => Err(OpenError::Damaged { path: first, reason: "it is gone".into() }),
+        false if copy.exists() => Err(OpenError::Damaged { path: first, reason: "it is missing".into() }),
         exists => Ok(exists),
     }
 }
 
-/// Checks whether both files hold the same state.
-pub fn are_whole(dir: &Path) -> bool {
+/// Returns whether both files hold the same valid state.
+pub fn are_intact(dir: &Path) -> bool {
     let [first, copy] = FILES.map(|name| fs::read(dir.join(name)).ok());
     first == copy && first.is_some_and(|bytes| decode(&bytes).is_ok())
 }
 
-/// Checks whether the first file is gone, or one fails its checksum. The copy may be missing or newer without any damage.
+/// Returns whether the first file is missing or either file fails its checksum. A missing or newer copy is not damage.
 pub fn has_damage(dir: &Path) -> bool {
     let [first, copy] = FILES.map(|name| fs::read(dir.join(name)).map(|bytes| decode(&bytes).is_ok()));
     !first.unwrap_or(false) || !copy.unwrap_or(true)
 }
 
-/// The new state is durable when this returns.
+/// Durably writes `cluster` to both files.
 pub fn write(dir: &Path, cluster: &Cluster) -> io::Result<()> {
     let payload = encode_cluster(cluster).map_err(io::Error::other)?;
     let bytes = [&[FORMAT][..], &checksum(&payload).to_le_bytes(), &payload].concat();

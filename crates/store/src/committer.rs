@@ -1,9 +1,6 @@
-//! Commits updates in groups: while one sync runs, the updates for the next batch collect in the queue. So the
-//! committer needs no timer.
+//! Group commit. Updates for the next batch accumulate in the queue while a sync runs, so no timer is needed.
 //!
-//! Each batch is synced before the next one is read. So the stored records to which a batch applies are durable, and a
-//! batch that changes nothing needs no sync. There is one exception: after a start on a full disk, the last record can be
-//! that of a process that was killed before its sync.
+//! Each batch is synced before the next is read. The stored records that a batch builds on are therefore durable, and a batch that changes nothing needs no sync. The one exception is a start on a full disk, where the last write may come from a process that was killed before it synced.
 
 mod batch;
 
@@ -25,8 +22,7 @@ use crate::handle::{Completions, failed_update};
 
 pub const BATCH_UPDATES_MAX: usize = 512;
 
-/// A batch takes no further updates once their values have this many bytes. Each update writes its whole record again, so
-/// a batch whose records have this many bytes takes only further updates of the same records.
+/// A batch is closed once the values of its updates reach this size. An update may also have to rewrite its entire record, even if it starts out as a delta, so once a batch's records reach this size, it only accepts more updates to those same records.
 pub const BATCH_BYTES_MAX: usize = 1 << 20;
 
 pub struct QueuedUpdate {
@@ -45,17 +41,16 @@ pub struct Committer {
     engine: Arc<Engine>,
     completions: Completions,
     pub cancellations: Arc<Cancellations>,
-    /// The last commit, if its sync is still due.
+    /// The last commit, if it has not been synced yet.
     unsynced: Option<UnsyncedCommit>,
-    /// Updates that were taken from the queue, and are in no batch yet.
+    /// Updates taken from the queue that are not in a batch yet.
     pending: VecDeque<QueuedUpdate>,
 }
 
 struct UnsyncedCommit {
-    /// This is false if the commit changed nothing. All records that it read are then already durable, and no sync is
-    /// needed.
+    /// Whether the commit changed anything. If not, every record it read is already durable and no sync is needed.
     changed: bool,
-    /// The last ticket that waits for the sync.
+    /// The last ticket waiting for the sync.
     through: Option<Ticket>,
 }
 
@@ -68,10 +63,9 @@ impl Committer {
         !self.pending.is_empty()
     }
 
-    /// Commits one batch. It takes the updates that are left over first, then `received`, then those in the queue. The
-    /// next call must be [`sync_if_due`](Self::sync_if_due).
+    /// Commits one batch, taking leftover updates first, then `received`, then those in the queue. The next call must be to [`sync_if_due`](Self::sync_if_due).
     pub fn commit(&mut self, received: Vec<QueuedUpdate>, queue: &Receiver<Vec<QueuedUpdate>>) {
-        assert!(self.unsynced.is_none(), "a batch is synced before the next one is read");
+        assert!(self.unsynced.is_none(), "a batch must be synced before the next is read");
         self.pending.extend(received);
         if self.engine.is_fenced() {
             let mut updates = Vec::from(std::mem::take(&mut self.pending));
@@ -114,7 +108,7 @@ impl Committer {
         (self.completions)(applied);
     }
 
-    /// Applies the next updates to `batch`, until the batch is full. It returns these updates and their completions.
+    /// Applies updates to `batch` until it is full, and returns them with their completions.
     fn fill(
         &mut self,
         batch: &mut Batch<'_>,
@@ -139,7 +133,7 @@ impl Committer {
             }
             applied.push(queued.apply(batch));
             bytes += match queued.update.value_bytes() {
-                SMALL_BYTES_MAX.. if batch.amends(&queued.key) => 0,
+                SMALL_BYTES_MAX.. if batch.has_delta(&queued.key) => 0,
                 value_bytes => value_bytes,
             };
             updates.push(queued);
@@ -147,12 +141,11 @@ impl Committer {
         (updates, applied)
     }
 
-    /// Makes the last commit durable, and reports that. It returns false if no sync was due.
+    /// Makes the last commit durable and reports it. Returns `false` if no sync was due.
     pub fn sync_if_due(&mut self) -> bool {
         let Some(UnsyncedCommit { changed, through }) = self.unsynced.take() else { return false };
         if changed && let Err(error) = self.engine.sync() {
-            // The operating system may drop the unwritten pages, and report success for the next sync. So the store must
-            // not try again.
+            // The OS may drop the unwritten pages and report success for the next sync, so retrying is unsafe.
             tracing::error!(%error, "a sync failed; the store refuses everything from now on");
             self.engine.fence();
             (self.completions)(vec![StorageCompletion::SyncFailed]);
@@ -170,8 +163,7 @@ impl Committer {
         (self.completions)(updates.iter().map(|update| failed_update(update.ticket)).collect());
     }
 
-    /// Stops this boot after a failed commit. The store cannot know whether the next start will find the commit, so
-    /// it reports the same as after a failed sync: a refusal would promise that nothing was stored.
+    /// Fences the store after a failed commit. The next start may or may not find the commit, so it is reported like a failed sync: a rejection would promise that nothing was stored.
     fn commit_failed(&self, mut applied: Vec<StorageCompletion>, error: &EngineError) {
         tracing::error!(%error, updates = applied.len(), "a commit failed; the store refuses everything from now on");
         if error.is_damage() {

@@ -1,12 +1,8 @@
-//! Implements a database with a few keyspaces. It consists of a journal, recent writes in memory, and tables.
+//! An LSM database with a few keyspaces, made up of a journal, recent writes in memory, and tables.
 //!
-//! A batch goes to the [journal](cartwheel_journal) and into memory, where readers see either all of it or nothing.
-//! When the memory or the journal has grown too large, both are frozen as one *generation*. Its writes are flushed to
-//! the tables of all keyspaces, and only then are its journal segments deleted. A generation is flushed as a whole and
-//! in order. So the last batch in the tables of a keyspace tells which part of the journal the keyspace still needs.
+//! A batch is written to the [journal](cartwheel_journal) and to memory, where readers see all of it or none. When either grows too large, both are frozen as one *generation*. Its writes are flushed to the tables of all keyspaces, and only then are its journal segments deleted. Generations are flushed completely and in order, so the last batch in a keyspace's tables determines which part of the journal that keyspace still needs.
 //!
-//! The directory of the database contains the files of the journal, one directory for each keyspace, and the log of
-//! [removals].
+//! The database directory contains the journal's files, one directory per keyspace, and the log of [removals].
 
 mod background;
 mod batch;
@@ -56,7 +52,7 @@ use crate::disk_space::{AllowedUpdates, DiskSpace};
 use crate::file_system::{copy_file, sync_directory};
 use crate::sync::lock;
 
-/// For a batch that takes less space, the check before its updates is enough, which saves a system call.
+/// Batches smaller than this rely on the space check made before their updates, which saves a system call.
 const SMALL_BATCH_BYTES: u64 = 256 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,7 +65,7 @@ pub enum Keyspace {
     Meta,
 }
 
-/// The journal identifies the keyspaces by their indexes in this list.
+/// All keyspaces. The journal identifies a keyspace by its index in this list.
 pub const KEYSPACES: [Keyspace; 5] =
     [Keyspace::Records, Keyspace::Hints, Keyspace::Tombstones, Keyspace::Index, Keyspace::Meta];
 
@@ -89,7 +85,7 @@ pub struct Database {
     shared: Arc<DatabaseState>,
     /// The number of damaged files that were replaced when the database was opened.
     pub repairs: u64,
-    /// Each commit adds its records. The owner adds the earlier ones.
+    /// Each commit adds its records to the filter. The database's owner adds the existing ones.
     pub token_filter: TokenFilter,
     _upkeep: BackgroundThreads,
 }
@@ -97,25 +93,25 @@ pub struct Database {
 struct DatabaseState {
     path: PathBuf,
     trees: [Tree; KEYSPACES.len()],
-    /// The journal, which is locked during each write. It must be locked before all other locks.
+    /// Locked during each write, and always before any other lock.
     journal: Mutex<Journal<Directory>>,
-    /// The journal holds no batch up to this one.
+    /// The journal no longer holds any batch up to this sequence number.
     retired: AtomicU64,
     removals: Removals,
-    /// A thread holds this lock while it writes the log of removals anew.
+    /// Held while the removal log is rewritten.
     pruning: Mutex<()>,
     view: RwLock<View>,
     snapshots: Arc<ActiveSnapshots>,
     garbage: Mutex<Option<Garbage>>,
     sweeps: Sweeps,
     disk_space: DiskSpace,
-    /// A limit for the memory of a generation, so that tests with little data have tables.
+    /// A cap on a generation's memory, so that tests with little data produce tables.
     memory_max: AtomicU64,
     tasks: Tasks,
     slack: Slack,
 }
 
-/// Creates a database: first its tables, then its journal.
+/// A builder for a new database, which writes the tables first and then creates the journal.
 pub struct Builder {
     path: PathBuf,
     trees: [Tree; KEYSPACES.len()],
@@ -131,8 +127,7 @@ impl Builder {
         Ok(Self { path: path.to_owned(), trees, slack: files.slack })
     }
 
-    /// Writes `entries`, which must be in the order of their keys, to tables of an empty keyspace. Neither the journal
-    /// nor the memory holds them on the way.
+    /// Writes `entries`, which must be sorted by key, straight to the tables of an empty keyspace, bypassing the journal and memory.
     pub fn add(
         &mut self,
         keyspace: Keyspace,
@@ -142,13 +137,13 @@ impl Builder {
         self.trees[keyspace as usize].add(TableSpan::Any, entries)
     }
 
-    /// Takes over the log of removals of the database `from`, whose batches have kept their numbers.
+    /// Copies the removal log of the database at `from`, whose sequence numbers must have been preserved.
     pub fn copy_removals(&self, from: &Path) {
         // Without the log, the repair assumes the worst.
         drop(copy_file(&from.join(removals::FILE), &self.path.join(removals::FILE)));
     }
 
-    /// Completes the database and returns it. It is durable, except for the name of its directory.
+    /// Finishes the database and returns it. Everything is durable except the directory's own name.
     pub fn finish(self) -> Result<Database, EngineError> {
         let flushed = self.trees.iter().filter_map(Tree::last_sequence).max().unwrap_or(0);
         let journal = Journal::create(Directory::new(&self.path), flushed + 1, salt()?)?;
@@ -162,7 +157,7 @@ impl Builder {
 }
 
 impl Database {
-    /// Lets the next start check the `tables` with these names, or all tables if there are none.
+    /// Makes the next start check the named `tables`, or all tables if the list is empty.
     pub fn mark_suspect(&self, tables: &[String]) {
         self.shared.mark_suspect(tables);
     }
@@ -204,8 +199,7 @@ impl Database {
         &self.shared.disk_space
     }
 
-    /// Returns the number of bytes that backups and recordings must leave free on the disk, or 0 without a reserve. It is
-    /// twice the space below which the store refuses updates, so that it never has to do so because of them.
+    /// Returns how many bytes backups and recordings must leave free on the disk, or 0 if there is no reserve. This is twice the threshold below which the store rejects updates, so that they never push it there.
     pub fn free_min(&self) -> u64 {
         match self.shared.disk_space.reserve() {
             0 => 0,
@@ -213,13 +207,12 @@ impl Database {
         }
     }
 
-    /// Limits the memory of a generation and the size of each table, so that tests with little data have tables.
+    /// Caps the memory of a generation and the size of each table, so that tests with little data produce tables.
     pub fn set_memory_max(&self, bytes: u64) {
         self.shared.memory_max.store(bytes, Ordering::Relaxed);
     }
 
-    /// Returns the updates for which there is enough free space, after the reserve and the space that the tables will
-    /// need. If there is too little, this starts to drop old values. The last batch must be synced.
+    /// Returns which updates the free space allows, after subtracting the reserve and what the tables will need. If space is short, starts reclaiming it from old values. The last batch must have been synced.
     pub fn allowed_updates(&self) -> AllowedUpdates {
         let allowed = self.shared.disk_space.allowed_updates(self.shared.pending_bytes());
         if allowed < AllowedUpdates::Everything {
@@ -228,12 +221,10 @@ impl Database {
         allowed
     }
 
-    /// Applies `batch` as a whole. It is visible when this returns, and durable after [`sync`](Self::sync), which must
-    /// be called before the next batch. After [`EngineError::NoRoom`], nothing has changed.
+    /// Applies `batch` atomically. It is visible on return, and durable after [`sync`](Self::sync), which must be called before the next batch. On [`EngineError::NoRoom`], nothing has changed.
     pub fn commit(&self, mut batch: Batch) -> Result<(), EngineError> {
         if self.shared.is_memory_full() {
-            // Either there was too little free space to freeze this generation, or there was no batch since it was read
-            // from the journal.
+            // Either there was too little free space to freeze this generation, or no batch has been written since it was replayed from the journal.
             self.shared.freeze_if_full()?;
             if self.shared.is_memory_full() {
                 return Err(EngineError::NoRoom);
@@ -242,7 +233,7 @@ impl Database {
         self.shared.wait_for_merges();
         let mut journal = lock(&self.shared.journal);
         let active = self.shared.active();
-        let last_links = batch.link(|key, amendment| active.read().links_for(key, amendment))?;
+        let last_links = batch.link(|key, delta| active.read().links_for(key, delta))?;
         if !self.has_room_for(&batch) {
             drop(journal);
             self.shared.reclaim_space();
@@ -257,7 +248,7 @@ impl Database {
         let before = maps.bytes;
         let last_snapshot = self.shared.snapshots.latest();
         for links in batch.take_links() {
-            assert!(maps.amend(sequence, links, last_snapshot), "the base of an amendment has changed");
+            assert!(maps.apply_links(sequence, links, last_snapshot), "the base of a delta has changed");
         }
         last_links.into_iter().for_each(|links| maps.note_links(sequence, links));
         maps.apply(sequence, batch.into_changes(), last_snapshot);
@@ -270,7 +261,7 @@ impl Database {
         Ok(())
     }
 
-    /// Whether `batch` leaves as much of the reserve as it must. One value with its index entries can be larger than the reserve.
+    /// Returns whether `batch` leaves enough of the reserve free. A single value with its index entries can exceed the reserve.
     fn has_room_for(&self, batch: &Batch) -> bool {
         let Some(needs) = batch.needs else { return true };
         let bytes = batch.disk_bytes();
@@ -278,12 +269,12 @@ impl Database {
             || self.disk_space().allowed_updates(self.shared.pending_bytes() + bytes) >= needs
     }
 
-    /// Makes the last batch of the previous process durable, if that was not possible at the start because the disk was full.
+    /// Makes the previous process's last batch durable, in case a full disk prevented that at startup.
     pub fn secure_last_batch(&self) -> Result<(), EngineError> {
         Ok(lock(&self.shared.journal).begin()?)
     }
 
-    /// Returns false if the last batch may be lost in a power cut.
+    /// Returns `false` if a power cut could lose the last batch.
     pub fn is_durable(&self) -> bool {
         lock(&self.shared.journal).is_durable()
     }
@@ -297,7 +288,7 @@ impl Database {
         self.shared.freeze_if_full()
     }
 
-    /// Unlike [`commit`](Self::commit), this also syncs.
+    /// Commits `batch` and syncs it.
     pub fn write(&self, batch: Batch) -> Result<(), EngineError> {
         if !batch.is_empty() {
             self.commit(batch)?;
@@ -311,8 +302,7 @@ impl Database {
         self.shared.wait_for_flush();
     }
 
-    /// Records that the caller has handled the losses, so that later starts do not report them again. The numbers of lost
-    /// batches are used again, so no removal may name them any more.
+    /// Records that the caller has handled the losses, so that later starts do not report them. The sequence numbers of lost batches will be reused, so the removal log must stop referring to them.
     pub fn acknowledge_losses(&self) -> Result<(), EngineError> {
         let last = lock(&self.shared.journal).last_sequence();
         let _pruning = lock(&self.shared.pruning);
@@ -320,31 +310,30 @@ impl Database {
         Ok(lock(&self.shared.journal).acknowledge_losses()?)
     }
 
-    /// Makes the removals of all synced batches durable in their log. Call this before the node agrees to reap a tombstone, and
-    /// before it saves a `fence`.
+    /// Makes the removals of all synced batches durable in the removal log. Must be called before the node agrees to reap a tombstone, and before it saves a `fence`.
     pub fn secure_removals(&self, fence: u64) -> Result<(), EngineError> {
         self.shared.removals.secure(0, fence)
     }
 
-    /// Checks whether the log of removals names all keys that may have been reaped under `fence`.
+    /// Returns whether the removal log lists every key that may have been reaped under `fence`.
     pub fn removals_cover(&self, fence: u64) -> bool {
         self.shared.removals.header().fence >= fence
     }
 
-    /// Returns the keys of the records within `tokens` that had been removed, and that damage has uncovered.
+    /// Returns the keys within `tokens` whose records had been removed but have reappeared because of damage.
     pub fn uncovered<'a>(
         &'a self,
         tokens: &'a [Tokens],
     ) -> impl Iterator<Item = Result<Slice, EngineError>> + 'a {
         let removals =
-            self.shared.removals.entries().filter(|it| gaps::contains(tokens, gaps::token_of(&it.key)));
+            self.shared.removals.entries().filter(|removal| gaps::contains(tokens, gaps::token_of(&removal.key)));
         let uncovered = removals.map(|Removal { sequence, key }| {
             let view = self.shared.view().clone();
-            let recent = view.generations.iter().find_map(|it| it.read().latest(Keyspace::Records, &key));
+            let recent = view.generations.iter().find_map(|generation| generation.read().latest(Keyspace::Records, &key));
             let latest = match recent {
                 None => view.tables[Keyspace::Records as usize]
                     .latest(&key)?
-                    .map(|(_, at, it)| (at, it.is_some())),
+                    .map(|(_, written, value)| (written, value.is_some())),
                 Some((written, value)) => Some((written, value.is_some())),
             };
             Ok(latest.is_some_and(|(written, is_set)| written < sequence && is_set).then_some(key))
@@ -352,13 +341,13 @@ impl Database {
         uncovered.filter_map(Result::transpose)
     }
 
-    /// Notes that a batch has made records smaller by `bytes`.
+    /// Records that a batch has shrunk records by `bytes`.
     pub fn note_freed(&self, bytes: u64) {
         self.shared.removals.freed_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
     pub fn get(&self, keyspace: Keyspace, key: &[u8]) -> Result<Option<Slice>, EngineError> {
-        Ok(self.stored_value(keyspace, key)?.map(StoredValue::into_whole))
+        Ok(self.stored_value(keyspace, key)?.map(StoredValue::into_full))
     }
 
     pub fn stored_value(&self, keyspace: Keyspace, key: &[u8]) -> Result<Option<StoredValue>, EngineError> {
@@ -372,7 +361,7 @@ impl Database {
         // A read from the disk must not delay the threads that change the view.
         let tables = Arc::clone(&view.tables[keyspace as usize]);
         drop(view);
-        Ok(tables.get(key)?.map(StoredValue::Whole))
+        Ok(tables.get(key)?.map(StoredValue::Full))
     }
 
     pub fn snapshot(&self) -> Snapshot {
@@ -383,7 +372,7 @@ impl Database {
 impl DatabaseState {
     fn mark_suspect(&self, tables: &[String]) {
         if let Err(error) = fs::write(self.path.join(opening::SUSPECT), tables.join("\n")) {
-            tracing::error!(%error, "the next start will not know that something is damaged");
+            tracing::error!(%error, "could not record the damage for the next start");
         }
     }
 
@@ -395,7 +384,7 @@ impl DatabaseState {
         self.view.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the generation that receives new writes. The caller must have locked the journal to write to it.
+    /// Returns the generation that receives new writes. Writing to it requires the journal lock.
     fn active(&self) -> Arc<Generation> {
         Arc::clone(&self.view().generations[0])
     }

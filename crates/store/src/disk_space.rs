@@ -1,13 +1,8 @@
-//! Checks the free space on the disk. While there is too little, the store refuses updates before they reach the
-//! engine.
+//! Free disk space accounting. While space is short, the store rejects updates before they reach the engine.
 //!
-//! Everything in the journal must later be written to tables, and merging tables means writing them again. The store
-//! calculates the space for these writes, and never uses it for new updates. The same is true for the reserve, which a
-//! start needs to raise the boot number.
+//! Everything in the journal must eventually be written to tables, and merging tables rewrites them. The store computes the space that those writes need, and never uses it for new updates. The same goes for the reserve, which a start needs in order to increment the boot count.
 //!
-//! Half of the reserve is for everything that frees space: deletes, other updates without values, and the merges that
-//! drop old values. Otherwise, a disk that is full of the store's own data would stay full. A tombstone can be larger than the
-//! value that it replaces, so the last quarter of that half is not for deletes. It lets the store reap them.
+//! Half of the reserve is available to anything that frees space: deletes, other updates without values, and the merges that drop old values. Otherwise, a disk filled with the store's own data would stay full. A tombstone can be larger than the value it replaces, so the last quarter of that half is off limits to deletes, and is kept for reaping their tombstones.
 
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
@@ -18,7 +13,7 @@ use cartwheel_core::internal::Update;
 
 use crate::sync::lock;
 
-/// A check that has found this many bytes more than the store needs is valid for [`AMPLE_SPAN`].
+/// A check that finds this many bytes more than the store needs is cached for [`AMPLE_SPAN`].
 const AMPLE_BYTES: u64 = 1 << 30;
 const AMPLE_SPAN: Duration = Duration::from_millis(100);
 
@@ -38,7 +33,7 @@ pub struct DiskSpace {
     reserve: AtomicU64,
     /// The size of the disk, as of the last check of its free space.
     disk_bytes: AtomicU64,
-    /// The time of the last check before an update, and the free bytes that it has found.
+    /// When free space was last checked for an update, and how many bytes were free.
     last_check: Mutex<Option<(Instant, u64)>>,
 }
 
@@ -56,13 +51,12 @@ impl DiskSpace {
         self.reserve.load(Ordering::Relaxed)
     }
 
-    /// Returns true if the store can write `bytes` for data that it already has. These writes may use half of the
-    /// reserve.
+    /// Returns whether there is space to write `bytes` for data that the store already has. Such writes may use half of the reserve.
     pub fn has_free(&self, bytes: u64) -> bool {
         !has_less_than((self.reserve() / 2).saturating_add(bytes), &self.dir)
     }
 
-    /// Whether a running flush or merge must stop. It began with enough space, but another program may have taken that since.
+    /// Returns whether a running flush or merge must stop. It started with enough space, but another program may have used that up since.
     pub fn is_exhausted(&self) -> bool {
         has_less_than(self.reserve() / 4, &self.dir)
     }
@@ -76,14 +70,12 @@ impl DiskSpace {
         self.disk_bytes.load(Ordering::Relaxed)
     }
 
-    /// Returns the updates for which there is enough free space. The store still has to write `pending_bytes` for data
-    /// that it already has. If the operating system does not report the free space, all updates are allowed, and a
-    /// write to a full disk fails.
+    /// Returns which updates the free space allows, given `pending_bytes` still to be written for existing data. If the OS does not report the free space, all updates are allowed, and writes fail once the disk is full.
     pub fn allowed_updates(&self, pending_bytes: u64) -> AllowedUpdates {
         let reserve = self.reserve();
         let now = Instant::now();
         let needed = reserve.saturating_add(pending_bytes);
-        let is_ample = |(at, free)| now - at < AMPLE_SPAN && free > needed.saturating_add(AMPLE_BYTES);
+        let is_ample = |(checked_at, free)| now - checked_at < AMPLE_SPAN && free > needed.saturating_add(AMPLE_BYTES);
         if lock(&self.last_check).is_some_and(is_ample) {
             return AllowedUpdates::Everything;
         }
@@ -107,7 +99,7 @@ impl AllowedUpdates {
         }
     }
 
-    /// Returns the least that the disk must allow for `update`.
+    /// Returns the lowest level at which `update` is allowed.
     pub fn needed_by(update: &Update) -> Self {
         match update {
             Update::Drop { .. } | Update::Settle { .. } | Update::Stamp { .. } | Update::Confirm => {
@@ -119,8 +111,7 @@ impl AllowedUpdates {
     }
 }
 
-/// Returns true if the disk of `path` has less than `bytes` free, and false if the operating system does not report the
-/// free space.
+/// Returns whether the disk that holds `path` has fewer than `bytes` free, or `false` if the OS does not report it.
 pub fn has_less_than(bytes: u64, path: &Path) -> bool {
     bytes > 0 && measure(path).is_some_and(|disk| disk.free < bytes)
 }
@@ -156,8 +147,7 @@ mod tests {
         disk_space.keep_free(u64::MAX);
         assert_eq!(disk_space.allowed_updates(0), AllowedUpdates::Nothing);
         assert!(!disk_space.has_free(0));
-        // The free space is between half of the reserve and the whole reserve, even if other programs use the disk
-        // meanwhile.
+        // The free space is between half and all of the reserve, even if other programs are using the disk.
         disk_space.keep_free(measure(&disk_space.dir).expect("a disk").free / 2 * 3);
         assert_eq!(disk_space.allowed_updates(0), AllowedUpdates::Deletes);
         assert!(disk_space.has_free(0));

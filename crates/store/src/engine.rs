@@ -1,13 +1,12 @@
-//! Implements the storage engine. It consists of five keyspaces of one [database](crate::database):
+//! The storage engine: five keyspaces in one [database](crate::database).
 //!
 //! - `records`: disk key (token, bucket type, bucket, key) -> encoded record. The keys of a partition form one range.
-//! - `hints`: home (8 big-endian bytes) and disk key -> nothing. This is an index of `record.hints`.
-//! - `tombstones`: disk key -> nothing. This is an index of the records with only tombstones that do not wait, and no hints.
-//! - `index`: bucket type, bucket, index, term, key -> nothing ([`cartwheel_wire::encode_index_key`]). This is an index of
-//!   the keys of each bucket, and of the index entries of their values.
-//! - `meta`: the owner of the data, the number of commits, and facts about the indexes.
+//! - `hints`: the hint's target node (8 big-endian bytes) and disk key -> nothing. An index of `record.hints`.
+//! - `tombstones`: disk key -> nothing. An index of the records that have only tombstones, no hints, and no retention timestamp.
+//! - `index`: bucket type, bucket, index, term, key -> nothing ([`cartwheel_wire::encode_index_key`]). An index of each bucket's keys, and of the secondary index entries of their values.
+//! - `meta`: the owner of the data, the commit count, and the state of the indexes.
 //!
-//! A record and its entries in the indexes are changed in the same batch, so the indexes are exact after any crash.
+//! A record and its index entries change in the same batch, so the indexes are exact after any crash.
 //!
 //! There are only a few keyspaces, because each one has its own tree, memory and files.
 
@@ -68,7 +67,7 @@ const CLUSTER: &str = "cluster";
 const NODE: &str = "node";
 const STORE: &str = "store";
 const COMMITS: &str = "commits";
-/// The id that the last repair has given to the store.
+/// The `meta` entry with the store ID assigned by the last repair.
 const REPAIRED: &str = "repaired";
 
 pub struct Engine {
@@ -79,26 +78,26 @@ pub struct Engine {
     commits: AtomicU64,
     fenced: AtomicBool,
     damaged: AtomicBool,
-    /// The trees are set as soon as the ring is known.
+    /// Set as soon as the ring is known.
     trees: OnceLock<Trees>,
     recent: RecentRecords,
-    /// The state in the files of the cluster. It is locked while they change.
+    /// The state in the cluster files. Locked while they are written.
     pub saved_cluster: Mutex<Option<Arc<Cluster>>>,
     pub scrub: Scrub,
     pub faults: Faults,
-    /// This is the last field, so that the directory is released only after the database is closed.
+    /// Declared last, so that the directory is released only after the database has closed.
     _lock: DirectoryLock,
 }
 
 /// A record that a batch has read, and its state after the batch.
 pub struct RecordChange {
     pub key: Key,
-    /// The stored record. `None`: there is none, or it is damaged.
+    /// The stored record, or `None` if there is none or it is damaged.
     pub before: Option<Record>,
-    /// The stored record is damaged, and the batch replaces it.
+    /// Whether the stored record is damaged, and the batch replaces it.
     pub is_damaged: bool,
     pub now: Option<Record>,
-    /// `now` in the format of the disk, or its amendment to `before`. It is set as soon as an update has changed the record.
+    /// `now` in its on-disk encoding, or as a delta against `before`. Set once an update has changed the record.
     pub encoded: Option<Bytes>,
 }
 
@@ -113,9 +112,9 @@ impl RecordChange {
         value_bytes(&self.now) > value_bytes(&self.before)
     }
 
-    /// Estimates the bytes that a delete, a reaping, a handoff or a far smaller value has freed. Ordinary merges keep up with other writes.
+    /// Estimates the bytes freed by a delete, a reap, a handoff or a much smaller value. Regular merges keep up with all other writes.
     fn freed_bytes(&self) -> u64 {
-        /// The size of a small record with its entries in the indexes.
+        /// The size of a small record with its index entries.
         const RECORD_BYTES: u64 = 100;
         match (&self.before, &self.now) {
             (Some(before), None) => {
@@ -139,7 +138,7 @@ pub fn directory(dir: &Path) -> PathBuf {
     dir.join("engine")
 }
 
-/// Returns the path of an engine that is not complete yet.
+/// Returns the path of an engine that is still being created.
 pub fn new_directory(dir: &Path) -> PathBuf {
     with_suffix(&directory(dir), TEMPORARY)
 }
@@ -153,7 +152,7 @@ pub fn exists(dir: &Path) -> Result<bool, OpenError> {
     }
 }
 
-/// After a crash, the engine is either complete or missing. It has `gaps` if it takes the place of a lost one.
+/// Creates an engine atomically: after a crash, it is either complete or missing. `gaps` is given if it replaces a lost engine.
 pub fn create(dir: &Path, identity: &Identity, store: StoreId, gaps: Option<Gaps>) -> Result<(), OpenError> {
     let path = directory(dir);
     let temporary = new_directory(dir);
@@ -197,7 +196,7 @@ impl Engine {
         let path = directory(dir);
         let (db, found) = Database::open(&path).map_err(OpenError::engine(&path))?;
         if found.torn.is_some() && !found.is_loss() {
-            tracing::info!(engine = %path.display(), %found, "cut off what was being written last");
+            tracing::info!(engine = %path.display(), %found, "dropped an incomplete last batch");
         }
         let mut engine = Self {
             indexing,
@@ -214,7 +213,7 @@ impl Engine {
             _lock: lock,
         };
         engine.commits = match engine.meta_number(COMMITS) {
-            // The core takes a store without commits for an empty one.
+            // The core would treat a store without commits as empty.
             Err(_) if Gaps::read(&path).is_some_and(|gaps| !gaps.is_repaired) => AtomicU64::new(1),
             commits => AtomicU64::new(commits?),
         };
@@ -227,7 +226,7 @@ impl Engine {
         Ok((identity, StoreId(self.meta_number(STORE)?)))
     }
 
-    /// Writes the owner of a repaired store durably, with the number of commits, which can be missing after the journal has lost batches.
+    /// Durably writes the owner of a repaired store, along with the commit count, which can be missing if the journal has lost batches.
     pub fn set_owner(&self, identity: &Identity, store: StoreId, is_repaired: bool) -> Result<(), OpenError> {
         let mut batch = owner_entries(identity, store);
         batch.insert(Keyspace::Meta, COMMITS, self.commits().to_be_bytes());
@@ -237,7 +236,7 @@ impl Engine {
         self.db.write(batch).map_err(OpenError::engine(self.path()))
     }
 
-    /// Checks whether `store` has its id from a repair of which the core has not taken over the result yet.
+    /// Returns whether `store` got its ID from a repair that the core has not acknowledged yet.
     pub fn is_repair_open(&self, store: StoreId, saved: &Cluster) -> bool {
         self.meta_number(REPAIRED).is_ok_and(|repaired| repaired == store.0) && !names_store(saved, store)
     }
@@ -266,15 +265,15 @@ impl Engine {
         parent_of(self.path())
     }
 
-    /// The new state is durable when this returns.
+    /// Durably saves the cluster state.
     pub fn save_cluster(&self, cluster: &Arc<Cluster>) -> Result<(), StorageError> {
         self.check_not_fenced()?;
         if let Err(error) = self.db.secure_removals(cluster.fence) {
-            tracing::warn!(%error, "the log of removals cannot be written, so this node agrees to reap nothing");
+            tracing::warn!(%error, "the removal log cannot be written, so this node will not agree to reap tombstones");
         }
         let mut saved = lock(&self.saved_cluster);
         cluster_file::write(self.data_directory(), cluster).map_err(|error| {
-            tracing::error!(%error, "the cluster's state cannot be kept");
+            tracing::error!(%error, "the cluster state cannot be saved");
             StorageError::Failed
         })?;
         *saved = Some(Arc::clone(cluster));
@@ -294,7 +293,7 @@ impl Engine {
         self.commits.load(Ordering::SeqCst)
     }
 
-    /// Returns the number of commits that a power cut cannot undo. No commit may be running.
+    /// Returns the number of commits that a power cut cannot undo. Must not be called during a commit.
     pub fn durable_commits(&self) -> u64 {
         self.commits().saturating_sub(u64::from(!self.db.is_durable()))
     }
@@ -303,7 +302,7 @@ impl Engine {
         self.fenced.store(true, Ordering::SeqCst);
     }
 
-    /// After damage, the scrub finds the table while the store serves its other keys. Without one, the store fails at once.
+    /// Handles a failed read. On damage, the scrub locates the table while the store keeps serving other keys. If no scrub is running, the store fails immediately.
     pub fn read_failed(&self, error: &EngineError) -> StorageError {
         let is_gone = matches!(error, EngineError::Io(error) if error.kind() == io::ErrorKind::NotFound);
         if !error.is_damage() && !is_gone {
@@ -318,7 +317,7 @@ impl Engine {
         StorageError::Failed
     }
 
-    /// Refuses all requests from now on, because the store must be opened again to be repaired.
+    /// Rejects all requests from now on, because the store must be reopened to be repaired.
     pub fn fail_for_damage(&self) {
         self.damaged.store(true, Ordering::SeqCst);
         self.fence();
@@ -332,12 +331,12 @@ impl Engine {
         self.fenced.load(Ordering::SeqCst)
     }
 
-    /// Returns the record of `key` as of the last commit, if the store has it decoded in memory.
+    /// Returns the record of `key` as of the last commit, if it is in the cache of decoded records.
     pub fn recent(&self, key: &Key) -> Option<Record> {
         if self.is_fenced() { None } else { self.recent.get(key) }
     }
 
-    /// Sees the last commit, even if that commit is not synced yet.
+    /// Reads a record as of the last commit, even if that commit is not synced yet.
     pub fn read(&self, key: &Key) -> Result<Option<Record>, StorageError> {
         self.check_not_fenced()?;
         if let Some(record) = self.recent.get(key) {
@@ -351,8 +350,7 @@ impl Engine {
         Ok(record)
     }
 
-    /// Returns the record of `key` for an update. Unlike [`read`](Self::read), this does not add the record to the
-    /// cache, because the commit of the update adds the new one.
+    /// Reads a record for an update. Unlike [`read`](Self::read), this does not cache it, because the commit will cache the new record.
     pub fn read_for_update(&self, key: &Key, disk_key: &[u8]) -> Result<Option<Record>, StorageError> {
         self.check_not_fenced()?;
         match self.recent.get(key) {
@@ -361,7 +359,7 @@ impl Engine {
         }
     }
 
-    /// Reads a record from the database. `take` makes the bytes whose memory the values will share.
+    /// Reads a record from the database. `take` produces the buffer that the decoded values will share.
     fn read_stored(
         &self,
         key: &Key,
@@ -373,14 +371,14 @@ impl Engine {
             return Err(StorageError::Failed);
         }
         let decode = |stored| match stored {
-            StoredValue::Whole(encoded) => decode_or_log(key, disk_key, &take(encoded)),
+            StoredValue::Full(encoded) => decode_or_log(key, disk_key, &take(encoded)),
             StoredValue::Chain(chain) => chain.decode().map_err(|damage| log_damage(key, &damage)),
         };
         let stored = self.db.stored_value(Keyspace::Records, disk_key);
         stored.map_err(|error| self.read_failed(&error))?.map(decode).transpose()
     }
 
-    /// Commits `changes` together. They are visible when this returns, and durable after the next [`sync`](Self::sync).
+    /// Commits `changes` atomically. They are visible on return, and durable after the next [`sync`](Self::sync).
     pub fn commit(&self, changes: &RecordChanges) -> Result<(), EngineError> {
         // Most updates change a record and its entry in the index, and there are two entries in `meta`.
         let mut batch = Batch::with_capacity(2 * changes.len() + 2);
@@ -391,7 +389,7 @@ impl Engine {
             }
             match change.encoded.as_ref().zip(change.now.as_ref()) {
                 Some((encoded, now)) if is_amendment(encoded) => {
-                    batch.amend(disk_key.clone(), encoded.clone(), now.clone());
+                    batch.insert_delta(disk_key.clone(), encoded.clone(), now.clone());
                 }
                 Some((encoded, _)) => batch.insert(Keyspace::Records, disk_key.clone(), encoded.clone()),
                 None => batch.remove(Keyspace::Records, disk_key.clone()),
@@ -401,8 +399,7 @@ impl Engine {
             update_hints(&mut batch, disk_key, change);
         }
         if changes.values().any(|change| change.is_damaged) {
-            // The size of a damaged record is unknown, so the totals cannot be corrected. The next start counts the
-            // hints.
+            // The size of a damaged record is unknown, so the totals cannot be adjusted. The next start recounts the hints.
             batch.remove(Keyspace::Meta, HINT_TOTALS)
         } else {
             self.update_hint_totals(&mut batch, changes)?
@@ -419,15 +416,14 @@ impl Engine {
         self.commits.store(commits, Ordering::SeqCst);
         if let Some(trees) = self.trees.get() {
             trees.apply_commit(commits, changes.values());
-            // The hash of a damaged record is unknown, and cannot be removed from its tree. So the tree must be built
-            // again.
+            // The hash of a damaged record is unknown and cannot be removed from its tree, so the tree must be rebuilt.
             let damaged = changes.values().filter(|change| change.is_damaged);
             damaged.for_each(|change| trees.discard(change.key.token().partition(trees.partitions)));
         }
         Ok(())
     }
 
-    /// Removes the hints of a damaged record. Only the index still knows its homes, so this reads the whole index.
+    /// Removes the hints of a damaged record. Only the index still has their target nodes, so this scans all of it.
     fn unindex_hints(&self, batch: &mut Batch, disk_key: &[u8]) -> Result<(), EngineError> {
         for entry in self.db.snapshot().iter(Keyspace::Hints) {
             let (hint, _) = entry?;
@@ -438,9 +434,9 @@ impl Engine {
         Ok(())
     }
 
-    /// Creates empty hash trees, which the [`TreeBuilder`] fills.
+    /// Creates empty Merkle trees for the [`TreeBuilder`] to fill.
     pub fn create_trees(&self, partitions: u32) {
-        // The trees are not set yet, because an opened directory can only be started once: `start` consumes it.
+        // Cannot fail: `start` consumes the opened store, so this runs only once.
         let _result = self.trees.set(Trees::new(partitions));
     }
 
@@ -463,7 +459,7 @@ impl Engine {
     }
 
     pub fn tamper(&self, keyspace: &str, change: impl FnOnce(&mut BTreeMap<Vec<u8>, Vec<u8>>)) {
-        let keyspace = KEYSPACES.into_iter().find(|it| it.name() == keyspace).expect("a keyspace");
+        let keyspace = KEYSPACES.into_iter().find(|candidate| candidate.name() == keyspace).expect("a keyspace");
         let entries = self.db.snapshot().iter(keyspace).map(|entry| entry.expect("readable"));
         let before: BTreeMap<_, _> = entries.map(|(key, value)| (key.to_vec(), value.to_vec())).collect();
         let mut now = before.clone();
@@ -481,7 +477,7 @@ impl Engine {
     }
 }
 
-/// The core names a repaired store in the state only together with the fact that it has to fetch data.
+/// Returns whether the cluster state lists `store`. The core lists a repaired store only when it also records that the store has to fetch data.
 fn names_store(cluster: &Cluster, store: StoreId) -> bool {
     cluster.members.values().any(|member| member.boots.contains_key(&store))
 }
@@ -492,7 +488,7 @@ fn commits_in(snapshot: &Snapshot) -> Result<u64, EngineError> {
     Ok(commits.map_or(0, u64::from_be_bytes))
 }
 
-/// This node need not be a home of `partition`.
+/// Returns the key range of `partition`, whether or not this node is one of its primary replicas.
 fn partition_range(partition: Partition, partitions: u32) -> KeyRange {
     let (first, _) = Leaf(0).tokens(partition, partitions);
     let (_, last) = Leaf(u16::MAX).tokens(partition, partitions);
@@ -505,13 +501,12 @@ fn token_range(Token(first): Token, Token(last): Token) -> KeyRange {
     (Bound::Included(bytes(first)), end)
 }
 
-/// Copies an encoded record for callers that keep it. Otherwise, a whole block of a table would stay in memory.
+/// Copies an encoded record for callers that hold on to it, so that it does not keep an entire table block in memory.
 fn copy_encoded(encoded: &Slice) -> Bytes {
     Bytes::copy_from_slice(encoded)
 }
 
-/// Decodes a record and its key, for callers that soon drop them: the values share the memory of a table's block. If
-/// that fails, the function logs an error and returns `None`, as if the record did not exist.
+/// Decodes a record and its key, for callers that drop them soon, since the values share a table block's memory. On failure, logs an error and returns `None`, as if the record did not exist.
 fn decode_stored(disk_key: &[u8], encoded: Slice) -> Option<(Key, Record)> {
     let key = decode_key_or_log(disk_key)?;
     let record = decode_or_log(&key, disk_key, &encoded.into()).ok()?;
@@ -546,8 +541,7 @@ fn update_hints(batch: &mut Batch, disk_key: &[u8], change: &RecordChange) {
     }
 }
 
-/// Returns the key and the versions for an entry of the index of hints. If one of them cannot be read, the function
-/// logs an error and returns `None`, so that the other hints can still be delivered.
+/// Returns the key and siblings for an entry of the hint index. If either is unreadable, logs an error and returns `None`, so that the other hints can still be delivered.
 fn decode_hint(home: NodeId, disk_key: &[u8], encoded: Option<Slice>) -> Option<(Key, Siblings)> {
     let key = decode_key(disk_key)
         .inspect_err(|error| tracing::error!(%home, %error, "skipped a hint for an unreadable key"))

@@ -6,18 +6,18 @@ use thiserror::Error;
 use crate::database::EngineError;
 use crate::file_system::{is_disk_full, is_unreadable};
 
-/// After each of these errors, the content of the data directory is unchanged.
+/// Why a store could not be opened. In every case, the data directory is unchanged.
 #[derive(Debug, Error)]
 pub enum OpenError {
-    #[error("the {what} name {name:?} is empty, too long, or has control characters or outer spaces")]
+    #[error("the {what} name {name:?} is empty, too long, or has control characters or surrounding spaces")]
     Name { what: &'static str, name: String },
     #[error("{} is not a directory", path.display())]
     NotADirectory { path: PathBuf },
     #[error("the data directory {} is in use by another process", path.display())]
     InUse { path: PathBuf },
-    /// The directory is not empty, but has no identity file. So it is not a data directory, or not a complete one.
+    /// The directory is not empty but has no identity file, so it is not a data directory, or is an incomplete one.
     #[error(
-        "{} is not a data directory of Cartwheel: expected an empty directory or one with an identity file, \
+        "{} is not a Cartwheel data directory: expected an empty directory or one with an identity file, \
          found {found:?}",
         path.display()
     )]
@@ -26,10 +26,9 @@ pub enum OpenError {
     OtherCluster { path: PathBuf, expected: String, found: String },
     #[error("the data in {} belongs to the node {found:?}; expected {expected:?}", path.display())]
     OtherNode { path: PathBuf, expected: String, found: String },
-    #[error("{} has format {found}; this release knows {known}: it was written by a later one", path.display())]
+    #[error("{} has format {found}; this release supports {known}: it was written by a later release", path.display())]
     NewerFormat { path: PathBuf, found: u64, known: u64 },
-    /// Blocks of the engine are damaged. [`Store::rebuild`](crate::Store::rebuild) rebuilds the engine from everything
-    /// that can be read.
+    /// Some of the engine's blocks are damaged. [`Store::rebuild`](crate::Store::rebuild) rebuilds it from everything that is readable.
     #[error("the engine in {} has blocks that fail their checksums", path.display())]
     Blocks { path: PathBuf },
     #[error("{} is damaged: {reason}", path.display())]
@@ -38,18 +37,18 @@ pub enum OpenError {
     Io { action: &'static str, path: PathBuf, source: io::Error },
     #[error("cannot open the storage engine in {}: {source}", path.display())]
     Engine { path: PathBuf, source: Box<EngineError> },
-    #[error("no randomness for a store id: {0}")]
+    #[error("cannot generate a random store ID: {0}")]
     Random(#[from] getrandom::Error),
 }
 
 impl OpenError {
-    /// Returns true if the disk is the reason: it is full, or it fails. The directory can be opened later, with the same configuration.
+    /// Returns whether the cause is a full or failing disk, in which case opening can be retried later with the same configuration.
     #[must_use]
     pub fn is_disk_problem(&self) -> bool {
         match self {
             Self::Io { path, source, .. } => is_disk_error(path, source),
             Self::Engine { path, source } => match &**source {
-                // The journal is opened after the tables. So the node has the right to use the directory, and the disk is the reason.
+                // The journal is opened after the tables, so the node has permission to use the directory, and the disk must be at fault.
                 EngineError::NoRoom | EngineError::Journal(_) => true,
                 EngineError::Io(source) => is_disk_error(path, source),
                 EngineError::Damaged(_) => false,
@@ -63,8 +62,7 @@ impl OpenError {
         move |source| Self::Io { action, path, source }
     }
 
-    /// Converts an error of the engine. Damage becomes [`Self::Blocks`], because it can be
-    /// [rebuilt](crate::Store::rebuild).
+    /// Converts an engine error. Damage becomes [`Self::Blocks`], because the engine can be [rebuilt](crate::Store::rebuild).
     pub(crate) fn engine(path: impl Into<PathBuf>) -> impl FnOnce(EngineError) -> Self {
         let path = path.into();
         move |source| {
@@ -80,19 +78,18 @@ impl OpenError {
 
 fn is_disk_error(path: &Path, error: &io::Error) -> bool {
     match error.kind() {
-        // After errors of a disk, Linux often makes its file system read-only. But if the file does not exist, the configuration
-        // probably names a directory where the node may never write.
+        // Linux often remounts a file system read-only after disk errors. But if the file does not exist, the configuration probably points at a directory that was never writable.
         io::ErrorKind::ReadOnlyFilesystem => path.exists(),
         _ => is_disk_full(error) || is_unreadable(error),
     }
 }
 
-/// Everything that was reported as synced is safe despite this error. The next start counts as one after a crash.
+/// Why a store did not close cleanly. Everything that was reported as synced is still safe, and the next start is treated as following a crash.
 #[derive(Debug, Error)]
 pub enum CloseError {
-    #[error("the store had failed: what was not yet synced may be lost")]
+    #[error("the store had failed: unsynced writes may be lost")]
     Failed,
-    #[error("a thread of the store has panicked")]
+    #[error("a store thread panicked")]
     Panicked,
     #[error("everything is synced, but the clean stop cannot be recorded: {0}")]
     Marker(OpenError),

@@ -4,8 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::database::EngineError;
 
-/// Lets tests switch on I/O errors of the store. This happens at run time, so that tests run the same code as a node.
-/// A node has no way to switch the errors on.
+/// Switches that let tests inject I/O errors. They are checked at run time, so that tests run the same code as a real node, which has no way to turn them on.
 #[derive(Clone, Debug, Default)]
 pub struct Faults {
     commit: Arc<AtomicBool>,
@@ -31,5 +30,5 @@ impl Faults {
 }
 
 fn check(switch: &AtomicBool) -> Result<(), EngineError> {
-    if switch.load(Ordering::SeqCst) { Err(io::Error::other("a planted fault").into()) } else { Ok(()) }
+    if switch.load(Ordering::SeqCst) { Err(io::Error::other("an injected fault").into()) } else { Ok(()) }
 }

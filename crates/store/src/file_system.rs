@@ -1,4 +1,4 @@
-//! Changes files and directories. Changes that are called durable survive a crash from the moment they return.
+//! File and directory operations. Those described as durable survive a crash from the moment they return.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -11,12 +11,10 @@ use crate::error::OpenError;
 /// The suffix of a file or directory that is being written.
 pub const TEMPORARY: &str = ".tmp";
 
-/// Rust has no `ErrorKind` for these errors of Linux. A disk that cannot read or write returns `EIO`, or for a few file
-/// systems `ENODATA`. A file system returns `EBADMSG` or `EUCLEAN` if its own structures are damaged, for example the list
-/// of a file's blocks.
+/// Linux error codes that have no `ErrorKind`. A disk that cannot read or write returns `EIO`, or `ENODATA` on a few file systems. A file system returns `EBADMSG` or `EUCLEAN` if its own structures are corrupt, such as a file's block list.
 const UNREADABLE: [i32; 4] = [5, 61, 74, 117];
 
-/// The flag with which a file bypasses the page cache, where there is one.
+/// The open flag that bypasses the page cache, on platforms that have one.
 #[cfg(target_os = "linux")]
 pub const DIRECT_IO: i32 = rustix::fs::OFlags::DIRECT.bits().cast_signed();
 #[cfg(not(target_os = "linux"))]
@@ -34,7 +32,7 @@ pub fn parent_of(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// Returns a path beside `path`, whose name ends in `suffix`. This is also right if `path` ends in a slash.
+/// Returns `path` with `suffix` appended to its last component, even if `path` ends in a slash.
 pub fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.components().collect::<PathBuf>().into_os_string();
     name.push(suffix);
@@ -46,11 +44,10 @@ pub fn sync_directory(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
 
-/// Replaces the content of the file at `path` with `bytes`, durably. After a crash, the file has either its old content
-/// or its new content.
+/// Atomically and durably replaces the contents of the file at `path` with `bytes`.
 pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let temporary = with_suffix(path, TEMPORARY);
-    // Only the owner may read the file, because the cluster state contains hashes of passwords.
+    // Only the owner may read the file, because the cluster state contains password hashes.
     let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
     file.write_all(bytes)?;
     file.sync_all()?;
@@ -58,7 +55,7 @@ pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     sync_directory(parent_of(path))
 }
 
-/// The content of the copy is durable when this returns. Only the owner may read it, whatever mode the original has.
+/// Copies a file and syncs the copy's contents. Only the owner may read the copy, whatever the original's mode.
 pub fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
     let mut original = File::open(from)?;
     let mut copy = File::options().write(true).create(true).truncate(true).mode(0o600).open(to)?;
@@ -66,13 +63,13 @@ pub fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
     copy.sync_all()
 }
 
-/// The new name is durable when this returns. Both paths must be entries of `dir`.
+/// Durably renames a file. Both paths must be entries of `dir`.
 pub fn rename(dir: &Path, from: &Path, to: &Path) -> Result<(), OpenError> {
     fs::rename(from, to).map_err(OpenError::io("rename", from))?;
     sync_directory(dir).map_err(OpenError::io("sync", dir))
 }
 
-/// Removes a file, durably. It may be missing: an earlier removal is not durable if a crash has interrupted it.
+/// Durably removes a file. It may already be missing, because an earlier removal that was interrupted by a crash still has to be made durable.
 pub fn remove_file(path: &Path) -> Result<(), OpenError> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(OpenError::io("remove", path)(error)),
@@ -80,7 +77,7 @@ pub fn remove_file(path: &Path) -> Result<(), OpenError> {
     }
 }
 
-/// Removes the content too. A missing directory is not an error.
+/// Removes a directory and its contents. A missing directory is not an error.
 pub fn remove_directory(path: &Path) -> io::Result<()> {
     match fs::remove_dir_all(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -88,7 +85,7 @@ pub fn remove_directory(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Adds `.{reason}-1` to the name of `path`, or the next number that is free. It returns the new path.
+/// Renames `path` by appending `.{reason}-1`, or the next free number, and returns the new path.
 pub fn set_aside(path: &Path, reason: &str) -> io::Result<PathBuf> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let aside = first_free(|number| path.with_file_name(format!("{name}.{reason}-{number}")));
@@ -101,7 +98,7 @@ pub fn first_free(path: impl Fn(u32) -> PathBuf) -> PathBuf {
     (1..).map(path).find(|path| !path.exists()).unwrap_or_default()
 }
 
-/// Moves the entries of the directory `from` to the directory `to`, durably and in the given order.
+/// Durably moves the named entries from the directory `from` to the directory `to`, in the given order.
 pub fn move_entries(from: &Path, to: &Path, names: &[OsString]) -> io::Result<()> {
     for name in names {
         fs::rename(from.join(name), to.join(name))?;

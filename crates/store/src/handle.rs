@@ -25,17 +25,15 @@ use crate::worker::{Job, Worker, WorkerState};
 
 pub type Completions = Arc<dyn Fn(Vec<StorageCompletion>) + Send + Sync>;
 
-/// A running store. Each of its queues has a worker with a thread of its own, unless the caller runs the workers.
+/// A running store. Each of its queues has a worker on its own thread, unless the caller drives the workers itself.
 ///
-/// [`close`](Self::close) stops the store cleanly. Dropping the handle refuses all queued requests and waits for the
-/// threads, but leaves no marker: the next start counts as one after a crash.
+/// [`close`](Self::close) stops the store cleanly. Dropping the handle instead rejects all queued requests and waits for the threads, but leaves no clean-stop marker, so the next start is treated as following a crash.
 pub struct StoreHandle {
     queues: Option<Queues>,
     threads: Vec<JoinHandle<()>>,
     /// The workers, if the caller runs them step by step.
     stepped: Vec<Worker>,
-    /// The store calls this to wake a caller that runs the workers step by step, when a request was queued and when
-    /// the queues were closed.
+    /// Wakes a caller that runs the workers step by step. Called when a request is queued and when the queues are closed.
     wake: Option<Box<dyn Fn() + Send + Sync>>,
     completions: Completions,
     cancellations: Arc<Cancellations>,
@@ -43,44 +41,42 @@ pub struct StoreHandle {
     boot: BootFile,
 }
 
-/// Reads statistics from a running store, and makes backups, without the core. An inspector does not keep the store
-/// open: once the store is closed, the inspector returns only errors.
+/// A handle for reading statistics and making backups of a running store, bypassing the core. It does not keep the store open: once the store is closed, it returns only errors.
 #[derive(Clone)]
 pub struct Inspector(Weak<Engine>);
 
 impl Inspector {
-    /// Returns statistics about each partition, in order. It reads the whole store, and blocks until that is done.
+    /// Returns the statistics of each partition, in order. Blocks while it reads the entire store.
     pub fn partition_stats(&self) -> Result<Vec<PartitionStats>, StorageError> {
         self.0.upgrade().ok_or(StorageError::Failed)?.partition_stats()
     }
 
-    /// Blocks until the record is read. It may not be durable yet.
+    /// Reads a record, blocking until it is available. The record may not be durable yet.
     pub fn record(&self, key: &Key) -> Result<Option<Record>, StorageError> {
         self.0.upgrade().ok_or(StorageError::Failed)?.read(key)
     }
 
-    /// Returns `None` until the store has built its hash trees. It does not read the disk.
+    /// Returns the key counts without reading the disk, or `None` until the store has built its Merkle trees.
     pub fn key_counts(&self) -> Option<KeyCounts> {
         self.0.upgrade()?.key_counts()
     }
 
-    /// Copies the store to the directory `to`, and blocks until that is done. The directory must not exist yet, and its
-    /// name must not end in `.partial`. The copy is a data directory, in the state after a crash.
+    /// Copies the store to the directory `to`, blocking until it is done. The directory must not exist, and its name must not end in `.partial`. The copy is a data directory in the state that a crash would leave.
     pub fn back_up(&self, to: &Path) -> Result<Backup, BackupError> {
         self.0.upgrade().ok_or(BackupError::Closed)?.back_up(to)
     }
 
-    /// Returns `None` if the store is closed, like the following functions.
+    /// Returns the disk usage and scrub progress, or `None` if the store is closed.
     pub fn health(&self) -> Option<(DiskUsage, ScrubProgress)> {
         self.0.upgrade().map(|engine| (engine.db.usage(), engine.scrub.progress()))
     }
 
-    /// Begins a scrub, and returns its number. A store that is run step by step has no thread for it.
+    /// Starts a scrub and returns its number, or `None` if the store is closed. A store that is run step by step has no scrub thread.
     pub fn scrub(&self) -> Option<u64> {
         self.0.upgrade().map(|engine| engine.scrub.request())
     }
 
-    /// Begins to drop all values that were deleted or replaced, and returns the number of this compaction.
+    /// Starts a compaction, which drops all deleted and overwritten values. Returns its number, or `None` if the store is closed.
     pub fn compact(&self) -> Option<u64> {
         self.0.upgrade().map(|engine| engine.db.request_compaction())
     }
@@ -89,21 +85,18 @@ impl Inspector {
 struct Queues {
     updates: Sender<Vec<QueuedUpdate>>,
     reads: Sender<StorageRequest>,
-    /// Background work (scans and hash trees), which can take long and must not delay reads.
+    /// Background work (scans and Merkle trees), which can be slow and must not delay reads.
     scans: Sender<StorageRequest>,
-    /// Listings can also take long, but clients wait for them.
+    /// Listings can also be slow, but clients are waiting for them.
     listings: Sender<StorageRequest>,
     /// Each save of the cluster state waits for the disk.
     saves: Sender<StorageRequest>,
 }
 
 impl OpenedStore {
-    /// Starts the threads, for a ring of `partitions` partitions. The threads call `completions` with the results,
-    /// several of them at the same time, and wait until it returns. It should therefore only pass the results on, to an
-    /// unbounded queue.
+    /// Starts the threads, for a ring of `partitions` partitions. The threads call `completions` with their results, possibly concurrently, and block until it returns, so it should do nothing but forward them to an unbounded queue.
     ///
-    /// The store builds the hash trees in the background. Requests for the hashes of a tree fail until the tree is
-    /// complete, and can then be repeated.
+    /// The Merkle trees are built in the background. Requests for a tree's hashes fail until it is complete, and can then be retried.
     pub fn start(
         self,
         partitions: u32,
@@ -118,16 +111,13 @@ impl OpenedStore {
         handle.threads.push(thread::Builder::new().name("store-scrub".into()).spawn(scrub)?);
         for state in states {
             let thread = thread::Builder::new().name(state.name.into()).spawn(move || state.run())?;
-            // The handle exists before the first thread. If a thread cannot be started, dropping the handle ends the
-            // earlier ones.
+            // The handle is created first, so that if a thread fails to start, dropping the handle stops the earlier ones.
             handle.threads.push(thread);
         }
         Ok(handle)
     }
 
-    /// Starts the store on a machine without threads. Unlike after [`start`](Self::start), the caller runs the workers,
-    /// one step after another. It must do so at the latest when the store calls `wake`. The store calls `wake` from
-    /// within [`StoreHandle::submit`], so `wake` should only pass the call on.
+    /// Starts the store without threads. Unlike with [`start`](Self::start), the caller runs the workers step by step, and must do so at least whenever the store calls `wake`. `wake` is called from within [`StoreHandle::submit`], so it should only forward the notification.
     pub fn start_stepped(
         self,
         partitions: u32,
@@ -143,7 +133,7 @@ impl OpenedStore {
 }
 
 impl StoreHandle {
-    /// Returns the store with the states of its workers, which do not run yet.
+    /// Creates the handle and the states of its workers, which are not running yet.
     fn create(opened: OpenedStore, partitions: u32, completions: Completions) -> (Self, [WorkerState; 5]) {
         let OpenedStore { engine, boot, .. } = opened;
         engine.create_trees(partitions);
@@ -177,18 +167,18 @@ impl StoreHandle {
         (Self { queues, threads, stepped, wake: None, completions, cancellations, engine, boot }, states)
     }
 
-    /// Returns the completion of `request` if it reads a cached record. The request then need not be submitted.
+    /// Returns the completion of `request` if it is a read of a cached record, in which case it need not be submitted.
     pub fn read_cached(&self, StorageRequest { ticket, op }: &StorageRequest) -> Option<StorageCompletion> {
         let StorageOp::Read { key } = op else { return None };
         Some(StorageCompletion::Read { ticket: *ticket, result: Ok(self.engine.recent(key)?.siblings) })
     }
 
-    /// Never blocks. The core limits the number of queued requests.
+    /// Queues a request without blocking. The core limits the number of queued requests.
     pub fn submit(&self, request: StorageRequest) {
         self.submit_all([request]);
     }
 
-    /// Gives the committer all updates at once, so that they can share one sync.
+    /// Queues several requests, handing all updates to the committer together so that they can share one sync.
     pub fn submit_all(&self, requests: impl IntoIterator<Item = StorageRequest>) {
         // The queues are closed only when the handle is gone.
         let Some(queues) = &self.queues else { return };
@@ -206,7 +196,7 @@ impl StoreHandle {
                 StorageOp::SaveCluster { .. } => &queues.saves,
                 _ => &queues.scans,
             };
-            // A worker leaves its queue only when it panics. It has fenced the engine then, so the request fails.
+            // A worker only drops its queue if it panics, which fences the engine, so the request fails.
             if let Err(SendError(request)) = queue.send(StorageRequest { ticket, op }) {
                 failed.push(reader::execute(&self.engine, request));
             }
@@ -225,14 +215,14 @@ impl StoreHandle {
         }
     }
 
-    /// Lets a submitted update fail at once, unless the committer has taken it already. This works while the disk hangs.
+    /// Fails a submitted update immediately, unless the committer has already taken it. This works even while the disk hangs.
     pub fn cancel(&self, ticket: Ticket) {
         if self.cancellations.cancel(ticket) {
             (self.completions)(vec![failed_update(ticket)]);
         }
     }
 
-    /// Returns the number of bytes that others must leave free on the disk, so that the store can take writes.
+    /// Returns how many bytes others must leave free on the disk for the store to accept writes.
     pub fn free_min(&self) -> u64 {
         self.engine.db.free_min()
     }
@@ -245,8 +235,7 @@ impl StoreHandle {
         Inspector(Arc::downgrade(&self.engine))
     }
 
-    /// Stops the store cleanly: executes the queued requests, syncs, and leaves a marker for the next start. If the
-    /// store has failed, now or earlier, it leaves no marker.
+    /// Stops the store cleanly: executes the queued requests, syncs, and leaves a marker for the next start. No marker is left if the store has failed, now or earlier.
     pub fn close(mut self) -> Result<(), CloseError> {
         self.join()?;
         if self.engine.is_fenced() || self.engine.sync().is_err() {
@@ -256,7 +245,7 @@ impl StoreHandle {
         clean.write(self.engine.data_directory()).map_err(CloseError::Marker)
     }
 
-    /// Closes the queues, and waits until the workers have emptied them.
+    /// Closes the queues, and waits until the workers have drained them.
     fn join(&mut self) -> Result<(), CloseError> {
         self.queues = None;
         self.engine.scrub.close();
@@ -271,7 +260,7 @@ impl StoreHandle {
 
 impl Drop for StoreHandle {
     fn drop(&mut self) {
-        // A closed store is fenced too: a running backup then ends, and releases the directory.
+        // A cleanly closed store is fenced too, so that a running backup stops and releases the directory.
         self.engine.fence();
         if self.queues.is_some() {
             // If a thread has panicked, it has already reported that.

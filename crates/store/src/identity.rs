@@ -22,7 +22,7 @@ impl Identity {
         dir.join("identity")
     }
 
-    /// Reads the owner and the store id of the data in `dir`. `None`: there is no identity file.
+    /// Reads the owner and store ID of the data in `dir`. Returns `None` if there is no identity file.
     pub(crate) fn read(dir: &Path) -> Result<Option<(Self, StoreId)>, OpenError> {
         let Some(file) = StateFile::read(&Self::path(dir))? else { return Ok(None) };
         let identity = Self { cluster: file.text("cluster")?.into(), node: file.text("node")?.into() };
@@ -49,7 +49,7 @@ impl Identity {
         Ok(())
     }
 
-    /// Returns an error that names `path`, where `found` was read, if `found` is not this identity.
+    /// Returns an error if `found`, which was read from `path`, is not this identity.
     pub(crate) fn check_owner(&self, found: &Self, path: &Path) -> Result<(), OpenError> {
         let path = path.to_owned();
         if found.cluster != self.cluster {

@@ -12,21 +12,19 @@ pub const LOCK_FILE: &str = "LOCK";
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The lock is released when this value is dropped, or by the operating system after a crash.
+/// An exclusive lock on a data directory. It is released on drop, or by the OS after a crash.
 #[derive(Debug)]
 pub struct DirectoryLock {
     _file: File,
 }
 
 impl DirectoryLock {
-    /// Waits for a while if the directory is locked, because some processes hold the lock only for a moment: a killed
-    /// process holds it until the operating system has removed the process, and a program that another process has just
-    /// started shares the lock with that process at first.
+    /// Locks `dir`, waiting briefly if it is already locked. Some processes hold the lock only for a moment: a killed process keeps it until the OS has cleaned up, and a newly spawned child shares its parent's lock at first.
     pub fn acquire(dir: &Path) -> Result<Self, OpenError> {
         Self::acquire_within(dir, LOCK_TIMEOUT)
     }
 
-    /// Refuses a directory whose files a running node may change under a reader. This works on a read-only disk.
+    /// Fails if a running node is using `dir`, and could change its files under a reader. Works on a read-only disk.
     pub fn check_unused(dir: &Path) -> Result<(), OpenError> {
         let Ok(file) = File::open(dir.join(LOCK_FILE)) else { return Ok(()) };
         let end = Instant::now() + LOCK_TIMEOUT;
@@ -53,7 +51,7 @@ impl DirectoryLock {
                 Ok(()) if is_at(&file, &path).map_err(OpenError::io("read", &path))? => {
                     return Ok(Self { _file: file });
                 }
-                // The other process has put its directory aside, and this lock file has moved with that directory.
+                // The other process has renamed its directory, and this lock file moved with it.
                 Ok(()) => {}
                 Err(TryLockError::WouldBlock) if Instant::now() < end => thread::sleep(RETRY_INTERVAL),
                 Err(TryLockError::WouldBlock) => return Err(OpenError::InUse { path: dir.to_owned() }),
@@ -74,12 +72,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_that_waits_never_gets_the_lock_of_a_directory_that_was_put_aside() {
+    fn a_waiting_process_never_locks_a_quarantined_directory() {
         let parent = tempfile::tempdir().expect("a directory");
         let dir = parent.path().join("data");
         fs::create_dir(&dir).expect("created");
         let old = DirectoryLock::acquire(&dir).expect("the directory is not locked");
-        // The new directory is locked before it gets its name, because the waiting thread could otherwise rightly take it.
+        // The new directory is locked before it is renamed, because the waiting thread could otherwise legitimately take it.
         let next = parent.path().join("next");
         fs::create_dir(&next).expect("created");
         let _new = DirectoryLock::acquire(&next).expect("the new directory is not locked");

@@ -28,7 +28,7 @@ use crate::scrub::ScrubSettings;
 use crate::sync::lock;
 use crate::upgrade::upgrade;
 
-/// The maximum time until a closed store has released its directory. A backup that ends early first deletes its copy.
+/// How long a closed store may take to release its directory. An aborted backup deletes its copy first.
 const SET_ASIDE_TIMEOUT: Duration = Duration::from_secs(30);
 
 const OLD_PREFIX: &str = "old-";
@@ -36,33 +36,30 @@ const OLD_PREFIX: &str = "old-";
 #[derive(Debug)]
 pub enum Store {}
 
-/// A store whose workers have not started yet. The new boot number of its directory is already durable.
+/// A store whose workers have not started yet. Its new boot count is already durable.
 pub struct OpenedStore {
-    /// A directory that has lost data gets a new id.
+    /// The store ID. A directory that has lost data gets a new one.
     pub store: StoreId,
-    /// The number of this boot, counted from 1.
+    /// The boot count, starting at 1.
     pub number: u64,
-    /// The first boot since which every stop was clean. After a crash, this is `number` itself.
+    /// The earliest boot since which every stop has been clean. After a crash, this equals `number`.
     pub continuous_since: u64,
     pub hint_totals: Vec<(NodeId, HintTotal)>,
-    /// The last cluster state that was saved. It is `None` on a new disk, and if both of its files are lost.
+    /// The last saved cluster state, or `None` on a new disk or if both of its files are lost.
     pub cluster: Option<Cluster>,
     pub(crate) engine: Arc<Engine>,
     pub(crate) boot: BootFile,
 }
 
 impl Store {
-    /// Opens the data directory `dir` of `identity`. The function creates it if it is missing or empty. After an error,
-    /// nothing else has changed.
+    /// Opens the data directory `dir` for `identity`, creating it if it is missing or empty. On error, nothing else has changed.
     ///
-    /// A directory that has lost data (its engine, its boot file, or durable commits) gets a new store id, and the
-    /// store logs a warning. When it starts, it tells the core which partitions are concerned.
+    /// A directory that has lost data (its engine, its boot file, or durable commits) gets a new store ID, and a warning is logged. On start, the store tells the core which partitions are affected.
     pub fn open(dir: &Path, identity: &Identity) -> Result<OpenedStore, OpenError> {
         Self::open_indexed(dir, identity, Indexing::default())
     }
 
-    /// Opens the store as [`open`](Self::open) does, and adds secondary indexes. If another indexer built the existing
-    /// index, or if there is none, the store builds the index again.
+    /// Like [`open`](Self::open), but with secondary indexes. The index is rebuilt if it is missing or was built by a different indexer.
     pub fn open_indexed(
         dir: &Path,
         identity: &Identity,
@@ -108,16 +105,14 @@ impl Store {
         Ok(OpenedStore { store, number, continuous_since, hint_totals, cluster, engine, boot })
     }
 
-    /// Returns the owner of a data directory or a backup. `None`: there is no identity file.
+    /// Returns the owner of a data directory or a backup, or `None` if there is no identity file.
     pub fn owner(dir: &Path) -> Result<Option<Identity>, OpenError> {
         Ok(Identity::read(dir)?.map(|(owner, _)| owner))
     }
 
-    /// Renames the data directory `dir`, so that the next start begins with an empty one. It returns the new path. A link
-    /// or a mount point must stay where it is, so its content moves to a directory `old-1` inside it.
+    /// Quarantines the data directory `dir` by renaming it, so that the next start begins with an empty one, and returns the new path. A symlink or mount point has to stay in place, so its contents are moved to a subdirectory such as `old-1` instead.
     ///
-    /// A backup can keep a closed store open for a moment, and the engine accesses its files by their paths. So this
-    /// function waits until the directory is released. Otherwise, the old engine would change the files of the new one.
+    /// Waits until the directory is released, because a backup can briefly keep a closed store open. The engine accesses its files by path, so the old engine would otherwise modify the files of the new one.
     pub fn set_aside(dir: &Path) -> io::Result<PathBuf> {
         Self::set_aside_within(dir, SET_ASIDE_TIMEOUT)
     }
@@ -130,7 +125,7 @@ impl Store {
             return Ok(aside);
         }
         let mut names = data_files(dir)?;
-        // Without its engine, the rest counts as a store that has lost its data, as long as it has its identity.
+        // Without the engine but with the identity file, what remains is treated as a store that has lost its data.
         names.sort_by_key(|name| (name != "engine", name == "identity"));
         let aside = file_system::first_free(|number| dir.join(format!("{OLD_PREFIX}{number}")));
         create_durably(&aside)?;
@@ -140,18 +135,17 @@ impl Store {
 }
 
 impl OpenedStore {
-    /// Keeps `bytes` of the disk free. With less free space, the store refuses updates, which then have changed
-    /// nothing. It still accepts deletes while at least half of `bytes` is free. The default, 0, switches the check off.
+    /// Reserves `bytes` of free disk space. Below that, the store rejects updates without applying them, though it still accepts deletes while at least 5/8 of `bytes` is free. The default, 0, disables the check.
     pub fn keep_free(&self, bytes: u64) {
         self.engine.db.disk_space().keep_free(bytes);
     }
 
-    /// Without this, the store is scrubbed only on request.
+    /// Enables periodic scrubs. By default, the store is scrubbed only on request.
     pub fn scrub_regularly(&self, settings: ScrubSettings) {
         self.engine.scrub.configure(settings);
     }
 
-    /// Adds the damaged files that the store has found, and will find, to `total`. That can outlive the store.
+    /// Adds the number of damaged files that the store has found, and will find, to `total`, which can outlive the store.
     pub fn count_damage_in(&self, total: Arc<AtomicU64>) {
         let found = std::mem::replace(&mut *lock(&self.engine.damages), total);
         self.engine.count_damage(found.load(Ordering::Relaxed));
@@ -163,8 +157,7 @@ impl OpenedStore {
         self.engine.tamper(keyspace, change);
     }
 
-    /// Limits the memory for new writes and the size of each table to `bytes`, so that a test with little data has many
-    /// tables.
+    /// Caps the memory for new writes and the size of each table at `bytes`, so that a test with little data produces many tables.
     #[doc(hidden)]
     pub fn set_memory_max(&self, bytes: u64) {
         self.engine.db.set_memory_max(bytes);
@@ -176,8 +169,7 @@ impl OpenedStore {
     }
 }
 
-/// Locks `dir`, completes an interrupted rebuild, checks that the data belongs to `identity`, and upgrades it. The function
-/// returns the lock, and the store id if the identity file can be read.
+/// Locks `dir`, completes an interrupted rebuild, checks that the data belongs to `identity`, and upgrades it. Returns the lock, and the store ID if the identity file is readable.
 pub fn take_over(dir: &Path, identity: &Identity) -> Result<(DirectoryLock, Option<StoreId>), OpenError> {
     let lock = DirectoryLock::acquire(dir)?;
     rebuild::complete_interrupted(dir)?;
@@ -191,11 +183,11 @@ pub fn take_over(dir: &Path, identity: &Identity) -> Result<(DirectoryLock, Opti
     Ok((lock, store))
 }
 
-/// Logs the damage of a file, which then counts as missing.
+/// Logs a damaged file and treats it as missing.
 fn unless_damaged<T>(read: Result<Option<T>, OpenError>) -> Result<Option<T>, OpenError> {
     match read {
         Err(error @ OpenError::Damaged { .. }) => {
-            tracing::error!(%error, "a file beside the engine is unusable");
+            tracing::error!(%error, "a metadata file in the data directory is unusable");
             Ok(None)
         }
         read => read,
@@ -212,7 +204,7 @@ fn create_durably(dir: &Path) -> io::Result<()> {
     sync_directory(parent)
 }
 
-/// Creates `dir` if it is missing. It refuses a directory that contains files, but neither an identity file nor an engine.
+/// Creates `dir` if it is missing. Rejects a non-empty directory that has neither an identity file nor an engine.
 fn prepare(dir: &Path) -> Result<(), OpenError> {
     if dir.exists() && !dir.is_dir() {
         return Err(OpenError::NotADirectory { path: dir.to_owned() });
@@ -230,8 +222,7 @@ fn prepare(dir: &Path) -> Result<(), OpenError> {
     }
 }
 
-/// Lists `dir`, except for what an empty data directory may contain: the remains of a first start that has crashed, old data
-/// that was put aside, and the `lost+found` of a mount point.
+/// Lists `dir`, except for what an empty data directory may contain: leftovers from a first start that crashed, quarantined data, and a mount point's `lost+found`.
 pub fn data_files(dir: &Path) -> io::Result<Vec<OsString>> {
     let is_ignored = |name: &str| {
         [LOCK_FILE, &format!("identity{TEMPORARY}"), "lost+found"].contains(&name)
@@ -242,14 +233,13 @@ pub fn data_files(dir: &Path) -> io::Result<Vec<OsString>> {
     Ok(names)
 }
 
-/// Creates an empty engine. The identity file is written first: it marks the directory as one of Cartwheel's, even if a
-/// crash prevents the following steps. A node that `knows_cluster` has had an engine before.
+/// Creates an empty engine. The identity file is written first, so that the directory is marked as Cartwheel's even if a crash interrupts the remaining steps. `knows_cluster` implies that the node had an engine before.
 fn create(dir: &Path, identity: &Identity, knows_cluster: bool) -> Result<StoreId, OpenError> {
     let store = StoreId(getrandom::u64()?);
     if knows_cluster {
         let dir = dir.display();
-        let loss = "its engine data is gone";
-        tracing::warn!(%dir, store = store.0, loss, "the data directory lost data; it goes on as a new store");
+        let loss = "its engine data is missing";
+        tracing::warn!(%dir, store = store.0, loss, "the data directory lost data; it continues as a new store");
     }
     identity.write(dir, store)?;
     let gaps = Gaps { tokens: vec![ALL_TOKENS], may_hold_reaped: false, is_repaired: true };
@@ -257,15 +247,14 @@ fn create(dir: &Path, identity: &Identity, knows_cluster: bool) -> Result<StoreI
     Ok(store)
 }
 
-/// Lets the log of removals name the fence of `cluster`, and replaces a copy of the state that is missing or damaged. The store
-/// works without both, so a full disk does not keep it from opening.
+/// Records the fence of `cluster` in the removal log, and replaces a missing or damaged copy of the state. Neither is essential, so a full disk does not prevent the store from opening.
 fn adopt_cluster(engine: &Engine, cluster: &Cluster) {
     let dir = engine.data_directory();
     *lock(&engine.saved_cluster) = Some(Arc::new(cluster.clone()));
     engine.count_damage(u64::from(cluster_file::has_damage(dir)));
     let secured = engine.db.secure_removals(cluster.fence);
-    let copied = if cluster_file::are_whole(dir) { Ok(()) } else { cluster_file::write(dir, cluster) };
+    let copied = if cluster_file::are_intact(dir) { Ok(()) } else { cluster_file::write(dir, cluster) };
     if let Err(error) = secured.and(copied.map_err(Into::into)) {
-        tracing::warn!(%error, "the store is less safe from damage until the cluster's state is saved again");
+        tracing::warn!(%error, "the store is less protected against damage until the cluster state is saved again");
     }
 }

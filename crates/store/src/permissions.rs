@@ -1,5 +1,4 @@
-//! Creates directories that other accounts of the machine cannot access. The data of a node contains the clients'
-//! values and hashes of passwords.
+//! Directories that other users of the machine cannot access. A node's data includes client values and password hashes.
 
 use std::fs::{self, DirBuilder, Permissions};
 use std::io;
@@ -8,24 +7,22 @@ use std::path::Path;
 
 const PRIVATE: u32 = 0o700;
 
-/// Creates `dir` and its missing parent directories, so that only this account can access them. Existing directories
-/// keep their mode.
+/// Creates `dir` and any missing parents, accessible only to the current user. Existing directories keep their mode.
 pub fn create_private_directory(dir: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(PRIVATE).create(dir)
 }
 
-/// Removes the access of other accounts to `dir`, if the directory belongs to this account. A failure is only logged,
-/// because the node can start without this.
+/// Revokes other users' access to `dir`, if the current user owns it. A failure is only logged, because the node can start regardless.
 pub(crate) fn restrict_access(dir: &Path) {
     let path = dir.display();
     match make_private(dir) {
         Ok(None) => {}
         Ok(Some(mode)) => {
             let was = format!("{mode:04o}");
-            tracing::info!(%path, was, "other accounts could look into the data directory; its mode is 0700 now");
+            tracing::info!(%path, was, "other users could access the data directory; changed its mode to 0700");
         }
         Err(error) => {
-            tracing::warn!(%path, %error, "other accounts may look into the data directory, and its mode cannot be changed");
+            tracing::warn!(%path, %error, "other users may be able to access the data directory, and its mode cannot be changed");
         }
     }
 }
@@ -51,8 +48,8 @@ mod tests {
 
     #[test]
     fn a_new_directory_is_only_accessible_to_its_owner() {
-        let place = tempfile::tempdir().expect("a directory");
-        let dir = place.path().join("n1/data");
+        let parent = tempfile::tempdir().expect("a directory");
+        let dir = parent.path().join("n1/data");
         create_private_directory(&dir).expect("created");
         assert_eq!(mode(&dir), 0o700);
         fs::set_permissions(&dir, Permissions::from_mode(0o755)).expect("the test owns the directory");

@@ -1,5 +1,4 @@
-//! Merges the records of a directory that was put aside into the store of a stopped node. They keep their vector clocks, so
-//! they replace nothing that is newer. Anti-entropy and handoff then take them to the other homes.
+//! Merging the records of a quarantined directory into a stopped node's store. They keep their vector clocks, so they never overwrite anything newer. Anti-entropy and handoff then carry them to the other primary replicas.
 
 use std::path::Path;
 
@@ -30,17 +29,17 @@ pub enum Novelty {
     Known,
     /// The store has the key, but lacks a version.
     NewVersion,
-    /// The store has nothing of the key. It was lost, or deleted and reaped, or this node is not its home.
+    /// The store does not have the key: it was lost, it was deleted and reaped, or this node is not one of its primary replicas.
     NewKey,
 }
 
 #[derive(Debug, Error)]
 pub enum ReadBackError {
-    #[error("{0} has no engine of format 2 or 3; name a directory such as data.old-1, or engine.damaged-1")]
+    #[error("{0} has no engine of format 2 or 3; specify a directory such as data.old-1 or engine.damaged-1")]
     NoEngine(String),
-    #[error("the disk has too little free space; what was merged so far stays")]
+    #[error("the disk has too little free space; the records merged so far are kept")]
     NoRoom,
-    #[error("the node's own store cannot be read; start the node, so that it repairs it")]
+    #[error("the node's own store cannot be read; start the node to repair it")]
     Damaged,
     #[error(transparent)]
     Owner(#[from] OpenError),
@@ -49,8 +48,7 @@ pub enum ReadBackError {
 }
 
 impl OpenedStore {
-    /// Reads the data directory or engine `old` without changing it, and merges the records that `takes` accepts. `policy`
-    /// returns that of a key's bucket. The function stops the store, and returns the number of places that could not be read.
+    /// Merges the records that `takes` accepts from the data directory or engine `old`, which is not modified. `policy` returns the policy of a key's bucket. Stops the store, and returns the number of unreadable records and ranges.
     pub fn read_back(
         self,
         old: &Path,
@@ -97,13 +95,13 @@ impl OpenedStore {
 }
 
 impl Store {
-    /// Returns the cluster's state in the directory of a stopped node. It changes no file.
+    /// Returns the cluster state in a stopped node's directory, without modifying any file.
     pub fn saved_cluster(dir: &Path) -> Result<Option<Cluster>, OpenError> {
         DirectoryLock::check_unused(dir)?;
         cluster_file::read(dir)
     }
 
-    /// Reports what [`OpenedStore::read_back`] would find, but changes no file of the data directory `dir`.
+    /// Reports what [`OpenedStore::read_back`] would find, without modifying the data directory `dir`.
     pub fn compare(
         (dir, owner): (&Path, &Identity),
         old: &Path,
@@ -116,7 +114,7 @@ impl Store {
         for entry in remains.records() {
             let (disk_key, _, encoded) = entry?;
             let mut held = Siblings::default();
-            while let Some(entry) = own.next_if(|it| !it.as_ref().is_ok_and(|(key, ..)| *key > disk_key)) {
+            while let Some(entry) = own.next_if(|next| !next.as_ref().is_ok_and(|(key, ..)| *key > disk_key)) {
                 let (own_key, _, encoded) = entry?;
                 if own_key == disk_key
                     && let Some((_, siblings)) = decode(&own_key, encoded)
@@ -137,7 +135,7 @@ fn decode(disk_key: &[u8], encoded: Slice) -> Option<(Key, Siblings)> {
     Some((decode_key(disk_key).ok()?, decode_with_checksum(disk_key, &Bytes::from(encoded)).ok()?.siblings))
 }
 
-/// Refuses the data of another cluster.
+/// Returns the path of the engine in `old`. Fails if it belongs to another cluster.
 fn find_engine(old: &Path, own: &Identity) -> Result<std::path::PathBuf, ReadBackError> {
     let has_records = |path: &std::path::PathBuf| path.join(Keyspace::Records.name()).is_dir();
     let found = [engine::directory(old), old.to_owned()].into_iter().find(has_records);

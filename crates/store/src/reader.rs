@@ -1,5 +1,4 @@
-//! Executes all requests except updates. Each request sees all earlier commits. The committer hands out the completion
-//! of an update only after its commit, so a read that is requested after this completion sees the update.
+//! Execution of all requests other than updates. Each request sees all earlier commits. The committer completes an update only after committing it, so a read submitted after that completion sees the update.
 
 use std::sync::mpsc::Receiver;
 
@@ -8,11 +7,10 @@ use cartwheel_core::internal::{StorageCompletion, StorageOp, StorageRequest};
 use crate::engine::Engine;
 use crate::handle::{Completions, failed_update};
 
-/// The maximum number of completions that are handed out together. It is small, so that the result of a read from the
-/// cache does not wait for many reads from the disk.
+/// The most completions to deliver together. It is small, so that a cached read does not wait for many disk reads.
 const COMPLETIONS_MAX: usize = 16;
 
-/// Executes `first` and the requests behind it in the queue, up to a limit, and hands out their completions.
+/// Executes `first` and the requests queued after it, up to a limit, and delivers their completions.
 pub fn execute_batch(
     engine: &Engine,
     completions: &Completions,
@@ -32,7 +30,7 @@ pub fn execute_batch(
     completions(done);
 }
 
-/// If the engine is fenced, the request fails.
+/// Executes one request, which fails if the engine is fenced.
 pub fn execute(engine: &Engine, StorageRequest { ticket, op }: StorageRequest) -> StorageCompletion {
     match op {
         StorageOp::Read { key } => {

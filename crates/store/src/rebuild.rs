@@ -1,7 +1,6 @@
-//! Rebuilds an engine whose tables of records cannot be opened: copies everything that can be read to a new engine.
+//! Rebuilding an engine whose record tables cannot be opened, by copying everything readable to a new engine.
 //!
-//! Nothing shows which keys a lost table held, so the whole store counts as a gap, and the next start [repairs](crate::repair)
-//! it. The damaged engine is kept, so that it can be examined.
+//! There is no way to tell which keys a lost table held, so the entire store is treated as a gap, and the next start [repairs](crate::repair) it. The damaged engine is kept for inspection.
 
 use std::path::{Path, PathBuf};
 
@@ -15,16 +14,14 @@ use crate::open::{Store, take_over};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RebuildReport {
     pub records: u64,
-    /// The number of places at which records may be missing: lists of tables, and ranges of keys in a table.
+    /// The number of places where records may be missing: table lists, and key ranges within a table.
     pub gaps: u64,
     /// The new path of the damaged engine.
     pub kept_as: PathBuf,
 }
 
 impl Store {
-    /// Replaces a damaged engine ([`OpenError::Blocks`]) in the data directory `dir` with a new one that contains
-    /// everything that can still be read. No process may have the directory open. The next [`open`](Self::open) treats
-    /// the directory as one that has lost data. After an error, the damaged engine is still in its place.
+    /// Replaces a damaged engine ([`OpenError::Blocks`]) in the data directory `dir` with a new one that contains everything still readable. No process may have the directory open. The next [`open`](Self::open) treats the directory as having lost data. On error, the damaged engine is still in place.
     pub fn rebuild(dir: &Path, identity: &Identity) -> Result<RebuildReport, OpenError> {
         let (_lock, _) = take_over(dir, identity)?;
         let (records, gaps) = make_copy(dir)?;
@@ -34,13 +31,12 @@ impl Store {
     }
 }
 
-/// Returns the path of a complete copy that has not taken the place of the damaged engine yet.
+/// Returns the path of a finished copy that has not replaced the damaged engine yet.
 fn copy_directory(dir: &Path) -> PathBuf {
     dir.join("engine.salvaged")
 }
 
-/// Handles a rebuild that a crash has interrupted. If the damaged engine is already set aside, this installs the copy.
-/// Otherwise, it removes the copy: the damaged engine may get new writes, and the next rebuild copies it again.
+/// Recovers from a rebuild that was interrupted by a crash. If the damaged engine has already been quarantined, the copy is installed. Otherwise the copy is removed, because the damaged engine may receive new writes, and the next rebuild will copy it again.
 pub fn complete_interrupted(dir: &Path) -> Result<(), OpenError> {
     let copy = copy_directory(dir);
     match (copy.exists(), engine::exists(dir)?) {
@@ -50,8 +46,7 @@ pub fn complete_interrupted(dir: &Path) -> Result<(), OpenError> {
     }
 }
 
-/// Copies everything that can be read from the engine in `dir`. It returns the number of records and the number of
-/// gaps.
+/// Copies everything readable from the engine in `dir`. Returns the number of records and the number of gaps.
 pub fn make_copy(dir: &Path) -> Result<(u64, u64), OpenError> {
     let path = engine::directory(dir);
     let fresh = engine::new_directory(dir);
@@ -63,14 +58,14 @@ pub fn make_copy(dir: &Path) -> Result<(u64, u64), OpenError> {
         Ok((copied, remains.gaps()))
     };
     copy().inspect_err(|_| {
-        // Usually there was too little space for the copy. The incomplete copy would leave none for other programs.
+        // The usual cause is a lack of space, and the partial copy would leave none for other programs.
         if let Err(error) = remove_directory(&fresh) {
             tracing::warn!(path = %fresh.display(), %error, "the incomplete copy cannot be removed");
         }
     })
 }
 
-/// Returns the new path of the damaged engine.
+/// Quarantines the damaged engine, and returns its new path.
 pub fn set_damaged_aside(dir: &Path) -> Result<PathBuf, OpenError> {
     let path = engine::directory(dir);
     let kept_as = set_aside(&path, "damaged").map_err(OpenError::io("rename", &path))?;
@@ -82,8 +77,7 @@ fn install_copy(dir: &Path) -> Result<(), OpenError> {
     rename(dir, &copy_directory(dir), &engine::directory(dir))
 }
 
-/// Copies the records and the log of removals to a new engine at `to`, and returns the number of records. The repair makes
-/// everything else anew.
+/// Copies the records and the removal log to a new engine at `to`, and returns the number of records. The repair recreates everything else.
 fn copy(remains: &Remains, from: &Path, to: &Path) -> Result<u64, EngineError> {
     let mut fresh = Builder::new(to)?;
     let mut copied = 0;

@@ -1,4 +1,4 @@
-//! Defines the format of a record on disk:
+//! The on-disk format of a record:
 //!
 //! | bytes | content |
 //! |---|---|
@@ -6,7 +6,7 @@
 //! | 4 | crc32c of the format byte, the disk key and the payload, little-endian |
 //! | rest | payload: the record in protobuf ([`cartwheel_wire::encode_record`]) |
 //!
-//! The checksum includes the key, so that it also detects a record under a wrong key.
+//! The checksum covers the key, so that it also detects a record stored under the wrong key.
 
 use bytes::Bytes;
 use cartwheel_core::internal::Record;
@@ -18,13 +18,13 @@ const HEADER_BYTES: usize = 5;
 
 #[derive(Debug, PartialEq, Eq, Error)]
 pub enum Damage {
-    #[error("it is cut short: {0} bytes")]
+    #[error("it is truncated: {0} bytes")]
     Short(usize),
-    #[error("it has format {0}; known is {FORMAT}")]
+    #[error("it has format {0}; expected {FORMAT}")]
     Format(u8),
     #[error("it fails its checksum")]
     Checksum,
-    #[error("its checksum is right, its content is not: {0}")]
+    #[error("its checksum is valid, but its content is not: {0}")]
     Content(#[from] DecodeError),
 }
 
@@ -35,7 +35,7 @@ pub fn encode_with_checksum(disk_key: &[u8], record: &Record) -> Result<Vec<u8>,
     Ok(encoded)
 }
 
-/// The values of the result share the memory of `encoded`.
+/// Verifies and decodes a record. Its values share the memory of `encoded`.
 pub fn decode_with_checksum(disk_key: &[u8], encoded: &Bytes) -> Result<Record, Damage> {
     let (header, payload) =
         encoded.split_first_chunk::<HEADER_BYTES>().ok_or(Damage::Short(encoded.len()))?;

@@ -1,5 +1,4 @@
-//! Repairs a store that has lost data, as far as it can do that alone. The store then has a new id, and tells the core where it
-//! lacks records. Each step can be repeated after a crash.
+//! The local part of repairing a store that has lost data. Afterwards the store has a new ID, and tells the core which ranges may be missing records. Every step can be repeated after a crash.
 
 use cartwheel_core::id::StoreId;
 use cartwheel_core::membership::Cluster;
@@ -10,14 +9,14 @@ use crate::engine::Engine;
 use crate::error::OpenError;
 use crate::identity::Identity;
 
-/// The repair compares the engine with these files beside it. A field is `None` if its file is missing or damaged.
+/// The files next to the engine that the repair checks it against. A field is `None` if its file is missing or damaged.
 pub struct Witnesses<'a> {
     pub store: Option<StoreId>,
     pub boot: Option<BootFile>,
     pub cluster: Option<&'a Cluster>,
 }
 
-/// Checks that the engine belongs to `identity` and is complete, and repairs it otherwise. It returns the id of the store.
+/// Checks that the engine belongs to `identity`, and repairs it if it has lost data. Returns the store ID.
 pub fn check_and_repair(
     engine: &Engine,
     identity: &Identity,
@@ -30,7 +29,7 @@ pub fn check_and_repair(
         identity.check_owner(owner, engine.path())?;
     }
     let gaps = match Gaps::read(engine.path()).filter(|gaps| !gaps.is_repaired) {
-        // Without the boot file, nothing shows whether the engine has lost more than it knows.
+        // Without the boot file, there is no way to tell whether the engine has lost more than it has recorded.
         Some(gaps) if witnesses.boot.is_some() => gaps,
         Some(_) => Gaps::add(engine.path(), [ALL_TOKENS]).map_err(failed())?,
         None => {
@@ -51,7 +50,7 @@ pub fn check_and_repair(
     let gaps = Gaps { may_hold_reaped: gaps.may_hold_reaped || !is_covered, ..gaps };
     gaps.write(engine.path()).map_err(failed())?;
     let store = StoreId(getrandom::u64()?);
-    // If the first start has crashed, there was nothing to lose, and no later start must take this one for a repair.
+    // If the first start crashed, there was nothing to lose, and later starts must not mistake this one for a repair.
     let is_first_start = witnesses.boot.is_none() && witnesses.cluster.is_none() && engine.commits() == 0;
     engine.set_owner(identity, store, !is_first_start)?;
     let uncovered = engine.remove_uncovered(&gaps.tokens).map_err(failed())?;
@@ -72,26 +71,25 @@ pub fn check_and_repair(
         store = store.0,
         percent_of_keys = format!("{:.2}", 100.0 * share.min(1.0)),
         uncovered,
-        "the data directory lost data; it goes on as a new store, and compares the keys concerned with the other homes"
+        "the data directory lost data; it continues as a new store, and compares the affected keys with the other replicas"
     );
     Ok(store)
 }
 
-/// Returns why the directory is not in the state in which `store` left it, and whether reaped values may lie in it whatever
-/// its log of removals says.
+/// Returns why the directory is not in the state that `store` left it in, and whether it may hold reaped values regardless of its removal log.
 fn find_loss(engine: &Engine, store: StoreId, witnesses: &Witnesses) -> Option<(&'static str, bool)> {
     match witnesses.boot {
         _ if witnesses.store.is_some_and(|named| named != store) => {
-            Some(("its engine data is another store's", true))
+            Some(("its engine data belongs to another store", true))
         }
-        None => Some(("its boot file is gone or unusable", false)),
-        Some(boot) if boot.store != store => Some(("its boot file is another store's", true)),
+        None => Some(("its boot file is missing or unusable", false)),
+        Some(boot) if boot.store != store => Some(("its boot file belongs to another store", true)),
         Some(boot) if engine.commits() < boot.commits => {
             Some(("its engine lost commits that were durable", false))
         }
         Some(_) => {
             let is_open = witnesses.cluster.is_some_and(|cluster| engine.is_repair_open(store, cluster));
-            (is_open && Gaps::read(engine.path()).is_none()).then_some(("its list of gaps is gone", true))
+            (is_open && Gaps::read(engine.path()).is_none()).then_some(("its list of gaps is missing", true))
         }
     }
 }

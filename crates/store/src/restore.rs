@@ -19,14 +19,14 @@ use crate::upgrade::upgrade;
 
 pub const PARTIAL: &str = "restore.partial";
 
-/// After each of these errors, the data directory contains nothing new.
+/// Why a restore failed. In every case, nothing has been added to the data directory.
 #[derive(Debug, Error)]
 pub enum RestoreError {
-    #[error("{}: no backup: it has no identity", path.display())]
+    #[error("{}: not a backup: it has no identity file", path.display())]
     NoBackup { path: PathBuf },
-    #[error("{}: there is data in its place; move it away first", path.display())]
+    #[error("{}: it already contains data; move it away first", path.display())]
     Occupied { path: PathBuf },
-    #[error("{}: there is data in its place, and its node runs; stop the node, and then move the data away", path.display())]
+    #[error("{}: it already contains data, and its node is running; stop the node, then move the data away", path.display())]
     InUse { path: PathBuf },
     #[error("{} cannot be restored: {reason}; copy it again, or use another backup", path.display())]
     Broken { path: PathBuf, reason: String },
@@ -37,7 +37,7 @@ pub enum RestoreError {
 }
 
 impl RestoreError {
-    /// `error` names the files of `copy`, but people need those of the `backup`.
+    /// Wraps `error`, rewriting the paths in `copy` to those in `backup`, which are what the user knows.
     fn broken(backup: &Path, copy: &Path, error: &OpenError) -> Self {
         let reason = error.to_string().replace(&*copy.to_string_lossy(), &backup.to_string_lossy());
         Self::Broken { path: backup.to_owned(), reason }
@@ -45,8 +45,7 @@ impl RestoreError {
 }
 
 impl Store {
-    /// Copies a backup to the data directory `dir`, which must be missing or empty, as the data of `identity`. If the
-    /// backup belongs to another identity, the copy gets a new store id. `change` adapts the cluster state in the copy.
+    /// Copies a backup to the data directory `dir`, which must be missing or empty, and makes `identity` its owner. If the backup belongs to another identity, the copy gets a new store ID. `change` modifies the cluster state in the copy.
     pub fn restore(
         backup: &Path,
         dir: &Path,
@@ -62,8 +61,7 @@ impl Store {
                 Err(_) => RestoreError::InUse { path: dir.to_owned() },
             });
         }
-        // An existing directory may be a link or a mount point, so the copy is made inside it. A node refuses to start there
-        // until the identity is in its place, which comes last.
+        // An existing directory may be a symlink or mount point, so the copy is made inside it. A node refuses to start there until the identity file, which is moved last, is in place.
         let is_inside = dir.is_dir();
         let partial = if is_inside { dir.join(PARTIAL) } else { with_suffix(dir, ".partial") };
         let failed = |source| RestoreError::Io { path: partial.clone(), source };
@@ -89,13 +87,13 @@ impl Store {
     }
 }
 
-/// A backup of format 1 is upgraded first, which reads its journal.
+/// Verifies the copy. A format 1 backup is upgraded first, which reads its journal.
 fn check_copy(copy: &Path, owner: &Identity, store: StoreId) -> Result<(), OpenError> {
     upgrade(copy, owner, store)?;
     Store::verify(copy, |_| ()).map(drop)
 }
 
-/// Makes `identity` the owner of the data in `dir`, with a new store id. No process may have the directory open.
+/// Makes `identity` the owner of the data in `dir`, with a new store ID. No process may have the directory open.
 fn change_owner(dir: &Path, identity: &Identity) -> Result<(), OpenError> {
     let store = StoreId(getrandom::u64()?);
     engine::change_owner(dir, identity, store)?;

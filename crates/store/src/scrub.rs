@@ -1,7 +1,6 @@
-//! Reads all files of the store again and again, so that damage is repaired while the other copies are still good.
+//! The scrub, which periodically reads all of the store's files so that damage is repaired while the other replicas are still good.
 //!
-//! The small files are written anew at once. Tables are repaired when the store is opened, so the scrub names them, and then
-//! lets the store fail. A read that meets damage begins a scrub too: the store serves its other keys while that finds the table.
+//! Small files are rewritten immediately. Tables are repaired when the store is opened, so the scrub marks them as suspect and then fails the store. A read that hits damage also starts a scrub, and the store keeps serving other keys while the scrub locates the table.
 
 mod position;
 
@@ -19,29 +18,29 @@ use crate::handle::Completions;
 use crate::identity::Identity;
 use crate::sync::lock;
 
-/// The pause before the first scrub. It doubles after each one, so that a node that restarts often is scrubbed too.
+/// The pause before the first scrub. It starts short and doubles after each scrub, so that even a node that restarts often gets scrubbed.
 const FIRST_PAUSE: Duration = Duration::from_secs(5);
 /// A pause is at least this many times as long as a scrub, unless the interval is shorter.
 const PAUSE_FACTOR: u32 = 4;
-/// After a pause of this length, a scrub moves the journal into tables. So no write lies for long where nothing checks it.
+/// After a pause this long, a scrub first flushes the journal to tables, so that no write stays unchecked for long.
 const JOURNAL_PAUSE: Duration = Duration::from_mins(10);
 /// A scrub saves its position this often, and when the store is closed.
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ScrubSettings {
-    /// The longest pause between two scrubs. `None`: the store is scrubbed only on request.
+    /// The longest pause between two scrubs, or `None` to scrub only on request.
     pub interval: Option<Duration>,
-    /// The rate of the scrubs that nobody has requested.
+    /// The read rate of periodic scrubs. Requested scrubs are not limited by it.
     pub bytes_per_second: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ScrubProgress {
-    /// The numbers of the scrubs that have begun and ended last, counted from 1 since the store was opened.
+    /// The number of the last scrub to start (and, below, to finish), counting from 1 since the store was opened.
     pub begun: u64,
     pub ended: u64,
-    /// The bytes that the last scrub has read, and those that it had to read.
+    /// The bytes that the latest scrub has read so far, out of `bytes` in total.
     pub bytes_read: u64,
     pub bytes: u64,
     pub ended_at: Option<SystemTime>,
@@ -58,8 +57,8 @@ struct State {
     settings: ScrubSettings,
     has_thread: bool,
     is_requested: bool,
-    /// A read has failed its checksum.
-    has_met_damage: bool,
+    /// Whether a read has failed a checksum.
+    has_found_damage: bool,
     is_closing: bool,
     progress: ScrubProgress,
 }
@@ -75,12 +74,12 @@ impl Scrub {
         self.change(|state| state.settings = settings);
     }
 
-    /// Call this before the thread starts.
+    /// Records that a scrub thread will run. Must be called before the thread starts.
     pub fn expect_thread(&self) {
         self.change(|state| state.has_thread = true);
     }
 
-    /// Begins a scrub, in place of a running one, and returns its number.
+    /// Starts a scrub, aborting any running one, and returns its number.
     pub fn request(&self) -> u64 {
         self.change(|state| {
             state.is_requested = true;
@@ -88,10 +87,10 @@ impl Scrub {
         })
     }
 
-    /// Returns false if no thread will look for the damage.
+    /// Requests a scrub to locate damage. Returns `false` if there is no scrub thread.
     pub fn report_damage(&self) -> bool {
         self.change(|state| {
-            state.is_requested |= !std::mem::replace(&mut state.has_met_damage, true);
+            state.is_requested |= !std::mem::replace(&mut state.has_found_damage, true);
             state.has_thread
         })
     }
@@ -104,16 +103,16 @@ impl Scrub {
         lock(&self.state).progress
     }
 
-    /// Waits for `time`, and returns false if a request or the end of the store has cut that short.
+    /// Waits for `time`. Returns `false` if the wait was interrupted by a request or by the store closing.
     fn pause(&self, time: Duration) -> bool {
-        let goes_on = |state: &mut State| !state.is_requested && !state.is_closing;
-        let waited = self.changed.wait_timeout_while(lock(&self.state), time, goes_on);
-        goes_on(&mut waited.unwrap_or_else(PoisonError::into_inner).0)
+        let keep_going = |state: &mut State| !state.is_requested && !state.is_closing;
+        let waited = self.changed.wait_timeout_while(lock(&self.state), time, keep_going);
+        keep_going(&mut waited.unwrap_or_else(PoisonError::into_inner).0)
     }
 }
 
 impl State {
-    /// Returns the pause before the next scrub of a store with `bytes`.
+    /// Returns the pause before the next scrub of a store of `bytes` bytes.
     fn pause(&self, bytes: u64) -> Option<Duration> {
         let doubled = FIRST_PAUSE * (1 << self.progress.ended.min(24));
         Some(doubled.max(PAUSE_FACTOR * self.reading_time(bytes)).min(self.settings.interval?))
@@ -124,13 +123,13 @@ impl State {
     }
 }
 
-/// Runs until the store is closed, or has to be opened again. `boot` is what the boot file must contain.
+/// Runs until the store is closed or has to be reopened. `boot` is what the boot file must contain.
 pub fn run(engine: &Engine, boot: &BootFile, completions: &Completions) {
     let mut idle_since = Instant::now();
     let mut position = Position::read(engine.path());
     loop {
         let state = *lock(&engine.scrub.state);
-        // A scrub that a restart has interrupted has had its long pause already.
+        // A scrub that was interrupted by a restart has already had its long pause.
         let bytes = if position.is_some() { 0 } else { engine.db.store_bytes() };
         let pause = state.pause(bytes).unwrap_or(Duration::MAX);
         let remaining = pause.saturating_sub(idle_since.elapsed());
@@ -140,9 +139,9 @@ pub fn run(engine: &Engine, boot: &BootFile, completions: &Completions) {
             engine.scrub.pause(remaining.min(FIRST_PAUSE));
             continue;
         }
-        let empties_journal = !state.has_met_damage && (state.is_requested || pause >= JOURNAL_PAUSE);
+        let empties_journal = !state.has_found_damage && (state.is_requested || pause >= JOURNAL_PAUSE);
         let Some(damaged) = scrub_once(engine, boot, empties_journal, position.take()) else { continue };
-        if !damaged.is_empty() || state.has_met_damage {
+        if !damaged.is_empty() || state.has_found_damage {
             engine.db.mark_suspect(&damaged);
             engine.fail_for_damage();
             return completions(vec![StorageCompletion::SyncFailed]);
@@ -155,7 +154,7 @@ pub fn run(engine: &Engine, boot: &BootFile, completions: &Completions) {
     }
 }
 
-/// Returns the names of the damaged tables, or `None` if the scrub was interrupted. It begins at `from`, unless it is requested.
+/// Returns the names of the damaged tables, or `None` if the scrub was interrupted. Resumes at `from`, unless the scrub was requested.
 fn scrub_once(
     engine: &Engine,
     boot: &BootFile,
@@ -171,18 +170,18 @@ fn scrub_once(
         before
     });
     if empties_journal && let Err(error) = engine.db.empty_journal() {
-        tracing::warn!(%error, "the scrub leaves out the journal");
+        tracing::warn!(%error, "the scrub is skipping the journal");
     }
     if let Err(error) = restore_small_files(engine, boot) {
-        tracing::error!(%error, "a damaged file cannot be written anew");
+        tracing::error!(%error, "a damaged file cannot be rewritten");
     }
     let tables = position::remaining(engine.db.tables(), from.filter(|_| !state.is_requested));
     scrub.change(|state| state.progress.bytes = tables.iter().map(|(.., bytes)| bytes).sum());
     let mut damaged = Vec::new();
     let mut step_began = Instant::now();
-    let mut goes_on = true;
+    let mut keep_going = true;
     let mut saved_at = Instant::now();
-    // The position stays before a damaged table, so that a scrub finds it again after a restart.
+    // The position never advances past a damaged table, so that a scrub finds it again after a restart.
     let save = |position: Position, damaged: &[String]| {
         if damaged.is_empty() {
             position.write(engine.path());
@@ -196,18 +195,18 @@ fn scrub_once(
         }
         let checked = engine.db.check_table(keyspace, table, |bytes| {
             scrub.change(|state| state.progress.bytes_read += bytes);
-            // Somebody waits for a requested scrub, so that takes half of the disk's time.
+            // Someone is waiting for a requested scrub, so it gets half of the disk's time.
             let took = step_began.elapsed();
-            goes_on = scrub.pause(if state.is_requested {
+            keep_going = scrub.pause(if state.is_requested {
                 took
             } else {
                 state.reading_time(bytes).saturating_sub(took)
             });
             step_began = Instant::now();
-            goes_on
+            keep_going
         });
         match checked {
-            _ if !goes_on => {
+            _ if !keep_going => {
                 save(position, &damaged);
                 return None;
             }
@@ -229,12 +228,12 @@ fn scrub_once(
 fn restore_small_files(engine: &Engine, boot: &BootFile) -> Result<(), Box<dyn std::error::Error>> {
     let dir = engine.data_directory();
     let count = |file: &str| {
-        tracing::error!(dir = %dir.display(), file, "the scrub has found a damaged file, and writes it anew");
+        tracing::error!(dir = %dir.display(), file, "the scrub has found a damaged file; rewriting it");
         engine.count_damage(1);
     };
-    // A directory that is gone as a whole was moved or unmounted.
+    // If the entire directory is missing, it was moved or unmounted.
     if !engine.path().is_dir() {
-        return Err(EngineError::damaged(engine.path(), "it is gone").into());
+        return Err(EngineError::damaged(engine.path(), "it is missing").into());
     }
     if !Identity::read(dir).is_ok_and(|found| found.is_some()) {
         count("identity");
@@ -245,7 +244,7 @@ fn restore_small_files(engine: &Engine, boot: &BootFile) -> Result<(), Box<dyn s
         boot.write(dir)?;
     }
     if let Some(saved) = &*lock(&engine.saved_cluster)
-        && !cluster_file::are_whole(dir)
+        && !cluster_file::are_intact(dir)
     {
         count("cluster");
         cluster_file::write(dir, saved)?;

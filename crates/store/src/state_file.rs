@@ -1,8 +1,6 @@
-//! Reads and writes small text files that are replaced as a whole. They contain lines of the form `name = value`, and
-//! at the end a checksum of everything before it.
+//! Small text files that are replaced atomically. They consist of `name = value` lines, followed by a checksum of everything before it.
 //!
-//! The checksum protects against bit rot and manual edits: a changed digit of a boot number, for example, must not stay
-//! undetected.
+//! The checksum guards against bit rot and manual edits. A changed digit in the boot count, for example, must not go undetected.
 
 use std::fmt::Write;
 use std::fs;
@@ -12,8 +10,7 @@ use std::path::{Path, PathBuf};
 use crate::error::OpenError;
 use crate::file_system::{is_unreadable, replace};
 
-/// The format of the data directories that this release writes, and the latest one that it can read. In format 1, the
-/// engine was fjall, and in format 2, the journal has no amendments (see [`upgrade`](crate::upgrade)).
+/// The data directory format that this release writes, and the newest that it can read. Format 1 uses fjall as its engine, and format 2 has no deltas in its journal (see [`upgrade`](crate::upgrade)).
 pub const FORMAT: u64 = 3;
 
 const CHECKSUM: &str = "crc32c = ";
@@ -78,7 +75,7 @@ impl StateFile {
         OpenError::Damaged { path: self.path.clone(), reason }
     }
 
-    /// Returns true if only the format number is damaged: the checksum is right for one of the known formats.
+    /// Returns whether only the format number is corrupt, that is, whether the checksum matches one of the known formats.
     fn has_damaged_format(&self, found: u64) -> bool {
         (1..=FORMAT).any(|known| {
             let text = self.text.replacen(&format!("format = {found}"), &format!("format = {known}"), 1);
@@ -90,7 +87,7 @@ impl StateFile {
         let end = self.text.rfind(CHECKSUM).ok_or_else(|| self.damaged("its checksum is missing".into()))?;
         let (body, line) = self.text.split_at(end);
         let found = line.strip_prefix(CHECKSUM).map(str::trim_end);
-        let is_whole = found == Some(&format!("{:08x}", crc32c::crc32c(body.as_bytes())));
-        if is_whole { Ok(()) } else { Err(self.damaged("it fails its checksum".into())) }
+        let is_intact = found == Some(&format!("{:08x}", crc32c::crc32c(body.as_bytes())));
+        if is_intact { Ok(()) } else { Err(self.damaged("it fails its checksum".into())) }
     }
 }

@@ -1,4 +1,4 @@
-//! Creates the directories, databases and stores of unit tests.
+//! Directories, databases and stores for unit tests.
 
 use std::cell::Cell;
 use std::path::Path;
@@ -16,7 +16,7 @@ pub fn count_entry() {
     ENTRIES_READ.set(ENTRIES_READ.get() + 1);
 }
 
-/// Returns the result of `work`, and the number of entries that its scans have read, including removed ones.
+/// Returns the result of `work`, and the number of entries that its scans read, including removed ones.
 pub fn with_steps<T>(work: impl FnOnce() -> T) -> (T, u64) {
     let before = ENTRIES_READ.get();
     let result = work();
@@ -27,7 +27,7 @@ pub fn directory() -> TempDir {
     TempDir::new().expect("a directory")
 }
 
-/// Syncs take no time in memory, but there may be little space.
+/// Returns a directory on a RAM disk if possible, where syncs are instant but space may be limited.
 pub fn memory_directory() -> TempDir {
     TempDir::new_in("/dev/shm").unwrap_or_else(|_| directory())
 }

@@ -1,12 +1,8 @@
-//! Maintains the hash trees of the stored records, one for each partition.
+//! The Merkle trees of the stored records, one per partition.
 //!
-//! The trees are kept in memory, and each commit updates them. So a crash cannot make a tree differ from its records.
-//! After a start, the [`TreeBuilder`](crate::engine::TreeBuilder) builds the trees while the store executes requests. The
-//! store never returns a hash of an incomplete tree, because a wrong hash is worse than none.
+//! The trees live only in memory and are updated by every commit, so a crash cannot leave a tree out of step with its records. After a start, the [`TreeBuilder`](crate::engine::TreeBuilder) builds them while the store serves requests. The store never returns a hash from an incomplete tree, because a wrong hash is worse than none.
 //!
-//! The builder reads a snapshot, and later commits update the tree while the snapshot is still being read. This works
-//! because the order of changes does not matter to a tree. The snapshot contains its number of commits, so no commit is
-//! counted twice.
+//! The builder reads a snapshot, and later commits update the tree while it is still reading. This works because changes to a tree commute. The snapshot includes its commit count, so no commit is applied twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -37,7 +33,7 @@ struct Tree {
     counts: KeyCounts,
 }
 
-/// The numbers of stored keys that have a value, and of those that have only tombstones.
+/// The number of stored keys that have a value, and the number that have only tombstones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KeyCounts {
     pub keys: u64,
@@ -47,7 +43,7 @@ pub struct KeyCounts {
 impl Tree {
     fn replace(&mut self, key: &Key, before: &Siblings, now: &Siblings, partitions: u32) {
         self.hashes.replace(key, before, now, partitions);
-        // A commit can remove a record before the builder has added it, so a count can wrap for a while.
+        // A commit can remove a record before the builder has added it, so a count can wrap temporarily.
         for (state, change) in [(before, -1), (now, 1)] {
             let count = if state.is_found() { &mut self.counts.keys } else { &mut self.counts.tombstones };
             *count = count.wrapping_add_signed(if state.is_empty() { 0 } else { change });
@@ -66,7 +62,7 @@ impl Trees {
         lock(&self.state).missing.len()
     }
 
-    /// Returns `None` while a tree is incomplete.
+    /// Returns `None` while any tree is incomplete.
     pub fn key_counts(&self) -> Option<KeyCounts> {
         let state = lock(&self.state);
         let sum = |count: fn(&Tree) -> u64| state.trees.values().map(count).sum();
@@ -89,7 +85,7 @@ impl Trees {
         }
     }
 
-    /// The tree builder then builds the tree again.
+    /// Discards the tree of `partition`, so that the builder rebuilds it.
     pub fn discard(&self, partition: Partition) {
         let mut state = lock(&self.state);
         state.trees.remove(&partition);
@@ -104,21 +100,19 @@ impl Trees {
         Some(nodes.iter().map(|node| hashes.hash(*node)).collect())
     }
 
-    /// Returns the next partition whose tree is incomplete: the first one from `from` on, or else the first of all.
+    /// Returns the first partition at or after `from` whose tree is incomplete, wrapping around if necessary.
     pub fn next_missing(&self, from: Partition) -> Option<Partition> {
         let missing = &lock(&self.state).missing;
         missing.range(from..).chain(missing).next().copied()
     }
 
-    /// Begins to build the tree of `partition` from the snapshot that `take_snapshot` returns, together with its number
-    /// of commits.
+    /// Starts building the tree of `partition`. `take_snapshot` returns the snapshot to build it from, and that snapshot's commit count.
     pub fn begin<S, E>(
         &self,
         partition: Partition,
         take_snapshot: impl FnOnce() -> Result<(S, u64), E>,
     ) -> Result<S, E> {
-        // Each commit changes the trees after it has become visible in the database. The lock makes it wait, so a commit
-        // that is not in the snapshot finds the new tree. Without the lock, the tree could miss it.
+        // A commit updates the trees after it has become visible in the database. The lock makes it wait, so that a commit that is not in the snapshot finds the new tree instead of being missed.
         let mut state = lock(&self.state);
         let (snapshot, snapshot_commits) = take_snapshot()?;
         let tree = Tree { hashes: MerkleTree::default(), snapshot_commits, counts: KeyCounts::default() };
@@ -126,14 +120,14 @@ impl Trees {
         Ok(snapshot)
     }
 
-    /// Adds a record of the snapshot to its tree. It returns `false` if the tree was discarded in the meantime.
+    /// Adds a record from the snapshot to its tree. Returns `false` if the tree has been discarded in the meantime.
     pub fn add(&self, key: &Key, siblings: &Siblings) -> bool {
         let mut state = lock(&self.state);
         let tree = state.trees.get_mut(&key.token().partition(self.partitions));
         tree.map(|tree| tree.replace(key, &Siblings::default(), siblings, self.partitions)).is_some()
     }
 
-    /// The builder calls this after it has read the whole snapshot.
+    /// Marks a tree as complete, once the builder has read the entire snapshot.
     pub fn complete(&self, partition: Partition) {
         let mut state = lock(&self.state);
         if state.trees.contains_key(&partition) {

@@ -1,9 +1,6 @@
-//! Upgrades a data directory to the current format, at the first start of a release that knows both. An engine of format 2 is also
-//! one of format 3, so there only the identity file changes, which keeps earlier releases away.
+//! Upgrading a data directory to the current format, on the first start of a release that supports both. A format 2 engine is also a valid format 3 engine, so that upgrade only changes the identity file, which locks out earlier releases.
 //!
-//! From format 1, the upgrade creates the new engine beside the old one, which stays unchanged until the new one has taken its place.
-//! So after a crash at any point, the next start repeats some of the work, and nothing is lost. The upgrade needs free
-//! space for the content of the old engine's journal. The two engines share their tables.
+//! From format 1, the upgrade creates the new engine next to the old one, which stays untouched until the new one has replaced it. After a crash at any point, the next start repeats some of the work, and nothing is lost. The upgrade needs enough free space for the contents of the old engine's journal. The two engines share their tables.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -41,13 +38,13 @@ pub fn upgrade(dir: &Path, identity: &Identity, store: StoreId) -> Result<(), Op
     upgrade.handle_interrupted()?;
     if !format_1::exists(&engine::directory(dir)) {
         let is_earlier = |file: StateFile| file.number("format").is_ok_and(|format| format < FORMAT);
-        // The repair writes a damaged identity file anew.
+        // A damaged identity file is rewritten by the repair.
         let is_earlier = StateFile::read(&Identity::path(dir)).is_ok_and(|file| file.is_some_and(is_earlier));
         return if is_earlier { upgrade.refuse_older_releases() } else { Ok(()) };
     }
-    tracing::info!(dir = %dir.display(), "the data is of an older format: it is upgraded");
+    tracing::info!(dir = %dir.display(), "upgrading the data from an older format");
     STEPS.iter().try_for_each(|step| step(&upgrade))?;
-    tracing::info!(dir = %dir.display(), "the data is upgraded");
+    tracing::info!(dir = %dir.display(), "upgraded the data");
     Ok(())
 }
 
@@ -56,7 +53,7 @@ impl Upgrade {
         self.dir.join("engine.format-1")
     }
 
-    /// Completes the upgrade if the new engine is in its place, and undoes it otherwise.
+    /// Completes an interrupted upgrade if the new engine is in place, and rolls it back otherwise.
     fn handle_interrupted(&self) -> Result<(), OpenError> {
         match (self.old_engine().exists(), engine::exists(&self.dir)?) {
             (false, _) => Ok(()),
@@ -74,16 +71,15 @@ impl Upgrade {
         let new = engine::new_directory(&self.dir);
         remove_directory(&new).map_err(OpenError::io("remove", &new))?;
         let failed = |source| OpenError::Engine { path: new.clone(), source: Box::new(source) };
-        let is_whole = format_1::convert(&old, &new).map_err(failed)?;
-        if !is_whole {
+        let is_intact = format_1::convert(&old, &new).map_err(failed)?;
+        if !is_intact {
             // Without the boot file, the store treats the directory as one that has lost data.
             BootFile::remove(&self.dir)?;
         }
         sync_directory(&self.dir).map_err(OpenError::io("sync", &self.dir))
     }
 
-    /// Writes the new format to the identity file, which older releases read first. Without this, they would take
-    /// the engine for a missing or a damaged one.
+    /// Writes the new format to the identity file, which older releases read first. Otherwise they would mistake the engine for a missing or damaged one.
     fn refuse_older_releases(&self) -> Result<(), OpenError> {
         self.identity.write(&self.dir, self.store)
     }
@@ -96,7 +92,7 @@ impl Upgrade {
         rename(&self.dir, &engine::new_directory(&self.dir), &engine::directory(&self.dir))
     }
 
-    /// Only logs a failure, because the remains do no harm, and the next start tries again.
+    /// Removes the old engine. A failure is only logged, because the leftovers are harmless and the next start tries again.
     fn remove_old_engine(&self) -> Result<(), OpenError> {
         let old_engine = self.old_engine();
         if let Err(error) = fs::remove_dir_all(&old_engine) {

@@ -1,4 +1,4 @@
-//! Checks that a backup is complete and undamaged, without a node.
+//! Offline verification that a backup is complete and undamaged.
 
 use std::path::Path;
 
@@ -11,28 +11,28 @@ use crate::open::Store;
 use crate::record::decode_with_checksum;
 use crate::{cluster_file, engine};
 
-/// A backup whose files have the right checksums.
+/// A backup whose files have valid checksums.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifiedBackup {
     pub owner: Identity,
-    /// `None`: the backup has format 1, in which only the tables were checked.
+    /// The number of records, or `None` for a format 1 backup, where only the tables are checked.
     pub records: Option<u64>,
-    /// The records that were damaged already when the backup was made.
+    /// The number of records that were already damaged when the backup was made.
     pub damaged_records: u64,
-    /// A node that has not heard from its cluster has no such state, and so no users and no bucket types.
+    /// Whether the backup has a cluster state. A node that has never heard from its cluster has none, and therefore no users or bucket types.
     pub has_cluster_state: bool,
 }
 
 impl Store {
-    /// Reads all of `backup`, and changes nothing. `progress` gets the number of records so far.
+    /// Reads all of `backup` without modifying it. `progress` is called with the number of records read so far.
     pub fn verify(backup: &Path, progress: impl Fn(u64)) -> Result<VerifiedBackup, OpenError> {
         DirectoryLock::check_unused(backup)?;
-        let gone = |name: &str| OpenError::Damaged { path: backup.join(name), reason: "it is gone".into() };
-        let (owner, _) = Identity::read(backup)?.ok_or_else(|| gone("identity"))?;
-        BootFile::read(backup)?.ok_or_else(|| gone("boot"))?;
+        let missing = |name: &str| OpenError::Damaged { path: backup.join(name), reason: "it is missing".into() };
+        let (owner, _) = Identity::read(backup)?.ok_or_else(|| missing("identity"))?;
+        BootFile::read(backup)?.ok_or_else(|| missing("boot"))?;
         let has_cluster_state = cluster_file::check(backup)?;
         if !engine::exists(backup)? {
-            return Err(gone("engine"));
+            return Err(missing("engine"));
         }
         let path = engine::directory(backup);
         let mut verified = VerifiedBackup { owner, records: None, damaged_records: 0, has_cluster_state };

@@ -1,7 +1,6 @@
-//! Runs the workers of a store. Each one has a thread of its own, or the caller runs all of them step by step.
+//! The workers of a store. Either each has its own thread, or the caller runs all of them step by step.
 //!
-//! Both ways differ only in how they wait, so a simulated machine, which has no threads, runs the same committer as a real
-//! node. If the caller runs the workers, the store tells it when a request has been queued.
+//! The two modes differ only in how they wait, so a simulated machine, which has no threads, runs the same committer as a real node. If the caller runs the workers, the store notifies it whenever a request is queued.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::mpsc::{Receiver, TryRecvError};
@@ -20,7 +19,7 @@ const TREE_RECORDS_PER_STEP: usize = 1_024;
 pub enum Job {
     Commit(Committer, Receiver<Vec<QueuedUpdate>>),
     Read(Receiver<StorageRequest>),
-    /// This worker executes the requests of background work, and builds the hash trees that some of these requests need.
+    /// Executes background requests, and builds the Merkle trees that some of them need.
     Scan(TreeBuilder, Receiver<StorageRequest>),
 }
 
@@ -42,8 +41,7 @@ impl WorkerState {
     pub fn run(mut self) {
         let work = AssertUnwindSafe(|| while self.step(IdlePolicy::Wait) != Step::Ended {});
         if let Err(panic) = catch_unwind(work) {
-            // A thread that panics has a bug, and leaves requests without a completion. So the other threads must stop too,
-            // and the core must learn about the failure.
+            // A panic is a bug, and leaves requests without a completion, so the other threads must stop too and the core must be told.
             self.engine.fence();
             (self.completions)(vec![StorageCompletion::SyncFailed]);
             resume_unwind(panic);
@@ -81,8 +79,7 @@ impl WorkerState {
     }
 }
 
-/// Continues to build the hash trees. It returns true if there may be more to do. After a failure it returns false, so
-/// that a thread does not try again before the next request.
+/// Continues building the Merkle trees, and returns `true` if there may be more to do. Returns `false` after a failure, so that the thread does not retry until the next request.
 fn build_trees(builder: &mut TreeBuilder, engine: &Engine, completions: &Completions) -> bool {
     let result = builder.step(engine, TREE_RECORDS_PER_STEP);
     if result.is_err() && engine.is_damaged() && engine.is_fenced() {
@@ -98,7 +95,7 @@ pub enum Step {
     Done,
     /// Nothing was queued.
     Idle,
-    /// The store is closed, so nothing will be queued any more.
+    /// The store is closed, so nothing more will be queued.
     Ended,
 }
 
@@ -119,8 +116,7 @@ impl Step {
     }
 }
 
-/// A worker that the caller runs step by step, with any delay between two steps: see
-/// [`OpenedStore::start_stepped`](crate::OpenedStore::start_stepped).
+/// A worker that the caller runs step by step, with any delay between steps. See [`OpenedStore::start_stepped`](crate::OpenedStore::start_stepped).
 #[derive(Clone)]
 pub struct Worker(Arc<Mutex<Option<WorkerState>>>);
 

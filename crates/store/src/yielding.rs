@@ -1,26 +1,23 @@
-//! Lets long background work give way to the threads that serve clients.
+//! Cooperative yielding, so that long background work gives way to the threads that serve clients.
 //!
-//! When all cores are busy, the operating system lets a thread that wakes up wait for some milliseconds, until the running
-//! one has had its turn. A request wakes several threads on each node, and these waits add up. So flushes, merges and scans
-//! offer their core to other threads much more often. A lower priority would not shorten a turn, and could starve this work.
+//! When all CPUs are busy, a thread that wakes up has to wait several milliseconds for the running thread's time slice to end. A request wakes several threads on each node, and these waits add up, so flushes, merges and scans yield much more often than that. A lower priority would not shorten a time slice, and could starve this work.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Background work offers its core after it has run for this long.
+/// How long background work runs before it yields.
 const TURN: Duration = Duration::from_micros(100);
 
-/// Returns the same items, and offers the core to other threads in between.
+/// Wraps an iterator so that it periodically yields the CPU between items.
 pub fn yielding<I: IntoIterator>(items: I) -> impl Iterator<Item = I::Item> {
     let mut turns = Turns::default();
     items.into_iter().inspect(move |_| turns.yield_if_due())
 }
 
-/// Decides when one piece of work gives way. After it has waited for other threads, it runs at least as long before it
-/// gives way again. On a machine that is always busy, it therefore takes at most twice as long as it would otherwise.
+/// Decides when a piece of work yields. After waiting for other threads, it runs for at least as long before yielding again, so even on a machine that is always busy it takes at most twice as long as it otherwise would.
 #[derive(Clone, Default)]
 pub struct Turns {
-    /// The end of the present turn. `None`: the work has not begun.
+    /// The end of the current turn, or `None` if the work has not started.
     ends_at: Option<Instant>,
 }
 
@@ -32,7 +29,7 @@ impl Turns {
         });
     }
 
-    /// Calls `give_way` if the turn is over. That function returns the time at which the work continues.
+    /// Calls `give_way` if the turn is over. `give_way` returns the time at which the work resumes.
     fn step(&mut self, now: Instant, give_way: impl FnOnce() -> Instant) {
         if now >= *self.ends_at.get_or_insert(now + TURN) {
             let continues_at = give_way();
@@ -45,7 +42,7 @@ impl Turns {
 mod tests {
     use super::*;
 
-    /// Works for 100 ms in steps of 10 µs, while each offer of the core takes `wait`. It returns the number of offers.
+    /// Simulates 100 ms of work in steps of 10 µs, where each yield takes `wait`. Returns the number of yields.
     fn offers(wait: Duration) -> u32 {
         let mut turns = Turns::default();
         let mut now = Instant::now();

@@ -1,5 +1,4 @@
-//! Encodes *amendments*: messages, inputs and records that contain their large sets and maps as [differences](Difference) from
-//! values that the reader has. A reader gets exactly what the writer had, or an error.
+//! *Deltas*: messages, inputs and records whose large sets and maps are encoded as [differences](Difference) from values that the reader already has. A reader gets exactly what the writer had, or an error. The protobuf schema and some type names call a delta an "amendment".
 
 mod record;
 mod stream;
@@ -18,7 +17,7 @@ use crate::error::{DecodeError, check_limit};
 use crate::limits::{DEFERRED_REMOVALS_MAX, MESSAGE_BYTES_MAX};
 use crate::proto::{self, large_value};
 
-/// No protobuf message and no stored record begins with this byte.
+/// The first byte of a delta. No protobuf message or stored record starts with it.
 const MARK: u8 = 0;
 
 pub fn is_amendment(bytes: &[u8]) -> bool {
@@ -57,11 +56,11 @@ fn with_large_values(state: &Siblings, values: &[(Dot, Arc<DataType>)]) -> Sibli
 }
 
 fn encode_difference(value: &DataType, base: &DataType) -> Option<large_value::Form> {
-    let difference = value.difference_from(base).filter(|it| it.removed.len() <= DEFERRED_REMOVALS_MAX)?;
+    let difference = value.difference_from(base).filter(|difference| difference.removed.len() <= DEFERRED_REMOVALS_MAX)?;
     Some(large_value::Form::Difference((&difference).into()))
 }
 
-/// One of `bases` must be the base of a difference.
+/// Decodes a large value. If it is a difference, its base must be among `bases`.
 fn decode_value<'a>(
     value: proto::LargeValue,
     bases: impl IntoIterator<Item = &'a Arc<DataType>>,
@@ -78,12 +77,12 @@ fn decode_value<'a>(
     Ok((dot, Arc::new(value)))
 }
 
-fn put_amendment(out: &mut impl BufMut, rest: Bytes, values: Vec<proto::LargeValue>) {
+fn put_delta(out: &mut impl BufMut, rest: Bytes, values: Vec<proto::LargeValue>) {
     out.put_u8(MARK);
     proto::Amendment { rest, values: Some(values.into_iter().collect()) }.encode_raw(out);
 }
 
-fn decode_amendment(bytes: &Bytes) -> Result<(Bytes, Vec<proto::LargeValue>), DecodeError> {
+fn decode_delta(bytes: &Bytes) -> Result<(Bytes, Vec<proto::LargeValue>), DecodeError> {
     check_limit("bytes of a message", bytes.len(), MESSAGE_BYTES_MAX)?;
     let proto::Amendment { rest, values } = proto::Amendment::decode(bytes.slice(bytes.len().min(1)..))?;
     Ok((rest, checked_items("large values", present("amendment.values", values)?)?))

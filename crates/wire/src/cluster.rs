@@ -5,14 +5,14 @@ use crate::error::{DecodeError, check_limit};
 use crate::limits::CLUSTER_BYTES_MAX;
 use crate::proto;
 
-/// The disk and peer messages use the same encoding.
+/// Encodes a cluster state. The same encoding is used on disk and between peers.
 ///
 /// # Errors
 ///
-/// The state exceeds one of the [`limits`](crate::limits). It could not be decoded again, and peers would refuse it.
+/// Fails if the state exceeds one of the [`limits`](crate::limits), since it could not be decoded and peers would reject it.
 pub fn encode_cluster(cluster: &Cluster) -> Result<Vec<u8>, DecodeError> {
     let bytes = proto::Cluster::from(cluster).encode_to_vec();
-    // Decoding the result checks the limits, so they do not have to be listed here a second time.
+    // Decoding the result checks the limits, so they need not be repeated here.
     decode_cluster(&bytes).map(|_| bytes)
 }
 

@@ -1,5 +1,4 @@
-//! Defines the context that clients get with an object, and send back with a put. In HTTP, it is the header
-//! `X-Riak-Vclock`, encoded in base64. The format is:
+//! The context that clients receive with an object and send back with a put. In HTTP, it is the base64-encoded `X-Riak-Vclock` header. The format is:
 //!
 //! | bytes | content |
 //! |---|---|
@@ -7,9 +6,7 @@
 //! | 4 | crc32c of the format byte and the body, little-endian |
 //! | rest | body: the version vector and the time of its latest write; in protobuf (1), or [packed] by store (2) |
 //!
-//! The checksum protects against accidents, such as truncated headers or typing errors. They are dangerous: a context that
-//! covers too much makes a put replace versions that its writer has never seen. The checksum does not protect against a
-//! malicious client.
+//! The checksum guards against accidents such as truncated headers or typos. Those are dangerous, because a context that covers too much makes a put overwrite versions that its writer never saw. It does not protect against a malicious client.
 
 mod bits;
 mod packed;
@@ -26,10 +23,10 @@ use crate::proto;
 const PLAIN: u8 = 1;
 const PACKED: u8 = 2;
 const HEADER_BYTES: usize = 5;
-/// A context with so many entries has about 1 KiB in format 1. Up to there it keeps that format, which every release reads.
+/// Contexts with up to this many entries (about 1 KiB) use format 1, which every release can read.
 const PLAIN_ENTRIES_MAX: usize = 32;
 
-/// The newest format of contexts that all members read.
+/// The newest context format that all members can read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ContextFormat {
     Plain,
@@ -37,12 +34,12 @@ pub enum ContextFormat {
 }
 
 impl ContextFormat {
-    /// The cost grows with the number of members.
+    /// Returns the format for `cluster`. Takes time proportional to the number of members.
     pub fn of(cluster: &Cluster) -> Self {
         if cluster.has_feature(Feature::PackedContexts) { Self::Packed } else { Self::Plain }
     }
 
-    /// The same context always has the same encoding.
+    /// Encodes a context. The same context always has the same encoding.
     pub fn encode(self, context: &Context) -> Bytes {
         match self {
             Self::Packed if context.0.entries().len() > PLAIN_ENTRIES_MAX => encode_packed_context(context),
@@ -51,7 +48,7 @@ impl ContextFormat {
     }
 }
 
-/// Encodes a context so that every release reads it.
+/// Encodes a context in format 1, which every release can read.
 pub fn encode_context(Context(vector): &Context) -> Bytes {
     with_header(PLAIN, &proto::VersionVector::from(vector).encode_to_vec())
 }
@@ -67,8 +64,7 @@ fn with_header(format: u8, body: &[u8]) -> Bytes {
 
 /// # Errors
 ///
-/// `bytes` is truncated, damaged, too long or in another format; or the context covers a write that cannot exist, because its
-/// counter exceeds [`Dot::COUNTER_MAX`](cartwheel_core::version::Dot::COUNTER_MAX).
+/// Fails if `bytes` is truncated, corrupt, too long or in an unknown format, or if the context covers a write that cannot exist because its counter exceeds [`Dot::COUNTER_MAX`](cartwheel_core::version::Dot::COUNTER_MAX).
 pub fn decode_context(bytes: &[u8]) -> Result<Context, DecodeError> {
     check_limit("bytes of a context", bytes.len(), CONTEXT_BYTES_MAX)?;
     if let Some(&found) = bytes.first()

@@ -1,7 +1,6 @@
-//! Converts between the core's types and the messages in [`proto`](crate::proto). `From` encodes, and `TryFrom` checks
-//! everything that was decoded. Each module belongs to the .proto file of the same name.
+//! Conversions between the core's types and the messages in [`proto`](crate::proto). `From` encodes, and `TryFrom` decodes and validates. Each module corresponds to the .proto file of the same name.
 //!
-//! Conversions name all fields of a struct, so that the compiler shows where a new field must be added.
+//! Conversions list all fields of a struct, so that the compiler points out where a new field must be added.
 
 mod amendment;
 mod cluster;
@@ -39,7 +38,7 @@ fn optional<P, T: TryFrom<P, Error = DecodeError>>(value: Option<P>) -> Result<O
     value.map(T::try_from).transpose()
 }
 
-/// Unwraps a `oneof`. It is empty if the sender has used a variant that this version does not know.
+/// Unwraps a `oneof`, which is empty if the sender used a variant that this release does not know.
 pub fn choice<P>(choice: &'static str, value: Option<P>) -> Result<P> {
     value.ok_or(DecodeError::UnknownMessage { choice })
 }
@@ -64,7 +63,7 @@ fn decode_list<P, T, L: FromIterator<T>, const MAX: usize>(
     checked_items(what, list)?.into_iter().map(decode).collect()
 }
 
-/// Refuses a number that does not fit into the core's type. Protobuf has no types below 32 bits.
+/// Converts a number to the core's narrower type, rejecting it if it does not fit. Protobuf has no types below 32 bits.
 fn narrow<P: Copy + Into<u64>, T: TryFrom<P>>(field: &'static str, number: P) -> Result<T> {
     T::try_from(number).map_err(|_| out_of_range(field, number))
 }
@@ -77,10 +76,10 @@ fn out_of_range(field: &'static str, got: impl TryInto<u64>) -> DecodeError {
     DecodeError::OutOfRange { field, got: got.try_into().unwrap_or(u64::MAX) }
 }
 
-/// Each value of an enum of the core stands beside its value in a protobuf enum.
+/// Pairs each value of a core enum with its value in a protobuf enum.
 type Codes<T, P> = [(T, P)];
 
-/// A value without a code becomes 0, which readers refuse.
+/// Returns the code of `value`, or 0, which readers reject, if it has none.
 fn to_code<T: PartialEq + Copy>(codes: &Codes<T, impl Copy + Into<i32>>, value: T) -> i32 {
     codes.iter().find(|(known, _)| *known == value).map_or(0, |&(_, code)| code.into())
 }
@@ -106,9 +105,9 @@ fn decode_nodes(ids: Vec<u64>) -> Result<Vec<NodeId>> {
     Ok(ids.into_iter().map(NodeId).collect())
 }
 
-/// Returns the high half first.
-fn to_halves(whole: u128) -> (u64, u64) {
-    ((whole >> 64) as u64, whole as u64)
+/// Splits a number into its high and low halves, in that order.
+fn to_halves(number: u128) -> (u64, u64) {
+    ((number >> 64) as u64, number as u64)
 }
 
 fn from_halves(high: u64, low: u64) -> u128 {

@@ -8,38 +8,38 @@ pub enum DecodeError {
     Malformed(#[from] prost::DecodeError),
     #[error("too many {what}: the limit is {max}")]
     TooMany {
-        /// The items that exceed the limit, with their unit.
+        /// What exceeds the limit, including its unit.
         what: &'static str,
         max: usize,
     },
-    /// A field is missing that every version of the format writes.
+    /// A field that every version of the format writes is missing.
     #[error("{field} is missing")]
     Missing { field: &'static str },
-    /// A choice is empty, or has a variant that this version does not know. The sender is probably newer.
+    /// A `oneof` is empty, or has a variant that this release does not know. The sender is probably newer.
     #[error("unknown or empty choice of {choice}")]
     UnknownMessage { choice: &'static str },
-    /// The sender is probably a newer release.
+    /// An enum has an unknown value. The sender is probably newer.
     #[error("unknown {what} {code}")]
     UnknownCode { what: &'static str, code: u32 },
     #[error("{field} is out of range: {got}")]
     OutOfRange { field: &'static str, got: u64 },
     #[error("a dot with counter 0")]
     ZeroCounter,
-    #[error("the version {0} is in its own past")]
+    #[error("the version {0} is in its own causal history")]
     OwnPast(Dot),
     /// The disk key was not written by [`encode_key`](crate::encode_key).
     #[error("a malformed key: {0}")]
     Key(&'static str),
     #[error("a key under token {stored:016x} that hashes to {expected:016x}")]
     Token { stored: u64, expected: u64 },
-    #[error("a context of format {found}; known is {known}")]
+    #[error("a context of format {found}; the newest supported format is {known}")]
     ContextFormat { found: u8, known: u8 },
-    #[error("a context of {len} bytes is cut short")]
+    #[error("a context of {len} bytes is truncated")]
     ContextShort { len: usize },
     /// The context was changed after it was encoded.
     #[error("a context that fails its checksum")]
     ContextChecksum,
-    #[error("a difference from a value that the reader does not have")]
+    #[error("a delta against a value that the reader does not have")]
     NoBase,
 }
 
@@ -47,11 +47,11 @@ pub fn check_limit(what: &'static str, got: usize, max: usize) -> Result<(), Dec
     if got <= max { Ok(()) } else { Err(DecodeError::TooMany { what, max }) }
 }
 
-/// The record exceeds a limit, so it could not be decoded again.
+/// A record exceeds a limit, so it could not be decoded if it were written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("too many {what}: {got}, the limit is {max}")]
 pub struct EncodeError {
-    /// The items that exceed the limit, with their unit.
+    /// What exceeds the limit, including its unit.
     pub what: &'static str,
     pub got: usize,
     pub max: usize,

@@ -1,9 +1,6 @@
-//! Defines the disk keys of index entries. They consist of the bucket type, the bucket, the index, the term and the
-//! key. Each part is escaped and terminated as in [`encode_key`](crate::encode_key).
+//! The disk keys of index entries: the bucket type, bucket, index, term and key, each escaped and terminated as in [`encode_key`](crate::encode_key).
 //!
-//! The entries of a bucket are therefore a contiguous range, and so are the entries of each index. Within an index, the entries
-//! are sorted by term and then by key. The existence of a key is an entry too, in an index with an empty name and with an empty
-//! term.
+//! The entries of a bucket therefore form a contiguous range, as do those of each index. Within an index, entries are sorted by term and then by key. Each key also has an entry that records its existence, with an empty index name and an empty term.
 
 use bytes::{Bytes, BytesMut};
 use cartwheel_core::Key;
@@ -12,7 +9,7 @@ use crate::error::DecodeError;
 use crate::key::{decode_parts, put_part};
 use crate::limits::{DISK_KEY_BYTES_MAX, TERM_BYTES_MAX};
 
-/// `field` names the index. The entry for the existence of a key has an empty `field` and `term`.
+/// Encodes an entry of the index `field`. The entry that records a key's existence has an empty `field` and `term`.
 pub fn encode_index_key(key: &Key, field: &[u8], term: &[u8]) -> Bytes {
     index_prefix(&[key.bucket_type(), key.bucket(), field, term, key.key()])
 }
@@ -31,8 +28,7 @@ pub fn decode_index_key(bytes: &[u8]) -> Result<[Vec<u8>; 5], DecodeError> {
     decode_parts(bytes)
 }
 
-/// Checks whether the store can hold this index entry. Client APIs refuse entries that are too long, because the storage engine
-/// would refuse them too.
+/// Returns whether the store can hold this index entry. Client APIs reject longer entries, because the storage engine would too.
 pub fn index_key_fits(key: &Key, field: &[u8], term: &[u8]) -> bool {
     let escaped = |part: &[u8]| part.len() + part.iter().filter(|byte| **byte == 0).count() + 2;
     let parts = [key.bucket_type(), key.bucket(), field, term, key.key()];
@@ -50,7 +46,7 @@ mod tests {
             fn entries_are_decoded_unchanged_and_sorted_by_their_parts(a: [Vec<u8>; 5], b: [Vec<u8>; 5]) -> bool {
                 // Use only a few distinct bytes, so that common prefixes, zeros and escapes are likely.
                 let few = |parts: [Vec<u8>; 5]| {
-                    parts.map(|part| part.iter().map(|it| [0, 1, 2, 0xff][usize::from(it % 4)]).collect::<Vec<u8>>())
+                    parts.map(|part| part.iter().map(|byte| [0, 1, 2, 0xff][usize::from(byte % 4)]).collect::<Vec<u8>>())
                 };
                 let a = few(a);
     let b = few(b);

@@ -1,9 +1,6 @@
-//! Encodes and decodes disk keys. They consist of the token (8 bytes, big-endian), the bucket type, the bucket and the
-//! key. Each of the last three parts is escaped and terminated.
+//! Disk keys: the token (8 bytes, big-endian), followed by the bucket type, bucket and key, each escaped and terminated.
 //!
-//! In a part, a zero byte becomes `00 ff`, and the end is `00 01`. Length prefixes would be simpler, but they do not preserve
-//! the order. With escapes, the order of the bytes is exactly the order of [`Key`], even if tokens collide. A partition is
-//! therefore a contiguous range, and so are the keys of one bucket with the same token.
+//! Within a part, a zero byte is escaped as `00 ff`, and the terminator is `00 01`. Length prefixes would be simpler, but do not preserve order. With escapes, the bytes sort exactly like [`Key`], even if tokens collide. A partition is therefore a contiguous range, as are the keys of one bucket with the same token.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use cartwheel_core::Key;
@@ -16,12 +13,12 @@ const ESCAPE: u8 = 0x00;
 const ZERO: u8 = 0xff;
 const END: u8 = 0x01;
 
-/// Client APIs refuse keys that exceed [`KEY_BYTES_MAX`], because peers and disks would refuse them too.
+/// Returns whether `key` is within [`KEY_BYTES_MAX`]. Client APIs reject longer keys, because peers and the store would too.
 pub fn key_fits(key: &Key) -> bool {
     check_parts([key.bucket_type(), key.bucket(), key.key()]).is_ok()
 }
 
-/// If the key [fits](key_fits), the result has at most 8 + 2 * [`KEY_BYTES_MAX`] + 6 bytes.
+/// Encodes a disk key. If the key [fits](key_fits), the result is at most 8 + 2 * [`KEY_BYTES_MAX`] + 6 bytes long.
 pub fn encode_key(key: &Key) -> Bytes {
     let parts = [key.bucket_type(), key.bucket(), key.key()];
     let unescaped: usize = parts.iter().map(|part| part.len() + 2).sum();
@@ -68,14 +65,14 @@ pub fn decode_parts<const N: usize>(mut bytes: &[u8]) -> Result<[Vec<u8>; N], De
                 [ESCAPE, ZERO, rest @ ..] => (ESCAPE, rest),
                 [ESCAPE, ..] => return Err(DecodeError::Key("an unknown escape")),
                 [byte, rest @ ..] => (*byte, rest),
-                [] => return Err(DecodeError::Key("a part without an end")),
+                [] => return Err(DecodeError::Key("an unterminated part")),
             };
             part.push(byte);
             bytes = rest;
         }
         bytes = &bytes[2..];
     }
-    if bytes.is_empty() { Ok(parts) } else { Err(DecodeError::Key("bytes after its end")) }
+    if bytes.is_empty() { Ok(parts) } else { Err(DecodeError::Key("trailing bytes")) }
 }
 
 #[cfg(test)]

@@ -1,9 +1,8 @@
-//! Keeps the large values that were used last. Caches of libraries refuse a value that exceeds their whole limit, and that is
-//! the value for which a miss costs most.
+//! An LRU cache for large values. Off-the-shelf caches reject a value that exceeds their entire capacity, which is exactly the value whose miss costs most.
 
 use std::collections::BTreeMap;
 
-/// The cache holds its largest value, and others up to a limit in bytes.
+/// A cache that holds its largest value, plus others up to a limit in bytes.
 #[derive(Clone, Debug)]
 pub struct LargeCache<K, V> {
     entries: BTreeMap<K, Entry<V>>,
@@ -46,7 +45,7 @@ impl<K: Clone + Ord, V> LargeCache<K, V> {
         std::mem::take(&mut self.entries).into_values().map(|entry| entry.value)
     }
 
-    /// Returns the entries that had to make room. The new one is never among them.
+    /// Inserts an entry and returns the evicted ones, which never include the new entry.
     pub fn insert(&mut self, key: K, value: V, bytes: u64) -> Vec<(K, V)> {
         self.remove(&key);
         self.uses += 1;

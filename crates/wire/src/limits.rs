@@ -1,47 +1,42 @@
-//! All limits apply both when writing and when reading, so that nothing is stored that could not be read again.
+//! Size limits. They apply to both writing and reading, so that nothing is stored that could not be read back.
 
-/// A message must hold the merged state of a key. Coordinators that do not know of each other can each accept as much as the limits
-/// for clients allow, and this is ten times the default of the highest one.
+/// The maximum size of a message, which must hold the merged state of a key. Coordinators that are unaware of each other can each accept up to the client-facing limits, so this is ten times the highest default among those.
 pub const MESSAGE_BYTES_MAX: usize = 512 << 20;
 
-/// A record is smaller than a message, so that every stored state fits into a message.
+/// The maximum size of a record. It is below that of a message, so that every stored state fits in one.
 pub const RECORD_BYTES_MAX: usize = MESSAGE_BYTES_MAX - (1 << 20);
 
-/// The context of a data type has some 40 bytes for each actor that has ever changed it.
+/// The maximum size of a context. A data type's context takes about 40 bytes for each actor that has ever changed it.
 pub const CONTEXT_BYTES_MAX: usize = 1 << 20;
 
-/// The maximum total size of the bucket type, the bucket and the key, in bytes. With escapes, and after the home of a hint,
-/// every such key fits into the longest key of the storage engine (65,535 bytes).
+/// The maximum total size of the bucket type, bucket and key, in bytes. Even when escaped and prefixed with a hint's target node, such a key fits in the storage engine's longest key (65,535 bytes).
 pub const KEY_BYTES_MAX: usize = 32_000;
 
-/// The maximum size of an index term or the name of an index, in bytes. Together with the key, it must also fit into the
-/// longest key of the storage engine: see [`index_key_fits`](crate::index_key_fits).
+/// The maximum size of an index term or index name, in bytes. Together with the key, it must also fit in the storage engine's longest key: see [`index_key_fits`](crate::index_key_fits).
 pub const TERM_BYTES_MAX: usize = 32_000;
 
-/// The storage engine cannot hold a longer key.
+/// The longest key that the storage engine can hold.
 pub const DISK_KEY_BYTES_MAX: usize = 65_535;
 
-/// This is larger than the limit of one coordinator, because all versions of coordinators that did not know of each
-/// other must fit into one record. Otherwise these records could never be merged.
+/// The maximum number of siblings. It exceeds a single coordinator's limit, because the versions accepted by coordinators that were unaware of each other must all fit in one record. Otherwise their records could never be merged.
 pub const SIBLINGS_MAX: usize = 16 * cartwheel_core::version::SIBLINGS_MAX;
 
-/// The maximum number of actors in a causal past, or in the clock of a data type. A clock gains at most one for each start of a home.
+/// The maximum number of actors in a causal history or in a data type's clock. A clock gains at most one for each start of a primary replica.
 pub const VECTOR_ENTRIES_MAX: usize = 1 << 21;
 
-/// The maximum number of elements in a set, and of fields in a map. The limit of a record in bytes comes first.
+/// The maximum number of elements in a set, or fields in a map. The size limit of a record is reached first.
 pub const ELEMENTS_MAX: usize = 1 << 25;
 
 /// The maximum number of recent requests that one actor remembers for a counter.
 pub const RECENT_REQUESTS_MAX: usize = cartwheel_core::internal::KEPT_REQUESTS_MAX;
 
-/// The maximum number of contexts for which the deferred removals of a value wait. It is larger than the limit of one replica,
-/// because the deferred removals of several replicas are merged.
+/// The maximum number of contexts that a value's deferred removals are waiting for. It exceeds a single replica's limit, because the deferred removals of several replicas are merged.
 pub const DEFERRED_CONTEXTS_MAX: usize = 64 * cartwheel_core::datatype::DEFERRED_MAX;
 
 /// The maximum number of deferred removals that wait for the same context.
 pub const DEFERRED_REMOVALS_MAX: usize = 64 * cartwheel_core::datatype::DEFERRED_MAX;
 
-/// The maximum number of nodes in a list, for example the homes with a hint for a key, or the nodes that met a quorum.
+/// The maximum number of nodes in a list, such as the targets of a key's hints or the nodes that made up a quorum.
 pub const NODES_MAX: usize = 4_096;
 
 pub const CLUSTER_BYTES_MAX: usize = 4 << 20;
@@ -50,24 +45,22 @@ pub const CLUSTER_BYTES_MAX: usize = 4 << 20;
 /// changes.
 pub const MEMBERS_MAX: usize = NODES_MAX;
 
-/// The maximum number of buckets with properties. It is larger than the limit of the core: during a network partition, each
-/// side can set properties, and after it all of them are kept.
+/// The maximum number of buckets with properties. It exceeds the core's limit, because during a network partition each side can set properties, and all of them are kept afterwards.
 pub const BUCKETS_MAX: usize = 4 * cartwheel_core::bucket::PROPS_BUCKETS_MAX;
 
-/// This limit for bucket types is larger than the limit of the core for the same reason as [`BUCKETS_MAX`].
+/// The maximum number of bucket types. It exceeds the core's limit for the same reason as [`BUCKETS_MAX`].
 pub const TYPES_MAX: usize = 4 * cartwheel_core::bucket::TYPES_MAX;
 
-/// The maximum number of entries that the cluster stores for the nodes without interpreting them. It is larger than the limit
-/// of the core for the same reason as [`BUCKETS_MAX`].
+/// The maximum number of opaque entries that the cluster stores for the nodes. It exceeds the core's limit for the same reason as [`BUCKETS_MAX`].
 pub const METADATA_MAX: usize = 4 * cartwheel_core::membership::METADATA_ENTRIES_MAX;
 
 /// The maximum size of a failure-detection message, in bytes. The core encodes these messages itself.
 pub const SWIM_BYTES_MAX: usize = 1_400;
 
-/// The maximum number of operations in one report of a link.
+/// The maximum number of operations in one link report.
 pub const OPS_IN_TRANSIT_MAX: usize = 4_096;
 
-/// The maximum size of the name of a member or a zone, in bytes.
+/// The maximum size of a member or zone name, in bytes.
 pub const NAME_BYTES_MAX: usize = 255;
 
 pub const ADDRESS_BYTES_MAX: usize = 1_024;
@@ -75,7 +68,7 @@ pub const ADDRESS_BYTES_MAX: usize = 1_024;
 /// The maximum number of stores that a member has ever had.
 pub const STORES_MAX: usize = 1_024;
 
-/// The maximum number of known boots of one store with the same number. There is more than one only if the store was copied.
+/// The maximum number of boot IDs for one store and boot count. There is more than one only if the store was copied.
 pub const LIVES_MAX: usize = 1_024;
 
 pub const PARTITIONS_MAX: usize = 1 << 16;
@@ -83,5 +76,5 @@ pub const PARTITIONS_MAX: usize = 1 << 16;
 /// The maximum number of keys in one step of an exchange.
 pub const KEYS_PER_STEP_MAX: usize = 65_536;
 
-/// All keys of both sides can differ.
+/// The maximum number of differing keys in one step, which can be all the keys of both sides.
 pub const KEYS_DIFFERING_MAX: usize = 2 * KEYS_PER_STEP_MAX;

@@ -8,10 +8,9 @@ use crate::limits::MESSAGE_BYTES_MAX;
 use crate::proto::envelope::Conversation;
 use crate::proto::{Envelope, VersionList, forward, forwarded_put, read_reply, replica, version};
 
-/// The caller adds the frame, with the length and the checksum.
+/// Encodes a message. The caller adds the framing, with the length and checksum.
 ///
-/// The receiver refuses messages that exceed [`MESSAGE_BYTES_MAX`]. Messages with stored states (see
-/// [`encode_record`](crate::encode_record)) never do, and neither do messages with client requests below this size.
+/// The receiver rejects messages larger than [`MESSAGE_BYTES_MAX`]. Messages that carry a stored state (see [`encode_record`](crate::encode_record)) never are, and neither are those that carry a client request below this size.
 pub fn encode_message(message: &Message) -> Bytes {
     Envelope::from(message).encode_to_vec().into()
 }
@@ -22,16 +21,15 @@ pub fn put_message(out: &mut BytesMut, message: &Message) {
     _ = Envelope::from(message).encode(out);
 }
 
-/// Appends an encoding of `message` to `out`, except for its end, which it returns.
+/// Appends an encoding of `message` to `out`, except for its tail, which is returned.
 ///
-/// The end is the last plain value of the message, if there is one. It is not copied, so the transfers to all peers and the flight
-/// recorder share the buffer in which the client's request arrived.
+/// The tail is the message's last plain value, if it has one. It is not copied, so the transfers to all peers and the flight recorder share the buffer in which the client's request arrived.
 pub fn put_message_head(out: &mut BytesMut, message: &Message) -> Bytes {
     let mut envelope = Envelope::from(message);
     let last = take_last_value(&mut envelope);
     _ = envelope.encode(out);
     let Some(LastValue { path, mut fields, tag, data }) = last else { return Bytes::new() };
-    // Protobuf merges a message that occurs twice. So the value completes the message that was written without it.
+    // Protobuf merges repeated occurrences of a message, so this value completes the message that was written without it.
     fields.extend(field_header(tag, data.len()));
     for tag in path.iter().rev() {
         fields.splice(..0, field_header(*tag, fields.len() + data.len()));
@@ -40,11 +38,11 @@ pub fn put_message_head(out: &mut BytesMut, message: &Message) -> Bytes {
     data
 }
 
-/// A value with the innermost message around it.
+/// A value, and the innermost message that contains it.
 struct LastValue {
-    /// The numbers of the fields that lead from the envelope to that message.
+    /// The field numbers that lead from the envelope to that message.
     path: &'static [u32],
-    /// The encoding of its other fields, unless they have stayed in the envelope.
+    /// The encoding of its other fields, unless they remain in the envelope.
     fields: Vec<u8>,
     tag: u32,
     data: Bytes,
@@ -83,12 +81,11 @@ fn field_header(tag: u32, length: usize) -> Vec<u8> {
     header
 }
 
-/// The values of the result are slices of `bytes`.
+/// Decodes a message. Its values are slices of `bytes`.
 ///
 /// # Errors
 ///
-/// `bytes` is not a valid message. [`DecodeError`] names the problem. The caller must then drop the message, as if it had been
-/// lost.
+/// Fails if `bytes` is not a valid message. The caller must then drop the message, as if it had been lost.
 pub fn decode_message(bytes: Bytes) -> Result<Message, DecodeError> {
     check_limit("bytes of a message", bytes.len(), MESSAGE_BYTES_MAX)?;
     Envelope::decode(bytes)?.try_into()

@@ -11,21 +11,21 @@ use crate::limits::{
 };
 use crate::proto;
 
-/// The store adds the version and the checksum.
+/// Encodes a record. The store adds the format byte and checksum.
 ///
 /// # Errors
 ///
-/// The record exceeds one of the [`limits`](crate::limits). It could not be decoded again, and peers would refuse it.
+/// Fails if the record exceeds one of the [`limits`](crate::limits), since it could not be decoded and peers would reject it.
 pub fn encode_record(record: &Record) -> Result<Vec<u8>, EncodeError> {
     encode_record_after(&[], record)
 }
 
-/// Returns `header`, followed by the same bytes as from [`encode_record`].
+/// Returns `header` followed by the output of [`encode_record`].
 pub fn encode_record_after(header: &[u8], record: &Record) -> Result<Vec<u8>, EncodeError> {
     let versions = record.siblings.versions();
     check_limit("siblings", versions.len(), SIBLINGS_MAX)?;
     for version in versions {
-        check_limit("entries of a past", version.past.entries().len(), VECTOR_ENTRIES_MAX)?;
+        check_limit("entries of a version vector", version.past.entries().len(), VECTOR_ENTRIES_MAX)?;
         if let Value::DataType(value) = &version.value {
             check_data_type(value)?;
         }
@@ -40,8 +40,7 @@ pub fn encode_record_after(header: &[u8], record: &Record) -> Result<Vec<u8>, En
     Ok(bytes)
 }
 
-/// Returns the number of bytes that an encoded record has after its siblings. The value of the last sibling ends directly before
-/// them.
+/// Returns the number of bytes that follow the siblings in an encoded record. The last sibling's value ends right before them.
 pub fn bytes_after_siblings(record: &Record) -> usize {
     proto::Record::without_siblings(record).encoded_len()
 }
@@ -83,7 +82,7 @@ fn check_limit(what: &'static str, got: usize, max: usize) -> Result<(), EncodeE
     if got <= max { Ok(()) } else { Err(EncodeError { what, got, max }) }
 }
 
-/// The values of the result are slices of `bytes`.
+/// Decodes a record. Its values are slices of `bytes`.
 pub fn decode_record(bytes: Bytes) -> Result<Record, DecodeError> {
     crate::error::check_limit("bytes of a record", bytes.len(), RECORD_BYTES_MAX)?;
     proto::Record::decode(bytes)?.try_into()

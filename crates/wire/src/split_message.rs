@@ -1,16 +1,15 @@
-//! Writes protobuf messages without copying their large values.
+//! Writing protobuf messages without copying their large values.
 
 use bytes::Bytes;
 use cartwheel_core::version::Dot;
 use prost::encoding::{WireType, encode_key, encode_varint};
 
-/// The size in bytes from which on a value is not copied.
+/// Values of at least this many bytes are not copied.
 const VALUE_BYTES_MIN: usize = 256;
-/// The size of a length that is written after the bytes that it counts. It is a varint with leading zeros.
+/// The size of a length prefix that is filled in after its content. It is a zero-padded varint.
 const LENGTH_BYTES: usize = 5;
 
-/// Encoded protobuf from which the large values are left out. With each value inserted at its position, the bytes are an
-/// ordinary encoding: all lengths include the values.
+/// Encoded protobuf with its large values left out. Inserting each value at its position yields an ordinary encoding, because all lengths already include the values.
 #[derive(Debug, Default)]
 pub struct SplitMessage {
     pub bytes: Vec<u8>,
@@ -20,18 +19,18 @@ pub struct SplitMessage {
 
 #[derive(Debug)]
 pub struct LargeValue {
-    /// The value belongs before this byte of the [`SplitMessage`].
+    /// The offset in the [`SplitMessage`] at which to insert the value.
     pub position: usize,
     pub data: Bytes,
     /// The version that has this value, if the value was read from the store.
     pub stored_as: Option<Dot>,
 }
 
-/// The place of a length that is not known yet.
+/// A placeholder for a length that is not known yet.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LengthSlot {
     position: usize,
-    /// The size of the whole message up to the end of the length.
+    /// The total size of the message up to the end of the length.
     begin: usize,
 }
 
@@ -40,17 +39,17 @@ impl SplitMessage {
         Self { bytes: Vec::with_capacity(bytes), values: Vec::with_capacity(values), value_bytes: 0 }
     }
 
-    /// Includes the large values that were left out.
+    /// Returns the total size, including the large values that were left out.
     pub fn total_bytes(&self) -> usize {
         self.bytes.len() + self.value_bytes
     }
 
-    /// Returns the values in the order of their positions.
+    /// Returns the large values, ordered by position.
     pub fn values(&self) -> &[LargeValue] {
         &self.values
     }
 
-    /// Appends room for a length, which [`fill_length`](Self::fill_length) writes.
+    /// Reserves space for a length, to be written by [`fill_length`](Self::fill_length).
     pub fn reserve_length(&mut self) -> LengthSlot {
         let position = self.bytes.len();
         self.bytes.extend([0; LENGTH_BYTES]);
@@ -102,7 +101,7 @@ impl SplitMessage {
     }
 }
 
-/// Writes a varint that fills `bytes`. The value must fit.
+/// Writes a varint padded to exactly fill `bytes`. The value must fit.
 pub fn write_padded_varint(bytes: &mut [u8], mut value: u64) {
     let last = bytes.len() - 1;
     for byte in &mut bytes[..last] {

@@ -4,7 +4,7 @@ use core::ops::Range;
 use super::sparse_bytes::SparseBytes;
 use crate::format::PAGE_BYTES;
 
-/// All states of the directory that contain a write to a file share the pages of that write.
+/// The contents of a file. Pages are shared between all directory states that include the write that produced them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Content {
     /// All pages except the last one are full.
@@ -16,7 +16,7 @@ impl Content {
         self.pages.last().map_or(0, |last| (self.pages.len() - 1) * PAGE_BYTES + last.len())
     }
 
-    /// Fills a gap before the offset `at` with zeros.
+    /// Writes `bytes` at offset `at`, filling any gap with zeros.
     pub fn write(&mut self, at: usize, bytes: &SparseBytes) {
         if at == self.pages.len() * PAGE_BYTES && at == self.len() && (1..=PAGE_BYTES).contains(&bytes.len())
         {
@@ -56,7 +56,7 @@ impl Content {
         }
     }
 
-    /// The result is shorter if the content ends earlier.
+    /// Reads a range. The result is short if the file ends first.
     pub fn read(&self, bytes: Range<usize>) -> Vec<u8> {
         let start = bytes.start.min(self.len());
         let end = bytes.end.min(self.len());

@@ -4,32 +4,31 @@ use alloc::vec::Vec;
 use super::{Change, SECTOR, SparseBytes};
 use crate::format::PAGE_BYTES;
 
-/// Decides which of the unsynced changes survive a power cut. The number in `AllBut` and `Only` selects a change,
-/// counted from 0. If it is too high, it selects the last change.
+/// Which unsynced changes survive a power cut. `AllBut` and `Only` take the zero-based index of a change, clamped to the last one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PowerCut {
     All,
     Nothing,
-    /// Only the earliest changes survive. The value is their number.
+    /// Only the first `n` changes survive.
     First(usize),
     AllBut(usize),
     Only(usize),
-    /// All changes survive, but the page with this number in the last write contains zeros.
+    /// All changes survive, but this page of the last write is zeroed.
     ZeroPage(usize),
-    /// All changes survive, but the last write ends after this number of sectors.
+    /// All changes survive, but the last write is cut off after this many sectors.
     Torn(usize),
-    /// All changes survive, but this number of sectors at the start of the last write contains zeros.
+    /// All changes survive, but this many sectors at the start of the last write are zeroed.
     StartZeroed(usize),
-    /// All changes survive, but every write has only written zeros. So names and sizes of files are correct.
+    /// All changes survive, but every write is zeroed, so only file names and sizes are correct.
     SizesOnly,
     NamesOnly,
     ContentsOnly,
-    /// Random changes survive. Some writes survive only in random sectors. The value is the seed.
+    /// A random subset of changes survives, some writes only in random sectors. The value is the seed.
     Some(u64),
 }
 
 impl PowerCut {
-    /// `unsynced` is the number of unsynced changes. `draw` must return a random number below its argument.
+    /// Picks a random power cut for `unsynced` changes. `draw` must return a random number below its argument.
     pub fn draw(unsynced: usize, mut draw: impl FnMut(usize) -> usize) -> Self {
         let kind = draw(13);
         let place = draw(unsynced.max(1));
@@ -46,7 +45,7 @@ impl PowerCut {
             8 => Self::SizesOnly,
             9 => Self::NamesOnly,
             10 => Self::ContentsOnly,
-            // The bound is the same for every size of `usize`, so that the result is too.
+            // A fixed bound keeps the result independent of the width of `usize`.
             _ => Self::Some(draw(1 << 31) as u64),
         }
     }
@@ -54,22 +53,22 @@ impl PowerCut {
     pub(super) fn surviving(self, changes: &[Change]) -> Vec<Change> {
         let last = changes.len().saturating_sub(1);
         let select = |survives: &dyn Fn(usize) -> bool| {
-            changes.iter().enumerate().filter(|(at, _)| survives(*at)).map(|(_, it)| it.clone()).collect()
+            changes.iter().enumerate().filter(|(index, _)| survives(*index)).map(|(_, change)| change.clone()).collect()
         };
         match self {
             Self::All => changes.to_vec(),
             Self::Nothing => Vec::new(),
-            Self::First(count) => select(&|at| at < count),
-            Self::AllBut(one) => select(&|at| at != one.min(last)),
-            Self::Only(one) => select(&|at| at == one.min(last)),
+            Self::First(count) => select(&|index| index < count),
+            Self::AllBut(one) => select(&|index| index != one.min(last)),
+            Self::Only(one) => select(&|index| index == one.min(last)),
             Self::ZeroPage(page) => {
                 with_last_write(changes, |bytes| zero(bytes, page * PAGE_BYTES, PAGE_BYTES))
             }
             Self::Torn(sectors) => with_last_write(changes, |bytes| bytes.truncate(sectors * SECTOR)),
             Self::StartZeroed(sectors) => with_last_write(changes, |bytes| zero(bytes, 0, sectors * SECTOR)),
             Self::SizesOnly => changes.iter().map(with_zeros).collect(),
-            Self::NamesOnly => changes.iter().filter(|it| !is_write(it)).cloned().collect(),
-            Self::ContentsOnly => changes.iter().filter(|it| is_write(it)).cloned().collect(),
+            Self::NamesOnly => changes.iter().filter(|change| !is_write(change)).cloned().collect(),
+            Self::ContentsOnly => changes.iter().filter(|change| is_write(change)).cloned().collect(),
             Self::Some(seed) => {
                 let mut rng = Rng(seed);
                 changes.iter().flat_map(|change| rng.survivors_of(change)).collect()
@@ -122,8 +121,7 @@ impl Rng {
         mixed ^ (mixed >> 31)
     }
 
-    /// Each change survives completely with a probability of one third. Each write survives partly with the same
-    /// probability: then every sector has an even chance.
+    /// A change survives intact with probability 1/3. With the same probability, a write survives in part, each sector with probability 1/2.
     fn survivors_of(&mut self, change: &Change) -> Vec<Change> {
         match (self.next() % 3, change) {
             (0, _) => vec![change.clone()],

@@ -4,21 +4,21 @@ use core::ops::Range;
 
 use crate::format::{PAGE_BYTES, padded};
 
-/// A short page stores this number of bytes from its beginning.
+/// The number of leading bytes that a short page stores.
 const HEAD_BYTES: usize = 64;
-/// A short page stores this number of bytes from its end.
+/// The number of trailing bytes that a short page stores.
 const TAIL_BYTES: usize = 32;
 
 static ZEROS: [u8; PAGE_BYTES] = [0; PAGE_BYTES];
 
-/// Bytes that are stored without the zeros in the middle of their pages. They are cheap to clone.
+/// A cheaply cloned byte string that omits the zeros in the middle of its pages.
 ///
-/// A simulated journal writes a page for a few bytes: a header at the beginning, the same header at the end, and zeros between them.
+/// A simulated journal writes a full page for just a few bytes: a header at the start, the same header at the end, and zeros in between.
 #[derive(Clone, Debug)]
 pub(super) enum SparseBytes {
-    /// At most one page, which contains only zeros between `head` and `tail`. It needs no allocation.
+    /// At most one page, with only zeros between `head` and `tail`. Needs no allocation.
     Short { len: u16, head: [u8; HEAD_BYTES], tail: [u8; TAIL_BYTES] },
-    /// At most one page, with all its bytes.
+    /// At most one page, stored in full.
     Dense(Arc<[u8]>),
     /// Several pages. All except the last one are full.
     Pages(Arc<[Self]>),

@@ -1,5 +1,4 @@
-//! Cuts the power after any operation, even while the journal recovers from the previous power cut. No synced batch may be lost, and the
-//! journal must not report a power cut as a damaged disk.
+//! Power cuts after any operation, even during recovery from the previous cut. No synced batch may be lost, and a power cut must never be reported as disk corruption.
 
 use cartwheel_journal::Journal;
 use cartwheel_journal::simulated_disk::{Directory, PowerCut};
@@ -29,7 +28,7 @@ fn synced_batches_survive_failed_syncs_and_full_disks_before_a_power_cut() {
     }
 }
 
-/// Runs a program that ends [`CUTS`] times, usually because the power fails. `prepare` can add disk faults before each run.
+/// Runs a program that crashes [`CUTS`] times, usually from a power cut. `prepare` can inject disk faults before each run.
 fn survives_cuts(seed: u64, prepare: impl Fn(&mut Directory, &mut Rng)) {
     let mut rng = Rng(seed);
     let mut model = Model::default();
@@ -46,7 +45,7 @@ fn survives_cuts(seed: u64, prepare: impl Fn(&mut Directory, &mut Rng)) {
             model.synced = model.synced.max(journal.last_sequence());
             write_until_failure(&mut journal, &mut model, &mut rng);
         }
-        // In one of four cases only the process is killed. The next process then sees writes that may not be on the disk.
+        // One time in four, only the process is killed, so the next process sees writes that may not be on disk.
         directory = journal.files().clone();
         if rng.below(4) > 0 {
             directory =
@@ -57,7 +56,7 @@ fn survives_cuts(seed: u64, prepare: impl Fn(&mut Directory, &mut Rng)) {
     model.reopen(directory, 9);
 }
 
-/// Stops after 30 operations if the journal does not fail.
+/// Runs operations until the journal fails, at most 30 of them.
 fn write_until_failure(journal: &mut Journal<Directory>, model: &mut Model, rng: &mut Rng) {
     for _ in 0..30 {
         match model.step(journal, rng) {

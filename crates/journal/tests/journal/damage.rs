@@ -1,5 +1,4 @@
-//! Flips one bit in each field of each format, fills pages with zeros, and removes the ends of files and whole files. The journal must
-//! report every missing batch.
+//! Bit flips in every field of every format, zeroed pages, and truncated or deleted files. The journal must report every missing batch.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +10,7 @@ use crate::support::{Model, Rng};
 const BATCHES: u64 = 70;
 const PAGE: usize = 4096;
 
-/// The [`BATCHES`] batches lie in two segments.
+/// Creates a journal with [`BATCHES`] batches in two segments.
 fn create_journal() -> (Directory, Model) {
     let mut model = Model::default();
     let mut rng = Rng(5);
@@ -46,8 +45,8 @@ fn missing_after(damage: impl FnOnce(&mut Directory)) -> (u64, DamageReport) {
         missing == 0 || report.is_loss() || report.torn.is_some(),
         "{missing} are missing, but no loss is reported"
     );
-    let named: u64 = report.damaged.iter().map(|(from, through)| through - from + 1).sum();
-    assert_eq!(missing, named + u64::from(report.torn.is_some()), "{report}");
+    let reported: u64 = report.damaged.iter().map(|(from, through)| through - from + 1).sum();
+    assert_eq!(missing, reported + u64::from(report.torn.is_some()), "{report}");
     (missing, report)
 }
 
@@ -86,8 +85,8 @@ fn a_flipped_bit_in_the_last_batch_is_reported_even_without_its_seal() {
         let mut directory = directory.clone();
         directory.damage("2.wal", |bytes| bytes[at] ^= 16);
         let (read, report) = read_batches(&directory, &model);
-        let is_whole = read.len() as u64 == BATCHES;
-        assert_eq!(report.torn, (!is_whole).then_some(BATCHES), "byte {at}");
+        let is_intact = read.len() as u64 == BATCHES;
+        assert_eq!(report.torn, (!is_intact).then_some(BATCHES), "byte {at}");
     }
 }
 
@@ -102,12 +101,12 @@ fn a_page_of_zeros_is_reported() {
         assert!(missing <= 1);
         damaged += report.damaged.len();
     }
-    assert!(damaged > 30, "of two headers, many batches and a seal");
+    assert!(damaged > 30, "the segment has two headers, many batches and a seal");
 }
 
 #[test]
 fn a_truncated_segment_is_reported() {
-    // The second segment header says that the batches up to 63 were synced.
+    // The second segment header records that batches up to 63 were synced.
     let (missing, report) = missing_after_damage_to_last_segment(|bytes| bytes.truncate(4 * PAGE));
     assert!(missing > 20, "{missing}");
     assert_eq!(report.damaged.last().map(|(_, through)| *through), Some(63));
@@ -180,7 +179,7 @@ fn damage_batch(directory: &mut Directory, sequence: u64, rng: &mut Rng) {
 }
 
 #[test]
-fn replay_and_report_equal_what_was_written_and_damaged_however_often() {
+fn replay_and_report_stay_exact_under_repeated_damage() {
     for seed in 0..100 {
         let mut rng = Rng(seed);
         let mut journal = Journal::create(Directory::default(), 1, 3).expect("a new journal");
@@ -204,7 +203,7 @@ fn replay_and_report_equal_what_was_written_and_damaged_however_often() {
             let mut read = Vec::new();
             let take = |sequence, payload: &[u8]| read.push((sequence, payload.to_vec()));
             let (opened, report) = Journal::open(directory, 0, salt, take).expect("the journal opens");
-            assert_eq!(read, Vec::from_iter(intact.iter().map(|it| (*it, payload_of(*it)))), "seed {seed}");
+            assert_eq!(read, Vec::from_iter(intact.iter().map(|&sequence| (sequence, payload_of(sequence)))), "seed {seed}");
             let reported = report.damaged.iter().flat_map(|(from, through)| *from..=*through);
             assert_eq!(BTreeSet::from_iter(reported), unhandled, "seed {seed}");
             assert_eq!((report.lost_segments, report.torn), (Vec::new(), None), "seed {seed}");

@@ -1,4 +1,4 @@
-//! Tests the journal on a directory in memory that loses power, fails and damages data.
+//! Tests of the journal on an in-memory directory that loses power, fails and corrupts data.
 
 mod crash_images;
 mod damage;

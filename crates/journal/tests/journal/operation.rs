@@ -1,4 +1,4 @@
-//! Tests the journal on a disk that works, or that reports its errors.
+//! Tests of the journal on a disk that works, or at least reports its errors.
 
 use cartwheel_journal::simulated_disk::{Directory, PowerCut};
 use cartwheel_journal::{FileError, Files, Journal};
@@ -32,7 +32,7 @@ fn after_a_failed_sync_the_batch_is_durable_in_a_new_file() {
     assert_eq!(
         write_synced(&mut journal, b"milk"),
         Ok(1),
-        "the third one does not, and the batch is written anew"
+        "the third one does not, and the batch is rewritten"
     );
     assert_eq!(write_synced(&mut journal, b"bread"), Ok(2));
     let after = journal.files().after_power_cut(PowerCut::Nothing);
@@ -76,11 +76,11 @@ fn retired_segments_are_reused() {
         (0..10).for_each(|_| model.write(&mut journal, &mut rng).expect("written"));
         let old = journal.rotate().expect("rotated");
         model.checkpoint = model.synced;
-        assert!(journal.bytes() <= 8_192, "a start has little of the journal to read");
+        assert!(journal.bytes() <= 8_192, "a restart has little to replay");
         journal.retire(old).expect("retired");
         sizes.push(journal.files().list().expect("listed").len());
     }
-    assert_eq!(sizes, [3; 20], "a segment, a spare one, and the names of segments");
+    assert_eq!(sizes, [3; 20], "a segment, the spare, and the `segments` file");
     for _ in 0..2 {
         journal.remove_spare().expect("removed, or not there any more");
         assert_eq!(journal.files().list().expect("listed").len(), 2);

@@ -1,4 +1,4 @@
-//! Provides a program that writes a journal, and remembers which batches must be durable.
+//! A model that writes to a journal and tracks which batches must be durable.
 
 use std::collections::BTreeMap;
 
@@ -24,12 +24,12 @@ pub struct Model {
     pub synced: u64,
     /// The batches up to this sequence number are also stored outside of the journal.
     pub checkpoint: u64,
-    /// The program has rotated the journal, and will retire the segments up to this one.
+    /// The last segment to retire, if the journal has been rotated.
     retiring: Option<u64>,
 }
 
 impl Model {
-    /// Does one random operation of a store: it writes a batch, rotates the journal or retires segments.
+    /// Performs one random store operation: writes a batch, rotates the journal or retires segments.
     pub fn step(&mut self, journal: &mut Journal<Directory>, rng: &mut Rng) -> Result<(), FileError> {
         match (rng.below(12), self.retiring) {
             (0, None) => {
@@ -46,7 +46,7 @@ impl Model {
         }
     }
 
-    /// This also syncs the batch, which has a random size of up to 20,000 bytes.
+    /// Writes and syncs a batch of a random size, up to 20,000 bytes.
     pub fn write(&mut self, journal: &mut Journal<Directory>, rng: &mut Rng) -> Result<(), FileError> {
         let bytes_max = [10, 5_000, 20_000][rng.below(3)];
         let batch = vec![u8::try_from(rng.below(256)).expect("a byte"); 1 + rng.below(bytes_max)];
@@ -54,7 +54,7 @@ impl Model {
         let previous = self.written.insert(sequence, batch.clone());
         let written = journal.write(|payload| payload.extend_from_slice(&batch));
         if written == Err(FileError::NoRoom) {
-            // The journal refused the batch, so it must not appear in the journal.
+            // The batch was rejected, so it must not appear in the journal.
             match previous {
                 Some(previous) => self.written.insert(sequence, previous),
                 None => self.written.remove(&sequence),
@@ -66,12 +66,12 @@ impl Model {
         Ok(())
     }
 
-    /// Checks that the journal contains every batch that was synced, and only batches that were written.
+    /// Reopens the journal, and checks that it has every synced batch and only batches that were written.
     pub fn reopen(&mut self, directory: Directory, salt: u32) -> (Journal<Directory>, DamageReport) {
         let mut read = BTreeMap::new();
         let take = |sequence, payload: &[u8]| assert!(read.insert(sequence, payload.to_vec()).is_none());
         let (journal, found) =
-            Journal::open(directory, self.checkpoint, salt, take).expect("a folder can be read");
+            Journal::open(directory, self.checkpoint, salt, take).expect("the directory is readable");
         assert!(!found.is_loss(), "{found}");
         for sequence in self.checkpoint + 1..=self.synced {
             assert!(
@@ -84,7 +84,7 @@ impl Model {
             assert!(self.written.get(sequence) == Some(payload), "{sequence} is not what was written");
         }
         let last = read.last_key_value().map_or(0, |(last, _)| *last);
-        assert!(last <= self.synced + 1, "only one batch can be on its way");
+        assert!(last <= self.synced + 1, "only one batch can be in flight");
         assert_eq!(
             journal.last_sequence(),
             last.max(self.checkpoint).max(journal.last_sequence().min(self.synced))

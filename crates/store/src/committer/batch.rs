@@ -10,15 +10,14 @@ use crate::database::EngineError;
 use crate::engine::{Engine, RecordChange, RecordChanges};
 use crate::record::encode_with_checksum;
 
-/// A key is written to several keyspaces, and to the indexes of their tables. It counts this many times for the size of a batch, so
-/// that a batch of deletes with long keys still fits on a full disk.
+/// How many times a key counts toward the size of a batch. A key is written to several keyspaces and their table indexes, and a batch of deletes with long keys must still fit on a full disk.
 const KEY_WEIGHT: u64 = 16;
 
-/// Updates that are committed together. A later update of a key sees the effect of an earlier one in `records`.
+/// Updates that are committed together. An update sees the effect of earlier updates to its key through `records`.
 pub struct Batch<'a> {
     engine: &'a Engine,
     records: RecordChanges,
-    /// The approximate size of all records: those that the batch writes, and those that it has only read.
+    /// The approximate size of all records that the batch has read or changed.
     record_bytes: u64,
 }
 
@@ -27,10 +26,9 @@ impl<'a> Batch<'a> {
         Self { engine, records: RecordChanges::new(), record_bytes: 0 }
     }
 
-    /// Applies one update to the record, as earlier updates of this batch have left it.
+    /// Applies an update on top of the earlier updates in this batch.
     ///
-    /// A damaged record stays as it is, unless the update is a [`Update::Salvage`]. The record also stays as it is if
-    /// the update would make it too large to be read again.
+    /// A damaged record is left unchanged unless the update is an [`Update::Salvage`]. So is a record that the update would make too large to read back.
     pub fn apply(&mut self, key: &Key, update: &Update) -> Result<Result<Change, UpdateError>, StorageError> {
         let disk_key = encode_key(key);
         let record = match self.records.entry(disk_key.clone()) {
@@ -51,8 +49,8 @@ impl<'a> Batch<'a> {
             Err(refused) => return Ok(Err(refused)),
         };
         if now != record.now {
-            let encode = |now| match record.before.as_ref().and_then(|it| encode_record_amendment(it, now)) {
-                Some(amendment) => Ok(amendment.into()),
+            let encode = |now| match record.before.as_ref().and_then(|before| encode_record_amendment(before, now)) {
+                Some(delta) => Ok(delta.into()),
                 None => encode_or_log(key, &disk_key, now),
             };
             let encoded = now.as_ref().map(encode).transpose()?;
@@ -72,9 +70,9 @@ impl<'a> Batch<'a> {
         self.records.contains_key(&encode_key(key))
     }
 
-    /// Checks whether the batch has only an amendment for `key`.
-    pub fn amends(&self, key: &Key) -> bool {
-        self.records.get(&encode_key(key)).and_then(|it| it.encoded.as_deref()).is_some_and(is_amendment)
+    /// Returns whether the batch holds just a delta for `key`.
+    pub fn has_delta(&self, key: &Key) -> bool {
+        self.records.get(&encode_key(key)).and_then(|record| record.encoded.as_deref()).is_some_and(is_amendment)
     }
 
     pub fn record_bytes(&self) -> u64 {
@@ -85,7 +83,7 @@ impl<'a> Batch<'a> {
         self.records.values().any(RecordChange::is_needed)
     }
 
-    /// Commits the changed records. They are visible when this returns, but not yet durable.
+    /// Commits the changed records. On return they are visible, but not yet durable.
     pub fn commit(mut self) -> Result<(), EngineError> {
         self.records.retain(|_, record| record.is_needed());
         self.engine.commit(&self.records)
@@ -95,7 +93,7 @@ impl<'a> Batch<'a> {
 fn bytes(RecordChange { before, encoded, .. }: &RecordChange) -> u64 {
     match encoded {
         Some(encoded) if !is_amendment(encoded) => encoded.len() as u64,
-        // The commit may have to write an amended record whole.
+        // The commit may have to write the full record instead of the delta.
         _ => before.as_ref().map_or(0, |record| record.siblings.value_bytes()),
     }
 }

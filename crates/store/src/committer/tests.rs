@@ -1,4 +1,4 @@
-//! The tests know the content of each batch, because they fill the queue before the committer reads it.
+//! These tests fill the queue before the committer reads it, which makes the contents of each batch deterministic.
 
 use std::sync::{Arc, Mutex, mpsc};
 
@@ -17,7 +17,7 @@ fn key(name: &str) -> Key {
     Key::new(b"carts", name.as_bytes())
 }
 
-/// Returns the write of a client that has read nothing. `n` identifies the request.
+/// Returns a write with an empty context. `n` identifies the request.
 fn put(n: u64, value: &[u8]) -> Update {
     Update::Coordinate {
         write: Arc::new(Write {
@@ -37,7 +37,7 @@ fn put(n: u64, value: &[u8]) -> Update {
     }
 }
 
-/// Runs a committer with exactly `updates` in its queue, with tickets from 1 on. It returns the completions.
+/// Runs a committer on a queue of exactly `updates`, with tickets starting at 1, and returns the completions.
 fn run_committer(opened: &OpenedStore, updates: Vec<(Key, Update)>) -> Vec<StorageCompletion> {
     let (queue, to_apply) = mpsc::channel();
     for (ticket, (key, update)) in (1..).map(Ticket).zip(updates) {
@@ -89,7 +89,7 @@ fn updates_of_one_key_in_one_batch_see_each_other() {
     assert_eq!(watermarks(&done), [3], "one batch, one sync");
     let record = opened.engine.read(&cart).expect("readable").expect("stored");
     let counters: Vec<u64> = record.siblings.versions().iter().map(|version| version.dot.counter).collect();
-    assert_eq!(counters, [1, 2], "one actor went on counting");
+    assert_eq!(counters, [1, 2], "both dots come from one actor");
     assert_eq!(record.hints, [home]);
     assert_eq!(opened.engine.commits(), 1);
 }
@@ -105,8 +105,7 @@ fn a_long_queue_is_cut_into_batches_with_rising_watermarks() {
     assert_eq!(watermarks(&run_committer(&opened, updates)), [2, 4, 5], "a full MiB closes a batch");
 }
 
-/// An update writes all siblings of its key again. If a batch could change many such records, its size would have no
-/// limit.
+/// Unless it is stored as a delta, an update rewrites all siblings of its key. A batch that could change many large records would be unbounded in size.
 #[test]
 fn a_batch_writes_one_large_record_and_then_only_updates_of_it() {
     let (_dir, opened) = new_store(directory());
@@ -120,11 +119,11 @@ fn a_batch_writes_one_large_record_and_then_only_updates_of_it() {
         StorageCompletion::Applied { ticket, result: Ok(Ok(_)) } => Some(ticket.0),
         _ => None,
     });
-    assert!(applied.eq(1..=6), "all in their order: {done:?}");
+    assert!(applied.eq(1..=6), "all applied in order: {done:?}");
 }
 
 #[test]
-fn a_repeated_request_changes_nothing_and_is_durable_without_another_commit() {
+fn a_retried_request_changes_nothing_and_is_durable_without_another_commit() {
     let (_dir, opened) = new_store(directory());
     run_committer(&opened, vec![(key("alice"), put(1, b"milk"))]);
     let again = run_committer(&opened, vec![(key("alice"), put(1, b"milk"))]);
@@ -132,7 +131,7 @@ fn a_repeated_request_changes_nothing_and_is_durable_without_another_commit() {
     assert_eq!(opened.engine.commits(), 1);
 }
 
-/// Confirms that a home has a state durably. The confirmation must cover everything that was applied before.
+/// A confirmation states that a primary replica has a state durably, so it must cover everything applied before it.
 #[test]
 fn a_confirmation_is_durable_after_what_came_before_it() {
     let (_dir, opened) = new_store(directory());
@@ -186,7 +185,7 @@ fn a_failed_commit_leaves_its_batch_in_doubt_and_fails_all_that_follow() {
     let (_dir, opened) = new_store(directory());
     opened.faults().fail_commits();
     let done = run_committer(&opened, vec![(key("alice"), put(1, b"milk")), (key("bob"), put(2, b"bread"))]);
-    assert!(done[..2].iter().all(|it| matches!(it, StorageCompletion::Applied { result: Ok(Ok(_)), .. })));
+    assert!(done[..2].iter().all(|completion| matches!(completion, StorageCompletion::Applied { result: Ok(Ok(_)), .. })));
     assert_eq!(done[2..], [StorageCompletion::SyncFailed], "neither refused nor durable");
     assert_eq!(run_committer(&opened, vec![(key("alice"), put(3, b"milk"))]), [failed(1)]);
 }

@@ -1,12 +1,8 @@
-//! Runs the background threads of the database: one flushes generations to tables, one merges tables, and one surveys
-//! the index for [removed entries](super::sweep).
+//! The database's background threads: one flushes generations to tables, one merges tables, and one surveys the index for [removed entries](super::sweep).
 //!
-//! Merges have their own thread, so that a long merge does not delay a flush, which would stall the writer. A thread does not
-//! start a flush or a merge for which the disk has too little free space. It tries again later. Until then, the store
-//! refuses updates ([`Database::allowed_updates`](super::Database::allowed_updates)).
+//! Merges have their own thread so that a long merge cannot delay a flush, which would stall the writer. A flush or merge that would not fit on the disk is retried later, and until then the store rejects updates ([`Database::allowed_updates`](super::Database::allowed_updates)).
 //!
-//! A value that was deleted or replaced stays on the disk until its table is merged, which may never happen. So when
-//! there is too little free space, everything is merged into the last level ([`super::reclaim`]).
+//! A deleted or overwritten value stays on disk until its table is merged, which may never happen. When space runs low, everything is therefore merged into the last level ([`super::reclaim`]).
 
 mod merges;
 
@@ -24,34 +20,33 @@ use super::memory::{Garbage, Generation};
 use super::{DatabaseState, EngineError, KEYSPACES, Keyspace};
 use crate::sync::lock;
 
-/// The writer waits while this many generations wait for their flush.
+/// The writer stalls while this many generations are waiting to be flushed.
 const FROZEN_MAX: usize = 2;
-/// The writer slows down while the tables of more flushes are not merged yet ([`batch_pause`]).
+/// The writer is throttled while there are more unmerged flushes than this ([`batch_pause`]).
 const RUNS_WITHOUT_PAUSE: usize = 10;
-/// The writer waits while the tables of this many flushes are not merged yet. Each read looks into all of them.
+/// The writer stalls while there are this many unmerged flushes. Every read has to check all of them.
 const RUNS_MAX: usize = 64;
-/// The limit that replaces [`RUNS_MAX`] while there is too little free space. A merge of more tables would need more
-/// space.
+/// Replaces [`RUNS_MAX`] while disk space is low, because merging more tables needs more space.
 const RUNS_MAX_WITHOUT_ROOM: usize = 20;
-/// The maximum memory of a generation that cannot be frozen because there is too little free space, in bytes.
+/// The most memory, in bytes, that a generation may use while it cannot be frozen for lack of disk space.
 const MEMORY_MAX: u64 = 128 << 20;
 const SMALL_DISK_BYTES: u64 = 16 << 30;
 /// The minimum time between two attempts to free space by merging everything.
 const RECLAIM_INTERVAL: Duration = Duration::from_secs(1);
-/// The pause before a failed flush or merge is tried again.
+/// The delay before a failed flush or merge is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// The pause between two rounds of the survey.
 const SURVEY_PAUSE: Duration = Duration::from_secs(1);
 
-/// These limits depend on the disk: a small disk has no space for merges of large tables.
+/// Limits that scale with the disk, because a small disk has no room to merge large tables.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// The memory at which a generation is frozen.
+    /// The memory usage at which a generation is frozen.
     memory_bytes: u64,
     /// The size of the journal at which a generation is frozen. Small batches take more space there than in memory.
     journal_bytes: u64,
     pub table_bytes: u64,
-    /// The tables of this many flushes are merged together.
+    /// The number of flushes whose tables are merged together.
     merged_flushes: u8,
 }
 
@@ -61,12 +56,12 @@ impl Limits {
             memory_bytes: (disk_bytes / 64).clamp(4 << 20, 48 << 20),
             journal_bytes: (disk_bytes / 16).clamp(16 << 20, 128 << 20),
             table_bytes: (disk_bytes / 1024).clamp(256 << 10, 64 << 20),
-            // Each merge also writes older tables again, so fewer merges write less. But they need more free space.
+            // Every merge also rewrites older tables, so fewer merges write less in total, but need more free space.
             merged_flushes: if disk_bytes < SMALL_DISK_BYTES { 4 } else { 8 },
         }
     }
 
-    /// Returns true if the writer has filled a quarter of the next generation during a flush, or all of it during a merge.
+    /// Returns whether the writer has filled a quarter of the next generation during a flush, or all of it during a merge.
     fn is_backlog(&self, frozen: usize, active_bytes: u64, runs: usize) -> bool {
         let is_flush_late = frozen > 1 || (frozen == 1 && active_bytes > self.memory_bytes / 4);
         is_flush_late || runs > usize::from(self.merged_flushes)
@@ -77,11 +72,11 @@ impl Limits {
 pub struct Tasks {
     state: Mutex<State>,
     changed: Condvar,
-    /// The number of bytes that the largest of the next merges may write.
+    /// The most bytes that any of the upcoming merges may write.
     merge_bytes: AtomicU64,
-    /// The same without the merges of new tables, whose size follows the load.
+    /// Like `merge_bytes`, but excluding merges of newly flushed tables, whose size depends on the load.
     level_merge_bytes: AtomicU64,
-    /// A thread holds this lock while it gives the view new tables.
+    /// Held while new tables are published to the view.
     publishing: Mutex<()>,
     /// The number of merges since the database was opened.
     pub merges: AtomicU64,
@@ -95,18 +90,17 @@ struct State {
     is_merging: bool,
     compactions: Compactions,
     last_reclaim: Option<Instant>,
-    /// The writer must not begin the next batch before this time, unless the merges are done earlier.
+    /// The earliest time at which the writer may start the next batch, unless the merges finish sooner.
     next_batch_at: Option<Instant>,
-    /// There is too little free space for the next flush, or for the next merge. The thread tries again later. Until
-    /// then, the journal contains everything.
+    /// Whether the next flush (or, below, the next merge) is waiting for disk space. Until it is retried, the journal holds everything.
     flush_lacks_room: bool,
     merge_lacks_room: bool,
-    /// A table could not be written, read or registered.
+    /// Whether a table could not be written, read or registered.
     has_failed: bool,
     is_closing: bool,
 }
 
-/// The numbers of the last compactions that were requested, have begun, and have ended. They count from 1.
+/// The numbers of the compactions most recently requested, started and finished, counting from 1.
 #[derive(Clone, Copy, Default)]
 struct Compactions {
     requested: u64,
@@ -115,12 +109,12 @@ struct Compactions {
 }
 
 impl State {
-    /// Returns true if earlier generations still have to be flushed or merged.
+    /// Returns whether earlier generations still have to be flushed or merged.
     fn is_busy(&self) -> bool {
         !self.frozen.is_empty() || self.will_merge()
     }
 
-    /// Returns true if a merge is due or running. Otherwise, the number of runs does not fall.
+    /// Returns whether a merge is due or running. If not, the number of runs will not go down.
     fn will_merge(&self) -> bool {
         self.merges_are_due || self.is_merging
     }
@@ -132,7 +126,7 @@ impl Tasks {
         self.changed.notify_all();
     }
 
-    /// Waits until `is_done` returns true, or until the database is closed.
+    /// Waits until `is_done` returns `true` or the database is closing.
     fn wait(&self, is_done: impl Fn(&State) -> bool) -> MutexGuard<'_, State> {
         let waits = |state: &mut State| !is_done(state) && !state.is_closing;
         self.changed.wait_while(lock(&self.state), waits).unwrap_or_else(PoisonError::into_inner)
@@ -144,7 +138,7 @@ impl Tasks {
     }
 }
 
-/// Owns the threads that flush, merge and survey. Dropping it ends them.
+/// The flush, merge and survey threads. Dropping this stops them.
 pub struct BackgroundThreads {
     shared: Arc<DatabaseState>,
     threads: Vec<JoinHandle<()>>,
@@ -177,7 +171,7 @@ impl Drop for BackgroundThreads {
         self.shared.tasks.change(|state| state.is_closing = true);
         for thread in self.threads.drain(..) {
             if thread.join().is_err() {
-                tracing::error!("a thread of the storage engine has panicked");
+                tracing::error!("a storage engine thread panicked");
             }
         }
     }
@@ -195,27 +189,24 @@ impl DatabaseState {
         }
     }
 
-    /// Returns the number of bytes that must still be written for data that the store already has. What is in memory is
-    /// written twice: a flush writes it to new tables, and the next merge writes these again.
+    /// Returns the number of bytes still to be written for data that the store already has. Data in memory counts twice: a flush writes it to new tables, and the next merge rewrites them.
     pub fn pending_bytes(&self) -> u64 {
         let flushed: u64 =
             self.view().generations.iter().map(|generation| generation.read().table_bytes()).sum();
         2 * flushed + self.tasks.merge_bytes.load(Ordering::Relaxed)
     }
 
-    /// Estimates the size to which the data can grow before the store refuses updates, if it has `bytes` for all its files.
+    /// Estimates how large the data can grow before the store rejects updates, given `bytes` for all its files.
     pub fn capacity_bytes(&self, bytes: u64) -> u64 {
         let Limits { memory_bytes, table_bytes, .. } = self.limits();
         let bytes = bytes.saturating_sub(self.disk_space.reserve());
         let merge_bytes =
             self.tasks.level_merge_bytes.load(Ordering::Relaxed).max(MERGED_TABLES_MAX * table_bytes);
-        // Recent writes take two files of the journal, and count twice as pending. For a small store, none of these parts is larger than
-        // its data.
+        // Recent writes take up two journal files, and count twice as pending. In a small store, none of these parts is larger than the data.
         bytes.saturating_sub(4 * memory_bytes + merge_bytes).max(bytes / 5)
     }
 
-    /// Returns true if the store refuses updates because there is too little free space, or will do so soon. On a small
-    /// disk, this starts early, because new tables that span all keys could no longer be merged once the disk is full.
+    /// Returns whether the store is rejecting updates for lack of space, or soon will. This triggers early on a small disk, because new tables that span all keys could not be merged once the disk is full.
     fn is_room_scarce(&self) -> bool {
         let disk_bytes = self.disk_space.disk_bytes();
         let quarter = if disk_bytes < SMALL_DISK_BYTES { disk_bytes / 4 } else { 0 };
@@ -223,7 +214,7 @@ impl DatabaseState {
         !self.disk_space.has_free(needed.max(quarter))
     }
 
-    /// Returns true if flushes and merges are so far ahead of the writer that their pauses cannot make it wait.
+    /// Returns whether flushes and merges are far enough ahead of the writer that pausing them cannot stall it.
     fn has_slack(&self) -> bool {
         let (frozen, is_closing) = {
             let state = lock(&self.tasks.state);
@@ -233,13 +224,12 @@ impl DatabaseState {
         !(is_closing || self.limits().is_backlog(frozen, active_bytes, self.runs()) || self.is_room_scarce())
     }
 
-    /// Returns true if there is no memory for another batch, because there is too little free space to flush the
-    /// current generation.
+    /// Returns whether there is no memory left for another batch, because the active generation cannot be flushed for lack of disk space.
     pub fn is_memory_full(&self) -> bool {
         self.active().read().bytes as u64 > MEMORY_MAX
     }
 
-    /// The last batch must be synced.
+    /// Freezes the active generation if it has reached its limits. The last batch must have been synced.
     pub fn freeze_if_full(&self) -> Result<(), EngineError> {
         if lock(&self.tasks.state).has_failed {
             return Err(EngineError::Journal("tables cannot be written".into()));
@@ -274,7 +264,7 @@ impl DatabaseState {
         }
     }
 
-    /// Determines when the next batch may begin, after one that takes `bytes` in memory.
+    /// Sets when the next batch may start, after one that used `bytes` of memory.
     pub fn slow_down(&self, bytes: u64) {
         let runs = self.runs();
         if runs > RUNS_WITHOUT_PAUSE {
@@ -284,15 +274,15 @@ impl DatabaseState {
 
     pub fn wait_for_merges(&self) {
         let mut state = lock(&self.tasks.state);
-        let Some(at) = state.next_batch_at.take() else { return };
-        let pause = at.saturating_duration_since(Instant::now());
+        let Some(deadline) = state.next_batch_at.take() else { return };
+        let pause = deadline.saturating_duration_since(Instant::now());
         let waits = |state: &mut State| {
             state.will_merge() && self.runs() > RUNS_WITHOUT_PAUSE && !state.is_closing && !state.has_failed
         };
         drop(self.tasks.changed.wait_timeout_while(state, pause, waits));
     }
 
-    /// Freezes the current generation, so that it will be flushed. The last batch must be synced.
+    /// Freezes the active generation so that it gets flushed. The last batch must have been synced.
     pub fn freeze(&self) -> Result<(), EngineError> {
         self.freeze_with(&mut lock(&self.journal))
     }
@@ -305,11 +295,10 @@ impl DatabaseState {
         Ok(())
     }
 
-    /// Moves all writes into tables, and deletes the files of the journal that held them. Any thread but the one that writes may
-    /// call this.
+    /// Flushes all writes to tables and deletes the journal files that held them. Must not be called from the writer thread.
     pub fn empty_journal(&self) -> Result<(), EngineError> {
         let is_stuck = |state: &State| state.flush_lacks_room || state.has_failed || state.is_closing;
-        let failed = || EngineError::Journal("what was written cannot go into tables".into());
+        let failed = || EngineError::Journal("cannot flush recent writes to tables".into());
         let mut journal = lock(&self.journal);
         // A batch is synced within milliseconds, unless the disk has failed.
         for _ in 0..1_000 {
@@ -323,7 +312,7 @@ impl DatabaseState {
         if !journal.is_durable() {
             return Err(failed());
         }
-        // The next segment would take over the spare file, with its size and its old values.
+        // Otherwise the next segment would reuse the spare file, keeping its size and its old values.
         journal.remove_spare()?;
         self.freeze_with(&mut journal)?;
         let last = journal.last_sequence();
@@ -339,7 +328,7 @@ impl DatabaseState {
         lock(&self.tasks.state).is_closing
     }
 
-    /// Returns the number of the compaction.
+    /// Requests a compaction and returns its number.
     pub fn request_compaction(&self) -> u64 {
         let mut number = 0;
         self.tasks.change(|State { compactions, .. }| {
@@ -349,17 +338,15 @@ impl DatabaseState {
         number
     }
 
-    /// Returns the numbers of the compactions that have begun and ended last.
+    /// Returns the numbers of the last compaction to start and the last to finish.
     pub fn compactions(&self) -> (u64, u64) {
         let Compactions { begun, ended, .. } = lock(&self.tasks.state).compactions;
         (begun, ended)
     }
 
-    /// Starts to drop old values, but not too often, and does not wait for the result. The last batch must be synced.
+    /// Starts reclaiming space from old values, without waiting for the result. Rate-limited. The last batch must have been synced.
     ///
-    /// New deletes are in memory first. The store flushes them to tables only after it has merged the earlier ones.
-    /// Otherwise, `lsm-tree` would first merge overlapping new tables with one another, into a few tables that span all
-    /// keys.
+    /// New deletes start out in memory, and are flushed only after the earlier ones have been merged. Otherwise `lsm-tree` would first merge the overlapping new tables with each other, producing a few tables that span all keys.
     pub fn reclaim_space(&self) {
         let mut state = lock(&self.tasks.state);
         let is_early = state.last_reclaim.is_some_and(|last| last.elapsed() < RECLAIM_INTERVAL);
@@ -372,7 +359,7 @@ impl DatabaseState {
         let is_frozen = self.active().read().bytes > 0
             && self
                 .freeze()
-                .inspect_err(|error| tracing::debug!(%error, "what is in memory stays there"))
+                .inspect_err(|error| tracing::debug!(%error, "cannot freeze the active generation"))
                 .is_ok();
         if !is_frozen {
             self.tasks.change(|state| state.merges_are_due = true);
@@ -384,8 +371,7 @@ impl DatabaseState {
         drop(self.tasks.wait(|state| state.frozen.is_empty() && !state.merges_are_due));
     }
 
-    /// Returns the number of flushes whose tables are not merged yet. The writer must not ask the trees for it, because a
-    /// merge locks its tree while it completes and syncs its last table.
+    /// Returns the number of unmerged flushes. This reads the view because the writer must not block on the trees: a merge locks its tree while it finishes and syncs its last table.
     pub fn runs(&self) -> usize {
         self.view().tables.iter().map(|tables| tables.runs).max().unwrap_or(0)
     }
@@ -412,10 +398,9 @@ impl DatabaseState {
                 if flushed.is_ok() {
                     state.frozen.pop_front();
                 }
-                // This is also necessary after a failure: the merge thread deletes the files that the flush has left
-                // behind.
+                // Also needed after a failure: the merge thread deletes the files that the flush left behind.
                 state.merges_are_due = true;
-                let what = "what was written cannot go into tables";
+                let what = "cannot flush recent writes to tables";
                 state.has_failed |= self.is_permanent(&flushed, &mut state.flush_lacks_room, what);
             });
             if flushed.is_err() {
@@ -424,9 +409,9 @@ impl DatabaseState {
         }
     }
 
-    /// Flushes the oldest generation to tables, and deletes its journal segments. The last of them is `through`.
+    /// Flushes the oldest generation to tables, and deletes its journal segments up to `through`.
     fn flush(&self, through: u64) -> Result<(), EngineError> {
-        // After a failure, the generation may be flushed already, and only its segments have to be deleted.
+        // On a retry, the generation may already be flushed, leaving only its segments to delete.
         let frozen = self.view().generations[1..].last().cloned();
         let last = frozen.as_ref().map_or(0, |oldest| oldest.read().sequence);
         if let Some(oldest) = frozen {
@@ -440,7 +425,7 @@ impl DatabaseState {
             self.publish_tables(|view| drop(view.generations.pop()));
             // While a long merge is running, many flushes can add tables. The next merge needs space for all of them.
             self.update_merge_bytes();
-            // If a reader still has the generation, that reader frees it.
+            // If a reader still holds the generation, that reader frees it.
             let garbage = Arc::into_inner(oldest).map(Generation::into_garbage);
             let earlier = std::mem::replace(&mut *lock(&self.garbage), garbage);
             earlier.into_iter().for_each(Garbage::free_all);
@@ -456,14 +441,14 @@ impl DatabaseState {
         let tree = &self.trees[keyspace as usize];
         let maps = generation.read();
         if maps.last_change(keyspace) <= tree.last_sequence() {
-            // Either there is nothing to flush, or this keyspace was flushed before the flush of another one failed.
+            // Either there is nothing to flush, or this keyspace was flushed before another one's flush failed.
             return Ok(());
         }
         let span = if self.is_room_scarce() { TableSpan::Narrow } else { TableSpan::Any };
         tree.add(span, maps.entries(keyspace).map(Ok))
     }
 
-    /// Replaces the tables of the view with the current ones, and applies `change` to the view at the same time.
+    /// Replaces the view's tables with the current ones, and applies `change` to the view in the same step.
     fn publish_tables(&self, change: impl FnOnce(&mut super::View)) {
         let _publishing = lock(&self.tasks.publishing);
         let tables = self.trees.each_ref().map(|tree| Arc::new(tree.snapshot()));
@@ -475,8 +460,7 @@ impl DatabaseState {
         drop(before);
     }
 
-    /// Returns true if `done` is a permanent failure. It logs each error, but a continuing lack of free space only
-    /// once.
+    /// Returns whether `done` is a permanent failure. Logs every error, but an ongoing lack of space only once.
     fn is_permanent(&self, done: &Result<(), EngineError>, lacks_room: &mut bool, what: &str) -> bool {
         let did_lack_room = std::mem::replace(lacks_room, matches!(done, Err(EngineError::NoRoom)));
         let Err(error) = done else { return false };
@@ -492,8 +476,7 @@ impl DatabaseState {
     }
 }
 
-/// Returns the pause after a batch that takes `bytes` in memory, while the tables of `runs` flushes are not merged yet.
-/// It grows with the square of `runs`. So the writes become as slow as the merges, and never stop for a whole merge.
+/// Returns the pause after a batch that used `bytes` of memory, given `runs` unmerged flushes. It grows quadratically with `runs`, so writes slow to the pace of the merges but never stall for an entire merge.
 fn batch_pause(bytes: u64, runs: usize) -> Duration {
     let excess = runs.saturating_sub(RUNS_WITHOUT_PAUSE) as u64;
     // At 20 runs, this allows about 10 MB per second, and at 40 runs 1 MB.

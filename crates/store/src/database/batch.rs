@@ -1,6 +1,6 @@
-//! Defines batches of changes that are applied together, and their format in the journal.
+//! Atomic batches of changes, and their format in the journal.
 //!
-//! A batch consists of its changes, one after the other. All numbers are little-endian:
+//! A batch is the concatenation of its changes. All numbers are little-endian:
 //!
 //! | bytes | content |
 //! |---|---|
@@ -10,7 +10,7 @@
 //! | 4 | length of the value |
 //! | rest | the key, then the value |
 //!
-//! The [links](super::links) of an amended record have 128 in the place of the keyspace.
+//! The [links](super::links) of a record that is written as a delta have 128 in place of the keyspace.
 
 use std::mem;
 
@@ -27,7 +27,7 @@ use crate::record::encode_with_checksum;
 const HEAD_BYTES: usize = 8;
 const LINKS: u8 = 128;
 
-/// A [`BatchWriter`] writes a batch when it has reached this size.
+/// The size at which a [`BatchWriter`] writes out its batch.
 const WRITER_BATCH_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Debug)]
@@ -40,12 +40,12 @@ pub struct Change {
 #[derive(Clone, Debug, Default)]
 pub struct Batch {
     changes: Vec<Change>,
-    /// These records have a key and an amendment. The commit decides whether the amendment is enough.
-    amended_records: Vec<(Slice, Slice, Record)>,
+    /// The key, delta and resulting record of each delta write. The commit decides whether journaling the delta is enough.
+    delta_records: Vec<(Slice, Slice, Record)>,
     links: Vec<Links>,
     /// The encoded size of the changes.
     bytes: usize,
-    /// The commit fails unless the disk allows these updates with the batch on it. `None`: the batch may use the whole reserve.
+    /// The updates that the disk must still allow after this batch, or else the commit fails. `None` if the batch may use up the entire reserve.
     pub needs: Option<AllowedUpdates>,
 }
 
@@ -54,7 +54,7 @@ impl Batch {
         Self { changes: Vec::with_capacity(changes), ..Self::default() }
     }
 
-    /// Sets `key` to `value`. Like `remove` and `push`, it panics if the key is empty or longer than [`KEY_BYTES_MAX`].
+    /// Sets `key` to `value`. Like `remove` and `push`, panics if the key is empty or longer than [`KEY_BYTES_MAX`].
     pub fn insert(&mut self, keyspace: Keyspace, key: impl Into<Slice>, value: impl Into<Slice>) {
         self.push(Change { keyspace, key: key.into(), value: Some(value.into()) });
     }
@@ -69,25 +69,25 @@ impl Batch {
         self.changes.push(change);
     }
 
-    /// Sets `key` to `record`. `amendment` must lead there from the stored record, and the batch must not change the key otherwise.
-    pub fn amend(&mut self, key: impl Into<Slice>, amendment: impl Into<Slice>, record: Record) {
-        self.amended_records.push((key.into(), amendment.into(), record));
+    /// Sets `key` to `record`. `delta` must turn the stored record into `record`, and the batch must contain no other change to the key.
+    pub fn insert_delta(&mut self, key: impl Into<Slice>, delta: impl Into<Slice>, record: Record) {
+        self.delta_records.push((key.into(), delta.into(), record));
     }
 
-    /// Writes each amended record as links, or whole if `links_for` says that they are not enough. It returns all links.
+    /// Writes each delta as links, or as the full record if `links_for` reports that links are not enough. Returns the links in both cases.
     pub fn link(
         &mut self,
         links_for: impl Fn(&Slice, Slice) -> Option<(Links, bool)>,
     ) -> Result<Vec<Links>, EngineError> {
         let mut all = Vec::new();
-        for (key, amendment, record) in mem::take(&mut self.amended_records) {
-            let found = links_for(&key, amendment);
+        for (key, delta, record) in mem::take(&mut self.delta_records) {
+            let found = links_for(&key, delta);
             if let Some((links, true)) = &found {
                 self.links.push(links.clone());
             } else {
-                let whole = encode_with_checksum(&key, &record);
-                let whole = whole.map_err(|error| EngineError::Journal(error.to_string()))?;
-                self.insert(Keyspace::Records, key, Bytes::from(whole));
+                let full = encode_with_checksum(&key, &record);
+                let full = full.map_err(|error| EngineError::Journal(error.to_string()))?;
+                self.insert(Keyspace::Records, key, Bytes::from(full));
             }
             all.extend(found.map(|(links, _)| links));
         }
@@ -99,7 +99,7 @@ impl Batch {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.changes.is_empty() && self.amended_records.is_empty()
+        self.changes.is_empty() && self.delta_records.is_empty()
     }
 
     pub fn changes(&self) -> &[Change] {
@@ -110,7 +110,7 @@ impl Batch {
         self.bytes
     }
 
-    /// Estimates the space that the changes take: in the journal, in the tables of their flush, and in those of the next merge.
+    /// Estimates the disk space that the changes need: in the journal, in the flushed tables, and in the output of the next merge.
     pub fn disk_bytes(&self) -> u64 {
         let in_index = |Change { key, value, .. }: &Change| {
             index_bytes(key.len(), value.as_ref().map_or(0, |value| value.len()))
@@ -126,7 +126,7 @@ impl Batch {
         into.reserve(self.bytes);
         let mut put = |kind: [u8; 2], key: &[u8], value: &[u8]| {
             let key_bytes = u16::try_from(key.len()).expect("checked when it was added");
-            let value_bytes = u32::try_from(value.len()).expect("a value has less than 4 GiB");
+            let value_bytes = u32::try_from(value.len()).expect("a value is smaller than 4 GiB");
             into.extend(kind);
             into.extend(key_bytes.to_le_bytes());
             into.extend(value_bytes.to_le_bytes());
@@ -160,8 +160,7 @@ impl Batch {
         Some(batch)
     }
 
-    /// Returns the changes. Their keys are copied to one buffer, because the memory keeps them for long, and two allocations
-    /// for each key would take longer than the copy.
+    /// Returns the changes, with their keys copied into one buffer. Keys stay in memory for a long time, and two allocations per key would cost more than the copy.
     pub fn into_changes(self) -> impl Iterator<Item = Change> {
         let mut keys = BytesMut::with_capacity(self.changes.iter().map(|change| change.key.len()).sum());
         self.changes.into_iter().map(move |change| {
@@ -171,7 +170,7 @@ impl Batch {
     }
 }
 
-/// Writes any number of changes in durable batches, for work that need not take effect as a whole.
+/// Writes any number of changes as a series of durable batches, for work that need not be atomic.
 pub struct BatchWriter<'a> {
     database: &'a Database,
     batch: Batch,

@@ -1,5 +1,4 @@
-//! Keeps a record as the journal has it: whole at its first writes in a generation, and then as amendments. Tables have only whole
-//! records.
+//! A record in memory, in the form that the journal has it: in full for its first writes in a generation, then as a chain of deltas. Tables only hold full records.
 
 use std::sync::{Arc, Mutex};
 
@@ -11,71 +10,69 @@ use super::Slice;
 use crate::record::{Damage, decode_with_checksum, encode_with_checksum};
 use crate::sync::lock;
 
-/// An amendment takes about as long to apply as this many bytes of a whole record take to decode.
-const AMENDMENT_COST_BYTES: usize = 1 << 10;
+/// Applying a delta takes about as long as decoding this many bytes of a full record.
+const DELTA_COST_BYTES: usize = 1 << 10;
 
 #[derive(Clone)]
 pub enum StoredValue {
-    Whole(Slice),
+    Full(Slice),
     Chain(Chain),
 }
 
-/// Earlier forms of a chain share its list of amendments, and use only the beginning.
+/// A full record followed by deltas. Older versions of a chain share its list of deltas, and use only a prefix of it.
 #[derive(Clone)]
 pub struct Chain {
     pieces: Arc<Pieces>,
-    amendments: usize,
-    amendment_bytes: usize,
+    deltas: usize,
+    delta_bytes: usize,
 }
 
 struct Pieces {
     key: Slice,
-    whole: Slice,
-    amendments: Mutex<Vec<Slice>>,
+    full: Slice,
+    deltas: Mutex<Vec<Slice>>,
 }
 
 impl StoredValue {
     pub fn bytes(&self) -> usize {
         match self {
-            Self::Whole(value) => value.len(),
-            Self::Chain(chain) => chain.pieces.whole.len() + chain.amendment_bytes,
+            Self::Full(value) => value.len(),
+            Self::Chain(chain) => chain.pieces.full.len() + chain.delta_bytes,
         }
     }
 
-    /// A chain ends when its amendments cost as much as the whole record. So whole records at most double the cost of the
-    /// amendments, and the amendments at most double the cost of a read.
-    pub fn has_room_for(&self, amendment: &[u8]) -> bool {
-        let (whole, cost) = match self {
-            Self::Whole(value) => (value, 0),
-            Self::Chain(it) => (&it.pieces.whole, it.amendment_bytes + it.amendments * AMENDMENT_COST_BYTES),
+    /// Returns whether the chain can take another delta. A chain ends when its deltas cost as much as the full record, so full records at most double the cost of writing deltas, and deltas at most double the cost of a read.
+    pub fn has_room_for(&self, delta: &[u8]) -> bool {
+        let (full, cost) = match self {
+            Self::Full(value) => (value, 0),
+            Self::Chain(chain) => (&chain.pieces.full, chain.delta_bytes + chain.deltas * DELTA_COST_BYTES),
         };
-        cost + amendment.len() <= whole.len()
+        cost + delta.len() <= full.len()
     }
 
-    /// This must be the latest value of `key`.
-    pub fn amended(&self, key: &Slice, amendment: Slice) -> Self {
+    /// Returns this value with a delta appended. `self` must be the latest value of `key`.
+    pub fn with_delta(&self, key: &Slice, delta: Slice) -> Self {
         let mut chain = match self {
             Self::Chain(chain) => chain.clone(),
-            Self::Whole(whole) => {
-                let pieces = Pieces { key: key.clone(), whole: whole.clone(), amendments: Mutex::default() };
-                Chain { pieces: Arc::new(pieces), amendments: 0, amendment_bytes: 0 }
+            Self::Full(full) => {
+                let pieces = Pieces { key: key.clone(), full: full.clone(), deltas: Mutex::default() };
+                Chain { pieces: Arc::new(pieces), deltas: 0, delta_bytes: 0 }
             }
         };
-        chain.amendments += 1;
-        chain.amendment_bytes += amendment.len();
-        lock(&chain.pieces.amendments).push(amendment);
+        chain.deltas += 1;
+        chain.delta_bytes += delta.len();
+        lock(&chain.pieces.deltas).push(delta);
         Self::Chain(chain)
     }
 
-    /// For a chain, this takes as long as the record is large, so the caller must hold no lock that a commit needs. A chain that
-    /// cannot be decoded becomes a damaged record, which the core rebuilds from the other homes.
-    pub fn into_whole(self) -> Slice {
+    /// Returns the encoded full record. For a chain, this takes time proportional to the record's size, so the caller must not hold any lock that a commit needs. A chain that cannot be decoded turns into a damaged record, which the core rebuilds from the other primary replicas.
+    pub fn into_full(self) -> Slice {
         let chain = match self {
-            Self::Whole(value) => return value,
+            Self::Full(value) => return value,
             Self::Chain(chain) => chain,
         };
         let record =
-            chain.decode().inspect_err(|damage| tracing::error!(%damage, "an amended record is corrupt"));
+            chain.decode().inspect_err(|damage| tracing::error!(%damage, "a record's delta chain is corrupt"));
         let encoded = record.ok().and_then(|record| encode_with_checksum(&chain.pieces.key, &record).ok());
         Bytes::from(encoded.unwrap_or_default()).into()
     }
@@ -83,9 +80,9 @@ impl StoredValue {
 
 impl Chain {
     pub fn decode(&self) -> Result<Record, Damage> {
-        let amendments = lock(&self.pieces.amendments)[..self.amendments].to_vec();
-        let whole = decode_with_checksum(&self.pieces.key, &self.pieces.whole.clone().into())?;
-        let amend = |record, amendment: Slice| decode_amended_record(&record, &amendment.into());
-        Ok(amendments.into_iter().try_fold(whole, amend)?)
+        let deltas = lock(&self.pieces.deltas)[..self.deltas].to_vec();
+        let full = decode_with_checksum(&self.pieces.key, &self.pieces.full.clone().into())?;
+        let apply = |record, delta: Slice| decode_amended_record(&record, &delta.into());
+        Ok(deltas.into_iter().try_fold(full, apply)?)
     }
 }

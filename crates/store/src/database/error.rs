@@ -8,7 +8,7 @@ use crate::file_system::{is_disk_full, is_unreadable};
 
 #[derive(Debug, Error)]
 pub enum EngineError {
-    /// The failed operation has changed nothing.
+    /// The disk is full, and the operation had no effect.
     #[error("no room on the disk")]
     NoRoom,
     #[error(transparent)]
@@ -24,7 +24,7 @@ impl EngineError {
         Self::Damaged(format!("{} is damaged: {reason}", path.display()))
     }
 
-    /// Unreadable data counts as damage too.
+    /// Returns whether the error indicates damaged or unreadable data.
     pub(crate) fn is_damage(&self) -> bool {
         match self {
             Self::Damaged(_) => true,
@@ -33,7 +33,7 @@ impl EngineError {
         }
     }
 
-    /// A read returns these kinds if a damaged table contains a wrong length or position.
+    /// Returns whether an I/O error indicates damage. A corrupt length or offset in a table causes these error kinds.
     pub(crate) fn is_io_damage(error: &io::Error) -> bool {
         use io::ErrorKind::{InvalidData, InvalidInput, UnexpectedEof};
         is_unreadable(error) || matches!(error.kind(), UnexpectedEof | InvalidInput | InvalidData)

@@ -1,4 +1,4 @@
-//! Manages the files of a journal, in a directory on a real disk.
+//! The journal's files, in a directory on a real disk.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -11,10 +11,10 @@ use cartwheel_journal::{FileError, Files};
 
 use crate::file_system::{is_disk_full, sync_directory};
 
-/// After a read error, the file is read in pieces of this size.
+/// After a read error, the file is reread in chunks of this size.
 const PIECE: u64 = 4096;
 
-/// Keeps each file open once it has been written.
+/// A journal directory. Files stay open once they have been written to.
 #[derive(Debug)]
 pub struct Directory {
     path: PathBuf,
@@ -95,13 +95,13 @@ fn read(path: &Path, bytes: Range<u64>) -> io::Result<Vec<u8>> {
     let mut content = vec![0; len];
     if let Err(error) = file.read_exact_at(&mut content, bytes.start) {
         let path = path.display();
-        tracing::error!(%path, %error, "a file of the journal cannot be read as a whole");
+        tracing::error!(%path, %error, "part of a journal file is unreadable");
         read_pieces(&file, bytes.start, &mut content);
     }
     Ok(content)
 }
 
-/// Fills the unreadable pieces with zeros.
+/// Reads chunk by chunk, zeroing the unreadable ones.
 fn read_pieces(file: &File, from: u64, content: &mut [u8]) {
     for (at, piece) in (from..).step_by(PIECE as usize).zip(content.chunks_mut(PIECE as usize)) {
         if file.read_exact_at(piece, at).is_err() {

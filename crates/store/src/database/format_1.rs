@@ -1,8 +1,6 @@
-//! Converts a database of format 1, which fjall wrote, to the current format. The tables stay as they are. The content
-//! of the old journal goes to a new journal.
+//! Conversion of a format 1 database, written by fjall, to the current format. The tables are kept as they are, and the contents of the old journal are copied to a new one.
 //!
-//! The directory of the old database contains the files `N.jnl` of its [journal](journal), and the directories
-//! `keyspaces/N` with the tables of each keyspace. The tables of keyspace 0 contain the names of the others.
+//! The old database directory contains the `N.jnl` files of its [journal](journal), and a `keyspaces/N` directory of tables for each keyspace. Keyspace 0 holds the names of the others.
 
 mod journal;
 
@@ -27,9 +25,7 @@ pub fn exists(path: &Path) -> bool {
     path.join("keyspaces").is_dir()
 }
 
-/// Converts the database in `from` to a new one in `to`, where nothing may exist yet. The old database stays as it is.
-/// The new one is durable, except for the name of its directory. The function returns false if batches of the old
-/// journal that were synced could not be read.
+/// Converts the database in `from` to a new one in `to`, which must not exist yet. The old database is left untouched, and the new one is durable except for its directory's own name. Returns `false` if synced batches in the old journal were unreadable.
 ///
 /// Damaged tables are copied as they are.
 pub fn convert(from: &Path, to: &Path) -> Result<bool, EngineError> {
@@ -41,7 +37,7 @@ pub fn convert(from: &Path, to: &Path) -> Result<bool, EngineError> {
         let path = to.join(keyspace.name());
         match numbers.iter().find(|(_, of)| **of == keyspace) {
             Some((number, _)) => link_tree(&tree(from, *number), &path)?,
-            // Older releases did not have these indexes. They are built from the records.
+            // Older releases lacked these indexes, so they are built from the records.
             None if matches!(keyspace, Keyspace::Tombstones | Keyspace::Index) => drop(files.create(&path)?),
             // Opening the new database reports that the keyspace is missing.
             None => continue,
@@ -53,7 +49,7 @@ pub fn convert(from: &Path, to: &Path) -> Result<bool, EngineError> {
         }
     }
     let mut recent = JournalChanges { in_tables, ..JournalChanges::default() };
-    let is_whole = recent.read(from, &numbers)?;
+    let is_intact = recent.read(from, &numbers)?;
     for keyspace in KEYSPACES.into_iter().filter(|keyspace| recent.is_cleared[*keyspace as usize]) {
         let path = to.join(keyspace.name());
         fs::remove_dir_all(&path)?;
@@ -61,10 +57,10 @@ pub fn convert(from: &Path, to: &Path) -> Result<bool, EngineError> {
     }
     recent.write(to, in_tables.into_iter().flatten().max().unwrap_or(0) + 1)?;
     sync_directory(to)?;
-    Ok(is_whole)
+    Ok(is_intact)
 }
 
-/// Compares all tables with their checksums.
+/// Verifies the checksums of all tables.
 pub fn check(path: &Path) -> Result<(), EngineError> {
     for entry in fs::read_dir(path.join("keyspaces"))? {
         let tree = entry?.path();
@@ -89,7 +85,7 @@ fn numbers(files: &Caches, from: &Path, scratch: &Path) -> Result<BTreeMap<u64, 
     fs::remove_dir_all(scratch)?;
     let names = match names {
         Err(error) if error.is_damage() => {
-            tracing::error!(%error, "the names of keyspaces cannot be read: they are taken to be in the usual order");
+            tracing::error!(%error, "cannot read the keyspace names; assuming the default order");
             return Ok((1..).zip(KEYSPACES).collect());
         }
         names => names?,
@@ -99,7 +95,7 @@ fn numbers(files: &Caches, from: &Path, scratch: &Path) -> Result<BTreeMap<u64, 
     Ok(names.iter().filter_map(|(key, name)| Some((number(key)?, keyspace(name)?))).collect())
 }
 
-/// Copies a tree, durably. The two trees share the files of their tables, which are never changed.
+/// Durably copies a tree. The two trees share their table files, which are immutable.
 fn link_tree(from: &Path, to: &Path) -> io::Result<()> {
     let old_tables = from.join("tables");
     let tables = to.join("tables");
@@ -121,7 +117,7 @@ fn link_tree(from: &Path, to: &Path) -> io::Result<()> {
     sync_directory(to)
 }
 
-/// Copies a file. An unreadable file is logged and left out. Opening the copy then reports that it is missing.
+/// Copies a file. An unreadable file is logged and skipped, and opening the copied tree then reports it as missing.
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
     match fs::copy(from, to) {
         Err(error) if is_unreadable(&error) => {
@@ -138,22 +134,22 @@ struct JournalChanges {
     /// The last batch in the tables of each keyspace.
     in_tables: [Option<u64>; KEYSPACES.len()],
     changes: [BTreeMap<Slice, Option<Slice>>; KEYSPACES.len()],
-    /// The journal has cleared the keyspace, so its tables are obsolete.
+    /// Whether the journal has cleared each keyspace, which makes its tables obsolete.
     is_cleared: [bool; KEYSPACES.len()],
 }
 
 impl JournalChanges {
-    /// Reads the journal of the database in `from`. It returns false if batches that were synced could not be read.
+    /// Reads the journal of the database in `from`. Returns `false` if synced batches were unreadable.
     fn read(&mut self, from: &Path, numbers: &BTreeMap<u64, Keyspace>) -> Result<bool, EngineError> {
         let directory = Directory::new(from);
         let names = directory.list()?;
         let files: BTreeSet<u64> =
             names.iter().filter_map(|name| name.strip_suffix(".jnl")?.parse().ok()).collect();
         let (Some(oldest), Some(newest)) = (files.first().copied(), files.last().copied()) else {
-            tracing::error!(path = %from.display(), "the journal is gone");
+            tracing::error!(path = %from.display(), "the journal is missing");
             return Ok(false);
         };
-        let mut is_whole = files.len() as u64 == newest - oldest + 1;
+        let mut is_intact = files.len() as u64 == newest - oldest + 1;
         let mut last = None;
         for file in files {
             let name = format!("{file}.jnl");
@@ -163,32 +159,32 @@ impl JournalChanges {
                 });
             if found.is_damaged || (found.is_torn && file != newest) {
                 tracing::error!(path = %from.display(), name, "batches of the journal cannot be read");
-                is_whole = false;
+                is_intact = false;
             } else if found.is_torn {
-                tracing::info!(path = %from.display(), name, "cut off what was being written last");
+                tracing::info!(path = %from.display(), name, "dropped an incomplete last batch");
             }
         }
-        Ok(is_whole)
+        Ok(is_intact)
     }
 
     fn take(&mut self, sequence: u64, entry: Entry, numbers: &BTreeMap<u64, Keyspace>) {
         let (Entry::Change(number, ..) | Entry::Clear(number)) = &entry;
         let Some(&keyspace) = numbers.get(number) else { return };
-        let place = keyspace as usize;
+        let index = keyspace as usize;
         match entry {
-            Entry::Change(_, key, value) if Some(sequence) > self.in_tables[place] => {
-                self.changes[place].insert(key, value);
+            Entry::Change(_, key, value) if Some(sequence) > self.in_tables[index] => {
+                self.changes[index].insert(key, value);
             }
             Entry::Change(..) => {}
             Entry::Clear(_) => {
-                self.is_cleared[place] = true;
-                self.in_tables[place] = None;
-                self.changes[place] = BTreeMap::new();
+                self.is_cleared[index] = true;
+                self.in_tables[index] = None;
+                self.changes[index] = BTreeMap::new();
             }
         }
     }
 
-    /// Writes the changes to a new journal in `to`, whose first batch has the number `first`.
+    /// Writes the changes to a new journal in `to`, starting at sequence number `first`.
     fn write(self, to: &Path, first: u64) -> Result<(), EngineError> {
         let mut journal = Journal::create(Directory::new(to), first, salt()?)?;
         let mut write = |batch: Batch| -> Result<(), EngineError> {

@@ -1,5 +1,4 @@
-//! Remembers where a database may lack records, from the moment at which damage is found until the node has taken over the
-//! task to fetch them.
+//! The token ranges in which a database may be missing records. They are kept from the moment damage is found until the node has taken responsibility for fetching them.
 //!
 //! The file has one byte for each flag, then the first and last token of each range, then a crc32c. All numbers are little-endian.
 
@@ -13,7 +12,7 @@ use super::removals::{with_checksum, without_checksum};
 use crate::file_system::{replace, sync_directory};
 
 const FILE: &str = "gaps";
-/// More ranges are replaced by one for all keys.
+/// Beyond this many ranges, a single range of all tokens is stored instead.
 const RANGES_MAX: usize = 1_024;
 
 pub type Tokens = RangeInclusive<u64>;
@@ -23,14 +22,14 @@ pub const ALL_TOKENS: Tokens = 0..=u64::MAX;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Gaps {
     pub tokens: Vec<Tokens>,
-    /// The store cannot rule out that it shows values whose tombstones were reaped.
+    /// Whether the store may expose values whose tombstones have been reaped.
     pub may_hold_reaped: bool,
-    /// The store has done its own part: its indexes match the remaining records, and it has a new id.
+    /// Whether the store has finished its part of the repair: its indexes match the remaining records, and it has a new ID.
     pub is_repaired: bool,
 }
 
 impl Gaps {
-    /// Returns `None` if the database in `database` lacks nothing. A file that cannot be read stands for the worst case.
+    /// Returns `None` if the database in `database` has no gaps. An unreadable file is treated as the worst case.
     pub fn read(database: &Path) -> Option<Self> {
         let bytes = match fs::read(database.join(FILE)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
@@ -44,7 +43,7 @@ impl Gaps {
         Some(Self { tokens, may_hold_reaped: *may_hold_reaped == 1, is_repaired: *is_repaired == 1 })
     }
 
-    /// Adds new damage durably. Call this before anything that removes its traces.
+    /// Durably records new damage. Must be called before anything erases the evidence of it.
     pub fn add(database: &Path, tokens: impl IntoIterator<Item = Tokens>) -> Result<Self, EngineError> {
         let mut gaps = Self { is_repaired: false, ..Self::read(database).unwrap_or_default() };
         gaps.tokens.extend(tokens);
@@ -68,8 +67,7 @@ impl Gaps {
     }
 }
 
-/// Returns the token with which the key of a record begins. Missing bytes count as zeros, so that tokens are always in the
-/// order of their keys.
+/// Returns the token at the start of a record's key. Short keys are padded with zeros, so that tokens always sort like their keys.
 pub fn token_of(key: &[u8]) -> u64 {
     let mut token = [0; 8];
     let length = key.len().min(token.len());

@@ -1,4 +1,4 @@
-//! Shows the size and the health of a running database.
+//! The size and health of a running database.
 
 use std::fs;
 use std::path::Path;
@@ -9,33 +9,33 @@ use crate::sync::lock;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskUsage {
-    /// The size of the disk, and the space on it that the store may use.
+    /// The size of the disk. `free_bytes` is the free space on it that the store may use.
     pub disk_bytes: u64,
     pub free_bytes: u64,
-    /// The store refuses writes with less free space.
+    /// The free space below which the store rejects writes.
     pub needed_bytes: u64,
     /// The size of the tables and the journal.
     pub store_bytes: u64,
-    /// The size of the tables, and of the writes that are not in tables yet.
+    /// The size of the tables plus the writes that have not been flushed yet.
     pub data_bytes: u64,
-    /// The store refuses writes when its data has about this size.
+    /// The approximate data size at which the store starts rejecting writes.
     pub capacity_bytes: u64,
     /// The size of the values that were deleted since the last compaction.
     pub deleted_bytes: u64,
     /// The number of flushes whose tables are not merged yet.
     pub unmerged_flushes: u64,
     pub merges: u64,
-    /// The numbers of the compactions that have begun and ended last, counted from 1 since the store was opened.
+    /// The number of the last compaction to start (and, below, to finish), counting from 1 since the store was opened.
     pub compaction_begun: u64,
     pub compaction_ended: u64,
 }
 
 impl Database {
-    /// Asks the file system, but waits for no flush or merge.
+    /// Returns the disk usage. Queries the file system, but never waits for a flush or merge.
     pub fn usage(&self) -> DiskUsage {
         let shared = &self.shared;
         let (compaction_begun, compaction_ended) = shared.compactions();
-        // The files include the tables that flushes and merges are writing.
+        // This includes the tables that flushes and merges are still writing.
         let tables: u64 = shared.trees.iter().map(|tree| size_of_files(&tree.table_folder())).sum();
         let store_bytes = tables + size_of_files(self.path());
         let free_bytes = shared.disk_space.free_bytes();
@@ -58,12 +58,12 @@ impl Database {
         self.shared.store_bytes()
     }
 
-    /// Returns the number of the compaction.
+    /// Requests a compaction and returns its number.
     pub fn request_compaction(&self) -> u64 {
         self.shared.request_compaction()
     }
 
-    /// The thread that writes must not call this.
+    /// Flushes all writes to tables. Must not be called from the writer thread.
     pub fn empty_journal(&self) -> Result<(), EngineError> {
         self.shared.empty_journal()
     }
@@ -83,19 +83,19 @@ impl Database {
         tables
     }
 
-    /// Compares a table with its checksum, unless a merge has replaced it. `goes_on` gets the number of bytes of each step.
+    /// Verifies a table's checksum, unless a merge has replaced the table. `keep_going` is called with the number of bytes in each step, and can stop the check.
     pub fn check_table(
         &self,
         keyspace: Keyspace,
         number: u64,
-        goes_on: impl FnMut(u64) -> bool,
+        keep_going: impl FnMut(u64) -> bool,
     ) -> Result<(), EngineError> {
         let table =
-            self.shared.trees[keyspace as usize].tables().into_iter().find(|it| it.number() == number);
-        table.map_or(Ok(()), |table| table.check(goes_on))
+            self.shared.trees[keyspace as usize].tables().into_iter().find(|table| table.number() == number);
+        table.map_or(Ok(()), |table| table.check(keep_going))
     }
 
-    /// Writes damaged lists of tables and a damaged log of removals anew, and gives their names to `report`.
+    /// Rewrites any damaged table lists and a damaged removal log, and passes their names to `report`.
     pub fn restore_small_files(&self, report: impl Fn(&str)) -> Result<(), EngineError> {
         for (keyspace, tree) in KEYSPACES.into_iter().zip(&self.shared.trees) {
             if tree.is_list_damaged() {
@@ -104,9 +104,9 @@ impl Database {
             }
         }
         let pruning = lock(&self.shared.pruning);
-        let is_whole = self.shared.removals.is_whole();
+        let is_intact = self.shared.removals.is_intact();
         drop(pruning);
-        if !is_whole {
+        if !is_intact {
             report(&format!("engine/{}", removals::FILE));
             self.shared.prune_removals()?;
         }
@@ -114,7 +114,7 @@ impl Database {
     }
 }
 
-/// Leaves out the directories.
+/// Returns the total size of the files in `dir`, excluding subdirectories.
 fn size_of_files(dir: &Path) -> u64 {
     let files = fs::read_dir(dir).into_iter().flatten().filter_map(|entry| entry.ok()?.metadata().ok());
     files.filter(fs::Metadata::is_file).map(|file| file.len()).sum()

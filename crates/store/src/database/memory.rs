@@ -1,4 +1,4 @@
-//! Keeps the writes that are not in tables yet.
+//! The in-memory writes that have not been flushed to tables yet.
 
 mod map;
 
@@ -17,12 +17,12 @@ use super::{KEYSPACES, KeyRange, Keyspace, Slice};
 use crate::sync::lock;
 use crate::yielding::{Turns, yielding};
 
-/// The approximate memory of an entry, without the bytes of its key and value.
+/// The approximate memory overhead of an entry, excluding its key and value.
 const ENTRY_BYTES: usize = 128;
-/// A scan sorts this many keys at a time, and then lets the writer in.
+/// How many keys a scan sorts at a time before letting the writer in.
 const SORT_STEP: usize = 256;
 
-/// A key and its value. `None`: the key was removed.
+/// A key and its value, or `None` if the key was removed.
 pub type Write = (Slice, Option<StoredValue>);
 
 /// The writes between two freezes, in one map for each keyspace. They are flushed to tables together, and their journal
@@ -34,7 +34,7 @@ pub struct Generation(RwLock<Maps>);
 pub struct Maps {
     keyspaces: [Map<Versions>; KEYSPACES.len()],
     last_links: LastLinks,
-    /// The approximate memory of all entries.
+    /// The approximate memory usage of all entries.
     pub bytes: usize,
     /// The space that the entries will take in the indexes of tables.
     index_bytes: usize,
@@ -61,7 +61,7 @@ impl Version {
 }
 
 impl Generation {
-    /// Creates an empty generation, for the writes after the batch `sequence`. It has room for as many keys as this one.
+    /// Creates an empty generation for the writes after batch `sequence`, with capacity for as many keys as this one.
     pub fn successor(&self, sequence: u64) -> Self {
         let keyspaces = self.read().keyspaces.each_ref().map(|map| Map::with_capacity(map.len() * 9 / 8));
         Self(RwLock::new(Maps { keyspaces, sequence, ..Maps::default() }))
@@ -70,7 +70,7 @@ impl Generation {
     pub fn into_garbage(self) -> Garbage {
         let maps = self.0.into_inner().unwrap_or_else(PoisonError::into_inner);
         let mut entries = maps.keyspaces.map(Map::into_entries);
-        // Each round takes one entry of each keyspace, because the writes have allocated them side by side.
+        // Each round frees one entry per keyspace, because the writes allocated them side by side.
         let free_round = move || {
             let entries = entries.iter_mut().filter_map(Iterator::next);
             entries.map(|(key, versions)| key.len() + versions.latest.bytes()).reduce(usize::saturating_add)
@@ -78,7 +78,7 @@ impl Generation {
         Garbage(Box::new(iter::from_fn(free_round).fuse()))
     }
 
-    /// Sorts the keys that `keyspace` has now in `range`. Each step offers the core to other threads.
+    /// Sorts the keys that `keyspace` currently has in `range`, yielding the CPU between steps.
     pub fn sort(&self, keyspace: Keyspace, range: &KeyRange) {
         let keys = self.read().keyspaces[keyspace as usize].len();
         let mut turns = Turns::default();
@@ -88,7 +88,7 @@ impl Generation {
     }
 
     pub fn read(&self) -> RwLockReadGuard<'_, Maps> {
-        // The lock can be used after a panic: if a thread has panicked during a write, the store is fenced.
+        // Poisoning can be ignored: if a thread panicked during a write, the store is fenced.
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -97,12 +97,11 @@ impl Generation {
     }
 }
 
-/// The memory of a generation that is in the tables. The writer frees as much of it as it allocates, so the allocator uses the
-/// same pages again. Otherwise it would return them to the operating system, and each new page would cost a fault.
+/// The memory of a flushed generation. The writer frees as much of it as it allocates, so that the allocator reuses the same pages. Otherwise the allocator would return them to the OS, and every new page would cause a page fault.
 pub struct Garbage(Box<dyn Iterator<Item = usize> + Send>);
 
 impl Garbage {
-    /// Offers the core to other threads in between, because a full generation takes dozens of milliseconds to free.
+    /// Frees everything, yielding the CPU in between, because a full generation takes dozens of milliseconds to free.
     pub fn free_all(self) {
         yielding(self.0).for_each(drop);
     }
@@ -122,8 +121,7 @@ impl Maps {
         (self.bytes + self.index_bytes) as u64
     }
 
-    /// Applies a whole batch. `last_snapshot` is the newest sequence number that a snapshot sees. `None`: there are no
-    /// snapshots.
+    /// Applies a batch. `last_snapshot` is the newest sequence number that a snapshot sees, or `None` if there are no snapshots.
     pub fn apply(
         &mut self,
         sequence: u64,
@@ -131,31 +129,30 @@ impl Maps {
         last_snapshot: Option<u64>,
     ) {
         for Change { keyspace, key, value } in changes {
-            let value = value.map(StoredValue::Whole);
+            let value = value.map(StoredValue::Full);
             self.set(keyspace, key, Version { sequence, value }, last_snapshot);
         }
         self.sequence = sequence;
     }
 
-    /// Returns the links that end with `amendment`, and whether they can stand for the whole record. `None`: this generation
-    /// lacks the record.
-    pub fn links_for(&self, key: &Slice, amendment: Slice) -> Option<(Links, bool)> {
+    /// Returns the links that end with `delta`, and whether they can replace the full record. Returns `None` if this generation does not have the record.
+    pub fn links_for(&self, key: &Slice, delta: Slice) -> Option<(Links, bool)> {
         let (base, stored) = self.latest(Keyspace::Records, key)?;
-        Some(self.last_links.with(key.clone(), &stored?, Link { base, amendment }))
+        Some(self.last_links.with(key.clone(), &stored?, Link { base, delta }))
     }
 
     pub fn note_links(&mut self, sequence: u64, links: Links) {
         self.bytes = self.bytes.saturating_add_signed(self.last_links.note(sequence, links));
     }
 
-    /// Applies those links of the batch `sequence` that follow the stored record. It returns false if none does.
-    pub fn amend(&mut self, sequence: u64, Links { key, links }: Links, last_snapshot: Option<u64>) -> bool {
+    /// Applies the links of batch `sequence` that follow the stored record. Returns `false` if none do.
+    pub fn apply_links(&mut self, sequence: u64, Links { key, links }: Links, last_snapshot: Option<u64>) -> bool {
         let Some((written, Some(stored))) = self.latest(Keyspace::Records, &key) else { return false };
         let Some(first) = links.iter().position(|link| link.base == written) else { return false };
         // A snapshot that keeps the earlier value shares it with the new one.
         let shared_bytes = if last_snapshot >= Some(written) { stored.bytes() } else { 0 };
         let value =
-            links.into_iter().skip(first).fold(stored, |value, link| value.amended(&key, link.amendment));
+            links.into_iter().skip(first).fold(stored, |value, link| value.with_delta(&key, link.delta));
         self.set(Keyspace::Records, key, Version { sequence, value: Some(value) }, last_snapshot);
         self.bytes -= shared_bytes;
         true
@@ -163,7 +160,7 @@ impl Maps {
 
     #[inline]
     fn set(&mut self, keyspace: Keyspace, key: Slice, version: Version, last_snapshot: Option<u64>) {
-        // The keys of a batch share their memory, so a key takes space even if the map already has it.
+        // The keys of a batch share one buffer, so a key uses memory even if the map already has it.
         self.bytes += key.len() + version.bytes();
         match self.keyspaces[keyspace as usize].entry(key) {
             Entry::Vacant(entry) => {
@@ -174,8 +171,7 @@ impl Maps {
         }
     }
 
-    /// Returns the value that a key had after the batch `sequence`. The outer `None` means that this generation had not
-    /// changed the key by then.
+    /// Returns a key's value as of batch `sequence`, or `None` if this generation had not changed the key by then.
     pub fn as_of(&self, keyspace: Keyspace, key: &[u8], sequence: u64) -> Option<&Option<StoredValue>> {
         self.keyspaces[keyspace as usize].get(key)?.as_of(sequence)
     }
@@ -186,21 +182,20 @@ impl Maps {
         Some((*sequence, value.clone()))
     }
 
-    /// Returns all entries of a keyspace in order, as tables hold them.
+    /// Returns all entries of a keyspace in key order, in the form that tables store.
     pub fn entries(&self, keyspace: Keyspace) -> impl Iterator<Item = lsm::Entry> {
         let entries = self.keyspaces[keyspace as usize].sorted();
         entries.map(|(key, Versions { latest, .. })| {
-            (key.clone(), latest.sequence, latest.value.clone().map(StoredValue::into_whole))
+            (key.clone(), latest.sequence, latest.value.clone().map(StoredValue::into_full))
         })
     }
 
-    /// Returns the last batch that has changed a keyspace.
+    /// Returns the last batch that changed a keyspace.
     pub fn last_change(&self, keyspace: Keyspace) -> Option<u64> {
         self.keyspaces[keyspace as usize].values().map(|versions| versions.latest.sequence).max()
     }
 
-    /// Returns the first entries of a range, as of the batch `sequence`, and at most `entries_max`. The generation must
-    /// have been [sorted](Generation::sort) after that batch.
+    /// Returns up to `entries_max` entries from the start of a range, as of batch `sequence`. The generation must have been [sorted](Generation::sort) since that batch.
     pub fn range(
         &self,
         keyspace: Keyspace,
@@ -211,13 +206,13 @@ impl Maps {
         if is_empty(range) {
             return Vec::new();
         }
-        let visible = |key: &Slice, it: &Versions| Some((key.clone(), it.as_of(sequence)?.clone()));
+        let visible = |key: &Slice, versions: &Versions| Some((key.clone(), versions.as_of(sequence)?.clone()));
         self.keyspaces[keyspace as usize].range(range, entries_max, visible)
     }
 }
 
 impl Versions {
-    /// Replaces the latest value. It returns the number of bytes that this frees.
+    /// Replaces the latest value, and returns the number of bytes freed.
     fn replace(&mut self, version: Version, last_snapshot: Option<u64>) -> usize {
         let old = std::mem::replace(&mut self.latest, version);
         match last_snapshot {
@@ -237,7 +232,7 @@ impl Versions {
     }
 }
 
-/// Counts the snapshots in use, by the last sequence number that they see.
+/// The number of live snapshots at each sequence number.
 #[derive(Default)]
 pub struct ActiveSnapshots(Mutex<BTreeMap<u64, usize>>);
 
@@ -295,7 +290,7 @@ mod tests {
             found
                 .iter()
                 .map(|(key, _)| key.clone())
-                .eq(generation.read().entries(Keyspace::Index).map(|it| it.0))
+                .eq(generation.read().entries(Keyspace::Index).map(|entry| entry.0))
         );
         assert!(found.is_sorted_by_key(|(key, _)| key));
     }

@@ -1,4 +1,4 @@
-//! Opens a database, and repairs the files that are damaged. What a repair loses is noted in [`Gaps`] first.
+//! Opening a database and repairing its damaged files. Anything that a repair loses is recorded in [`Gaps`] first.
 
 use std::fs;
 use std::path::Path;
@@ -13,23 +13,23 @@ use super::removals::{self, Header, Removal, Removals};
 use super::{Batch, Change, Database, EngineError, KEYSPACES, Keyspace, salt, try_each};
 use crate::file_system::{remove_directory, sync_directory};
 
-/// This file exists after damage was found. It has a line for each damaged table. If it is empty, all tables are suspect.
+/// A file that exists once damage has been found, with one line per damaged table. If it is empty, all tables are suspect.
 pub const SUSPECT: &str = "suspect";
-/// This file exists from the moment at which a damaged index is dropped until the indexes were built again.
+/// A file that exists from the moment a damaged index is dropped until the indexes have been rebuilt.
 const REINDEX: &str = "reindex";
 
-/// A replay of the journal gives the writes that the tables do not have yet.
+/// The result of replaying the journal: the writes that are not in the tables yet.
 pub struct Replay {
     pub recent: Generation,
     pub journal: Journal<Directory>,
     pub found: DamageReport,
     removals: Vec<Removal>,
-    /// The journal has an amendment whose base it has lost.
+    /// Whether the journal has a delta whose base was lost.
     pub has_lost_base: bool,
 }
 
 impl Database {
-    /// The caller must handle the [gaps](Gaps::read), and [`needs_reindex`](Self::needs_reindex).
+    /// Opens a database. The caller must handle the [gaps](Gaps::read) and [`needs_reindex`](Self::needs_reindex).
     pub fn open(path: &Path) -> Result<(Self, DamageReport), EngineError> {
         let mut opening = Opening::new(path);
         let trees = try_each(|keyspace| opening.open_tree(keyspace))?;
@@ -46,7 +46,7 @@ impl Database {
         match journal.begin() {
             // The database can be read, but accepts no writes until there is free space.
             Err(cartwheel_journal::FileError::NoRoom) => {
-                tracing::error!(path = %path.display(), "no room to begin the journal: nothing can be written");
+                tracing::error!(path = %path.display(), "no space to start the journal: nothing can be written");
             }
             begun => begun?,
         }
@@ -56,8 +56,8 @@ impl Database {
         let mut database = Self::start(path, trees, opening.caches.slack, journal, recent, removals)?;
         database.repairs = opening.repairs;
         if has_lost_base {
-            tracing::error!(engine = %path.display(), "the damage has also taken later changes of large sets or maps");
-            // Otherwise, each start would find the same loss, and repair the store again.
+            tracing::error!(engine = %path.display(), "the damage has also lost later changes to large sets or maps");
+            // Otherwise every start would find the same loss and repair the store again.
             let emptied = database.shared.empty_journal();
             _ = emptied
                 .inspect_err(|error| tracing::warn!(%error, "the next start will repair the store again"));
@@ -73,7 +73,7 @@ impl Database {
         self.path().join(REINDEX).exists()
     }
 
-    /// Call this when the missing indexes will be built even after a crash.
+    /// Clears the reindex marker. Call this once the missing indexes are certain to be built, even after a crash.
     pub fn finish_reindex(&self) -> Result<(), EngineError> {
         Ok(fs::remove_file(self.path().join(REINDEX))?)
     }
@@ -82,7 +82,7 @@ impl Database {
 struct Opening<'a> {
     path: &'a Path,
     caches: Caches,
-    /// The content of the file [`SUSPECT`].
+    /// The contents of the [`SUSPECT`] file.
     suspects: Option<String>,
     /// The number of damaged files that were replaced.
     repairs: u64,
@@ -93,7 +93,7 @@ impl<'a> Opening<'a> {
         let file = path.join(SUSPECT);
         let suspects = file.exists().then(|| fs::read_to_string(file).unwrap_or_default());
         if suspects.as_deref() == Some("") {
-            tracing::warn!(path = %path.display(), "something could not be read before: all tables are read");
+            tracing::warn!(path = %path.display(), "an earlier read failed: checking all tables");
         }
         Self { path, caches: Caches::default(), suspects, repairs: 0 }
     }
@@ -141,15 +141,15 @@ impl<'a> Opening<'a> {
         Ok(damaged)
     }
 
-    /// Begins a keyspace anew that holds no records.
+    /// Replaces a keyspace other than the records with an empty one.
     fn replace_tree(&mut self, keyspace: Keyspace) -> Result<Tree, EngineError> {
         tracing::error!(
             keyspace = keyspace.name(),
-            "an index is damaged; it is built again from the records"
+            "an index is damaged; rebuilding it from the records"
         );
         self.repairs += 1;
         if keyspace == Keyspace::Meta {
-            // The number of commits is lost, by which peers know this store.
+            // The commit count, by which peers recognize this store, is lost.
             Gaps::add(self.path, [])?;
         }
         fs::File::create(self.path.join(REINDEX))?.sync_all()?;
@@ -161,14 +161,13 @@ impl<'a> Opening<'a> {
         Ok(tree)
     }
 
-    /// A log that is damaged, or that an earlier release has not kept, is made anew from the tables. It names no fence then, so
-    /// a repair in this start does not rely on it.
+    /// Opens the removal log. If it is damaged, or an earlier release did not maintain it, it is rebuilt from the tables. It then covers no fence, so a repair during this start does not rely on it.
     fn open_removals(&mut self, trees: &[Tree; KEYSPACES.len()]) -> Result<Removals, EngineError> {
         let flushed = in_tables(trees).into_iter().max().unwrap_or(0);
         match Removals::open(self.path) {
             Some(log) if log.header().through >= flushed => return Ok(log),
             None if self.path.join(removals::FILE).exists() => {
-                tracing::error!(engine = %self.path.display(), "the log of removals is damaged; it is built again");
+                tracing::error!(engine = %self.path.display(), "the removal log is damaged; rebuilding it");
                 self.repairs += 1;
             }
             _ => {}
@@ -180,12 +179,12 @@ impl<'a> Opening<'a> {
     }
 }
 
-/// Returns the removals that tables still show. It misses those of keys that were written again, and merged since.
+/// Returns the removals that are still visible in the tables. This misses keys that have since been rewritten and merged.
 pub fn removals_in_tables(
     trees: &[Tree; KEYSPACES.len()],
 ) -> impl Iterator<Item = Result<Removal, EngineError>> + use<> {
     let with_removals =
-        trees[Keyspace::Records as usize].tables().into_iter().filter(|it| it.removal_count() > 0);
+        trees[Keyspace::Records as usize].tables().into_iter().filter(|table| table.removal_count() > 0);
     let tombstones = trees[Keyspace::Tombstones as usize].tables();
     let tables = [(Keyspace::Records, with_removals.collect()), (Keyspace::Tombstones, tombstones)];
     let entries = tables.into_iter().flat_map(|(keyspace, tables)| {
@@ -201,7 +200,7 @@ fn in_tables(trees: &[Tree; KEYSPACES.len()]) -> [u64; KEYSPACES.len()] {
     trees.each_ref().map(|tree| tree.last_sequence().unwrap_or(0))
 }
 
-/// Reads the journal into memory, except for the changes that the tables already have. It writes nothing.
+/// Replays the journal into memory, skipping changes that are already in the tables. Writes nothing.
 pub fn read_journal(path: &Path, in_tables: [u64; KEYSPACES.len()]) -> Result<Replay, EngineError> {
     let recent = Generation::default();
     let mut removals = Vec::new();
@@ -212,7 +211,7 @@ pub fn read_journal(path: &Path, in_tables: [u64; KEYSPACES.len()]) -> Result<Re
             for links in
                 batch.take_links().into_iter().filter(|_| sequence > in_tables[Keyspace::Records as usize])
             {
-                has_lost_base |= !recent.write().amend(sequence, links, None);
+                has_lost_base |= !recent.write().apply_links(sequence, links, None);
             }
             removals.extend(batch.removals(sequence));
             let is_new = |change: &Change| sequence > in_tables[change.keyspace as usize];
@@ -223,8 +222,8 @@ pub fn read_journal(path: &Path, in_tables: [u64; KEYSPACES.len()]) -> Result<Re
     let flushed = in_tables.into_iter().max().unwrap_or(0);
     let (journal, found) = Journal::open(Directory::new(path), flushed, salt()?, take)?;
     match unreadable {
-        // The checksum of the batch is right, so this is not an ordinary damage of the journal.
-        Some(sequence) => Err(EngineError::damaged(path, format!("batch {sequence} of its journal is none"))),
+        // The batch's checksum is valid, so this is not ordinary journal damage.
+        Some(sequence) => Err(EngineError::damaged(path, format!("batch {sequence} of its journal is malformed"))),
         None => Ok(Replay { recent, journal, found, removals, has_lost_base }),
     }
 }

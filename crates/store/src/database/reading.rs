@@ -1,4 +1,4 @@
-//! Reads the records of a database that is not open, and changes no file.
+//! Read-only access to the records of a database that is not open.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use super::removals::{self, Removals};
 use super::{Database, EngineError, KEYSPACES, Keyspace, Slice, try_each};
 
 impl Database {
-    /// Returns the records of a database if all its files have the right checksums.
+    /// Returns the records of a database, provided that all its files have valid checksums.
     pub fn checked_records(
         path: &Path,
     ) -> Result<impl Iterator<Item = Result<Entry<Slice>, EngineError>>, EngineError> {
@@ -41,12 +41,12 @@ impl Remains {
         Ok(Self { tree, recent, has_lost_batches: found.is_loss() })
     }
 
-    /// Returns the number of places that [`records`](Self::records) could not read.
+    /// Returns the number of ranges that [`records`](Self::records) could not read.
     pub fn gaps(&self) -> u64 {
         self.tree.gaps() + u64::from(self.has_lost_batches)
     }
 
-    /// Returns the latest readable version of each key, in the order of the keys.
+    /// Returns the latest readable version of each key, in key order.
     pub fn records(&self) -> impl Iterator<Item = Result<Entry<Slice>, EngineError>> + use<> {
         self.tree.values(self.recent.read().entries(Keyspace::Records).collect())
     }

@@ -1,15 +1,12 @@
-//! Frees space on a full disk: merges everything into the last level, in pieces that fit into the free space.
+//! Reclaiming space on a full disk, by merging everything into the last level in pieces that fit in the free space.
 //!
-//! A deleted value only disappears when the delete reaches its table in the last level. `lsm-tree` merges a table with
-//! those that it overlaps in the next level, but only if they are few. Thousands of deletes fit into one table. Such a
-//! table overlaps the whole last level, and would stay where it is for ever, like all tables above it. So everything above
-//! the last level is first divided into tables that span few keys.
+//! A deleted value only disappears when the delete reaches its table in the last level. `lsm-tree` merges a table with those it overlaps in the next level, but only if there are few of them. One table can hold thousands of deletes and overlap the entire last level, so it would be stuck forever, along with all tables above it. Everything above the last level is therefore first split into tables with narrow key ranges.
 
 use super::lsm::{Merge, Tree};
 use super::{DatabaseState, EngineError};
 
 impl DatabaseState {
-    /// Merges only as far as the free space allows.
+    /// Merges everything into the last level, as far as the free space allows.
     pub fn merge_into_last_level(&self, tree: &Tree) -> Result<(), EngineError> {
         self.merge_in_pieces(tree)?;
         let levels = tree.level_bytes();
@@ -17,7 +14,7 @@ impl DatabaseState {
         if is_done || !self.disk_space.has_free(tree.bytes()) {
             return Ok(());
         }
-        self.run_merge(tree, Merge::Whole { table_bytes: self.limits().table_bytes }).map(drop)
+        self.run_merge(tree, Merge::Full { table_bytes: self.limits().table_bytes }).map(drop)
     }
 
     /// Merges the upper levels into the last one, but may leave one small table.
@@ -28,7 +25,7 @@ impl DatabaseState {
         })
     }
 
-    /// Merges even the last few deletes into the last level. They can hide most of the store, but each of them may cost a merge.
+    /// Merges even the last few deletes into the last level. They can shadow most of the store, but each may need its own merge.
     pub fn drain_upper_levels(&self, tree: &Tree) -> Result<(), EngineError> {
         repeat_while_upper_levels_shrink(tree, || {
             self.divide_with(tree, Tree::prepare_fine_division)?;
@@ -53,7 +50,7 @@ impl DatabaseState {
         tree: &Tree,
         prepare: fn(&Tree, u64) -> Result<Merge, EngineError>,
     ) -> Result<(), EngineError> {
-        // Without space for the merge, each attempt would only add the new tables below, and fill the disk with them.
+        // Without space for the merge, every attempt would just add the dummy tables below, and fill the disk with them.
         if !self.disk_space.has_free(tree.upper_bytes().max(self.merge_bytes(tree))) {
             return Ok(());
         }
@@ -65,7 +62,7 @@ impl DatabaseState {
     }
 }
 
-/// After each `round` of division and merges, the remaining tables are smaller, and so are their parts in the next one.
+/// Repeats a `round` of division and merges while it makes progress. Each round leaves smaller tables, so the next splits them into smaller parts.
 fn repeat_while_upper_levels_shrink(
     tree: &Tree,
     round: impl Fn() -> Result<(), EngineError>,
@@ -81,7 +78,7 @@ fn repeat_while_upper_levels_shrink(
     }
 }
 
-/// Returns the levels with tables, except for the first and the last level.
+/// Returns the non-empty levels other than the first and the last.
 fn middle_levels(tree: &Tree) -> Vec<u8> {
     let levels = tree.level_bytes();
     let middle = (1..).zip(&levels[1..levels.len() - 1]);
@@ -136,7 +133,7 @@ mod tests {
             db.write(batch).expect("written");
             db.flush();
             let tree = &db.shared.trees[Keyspace::Records as usize];
-            db.shared.run_merge(tree, Merge::Whole { table_bytes: TABLE_BYTES }).expect("merged");
+            db.shared.run_merge(tree, Merge::Full { table_bytes: TABLE_BYTES }).expect("merged");
             db.set_memory_max(TABLE_BYTES);
             let mut batch = Batch::default();
             (0..keys).step_by(2).for_each(|n| batch.remove(Keyspace::Records, &mix(n)[..]));

@@ -1,10 +1,8 @@
-//! Keeps a second note of each record that was removed, or replaced by a tombstone.
+//! The removal log: a second record of every key whose record was removed or replaced by a tombstone.
 //!
-//! The earlier versions of such a record stay in older tables and batches until a merge drops them. Only the removal hides
-//! them, so damage could uncover a value whose tombstone all nodes have reaped. The repair finds these values by this log.
+//! Older versions of such a record stay in older tables and batches until a merge drops them. Only the removal shadows them, so damage could resurrect a value whose tombstone every node has reaped. Repair uses this log to find those values.
 //!
-//! The file begins with a [`Header`]. Each entry has the batch (8 bytes), the length of the key (2), the key, and a crc32c (4).
-//! All numbers are little-endian. Entries are synced before the header counts them, so a file that ends early is damaged.
+//! The file starts with a [`Header`]. Each entry has the batch (8 bytes), the key length (2), the key, and a crc32c (4). All numbers are little-endian. Entries are synced before the header counts them, so a file that is too short is damaged.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
@@ -24,7 +22,7 @@ const HEADER_BYTES: u64 = 36;
 /// A shorter log is not worth pruning.
 const PRUNED_BYTES_MIN: u64 = 8 << 20;
 
-/// The versions of `key` from batches before `sequence` were deleted, or handed over to other nodes.
+/// A log entry: the versions of `key` from batches before `sequence` were deleted or handed off to other nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Removal {
     pub sequence: u64,
@@ -44,7 +42,7 @@ impl Removal {
     }
 
     fn encode(&self) -> Vec<u8> {
-        let length = u16::try_from(self.key.len()).expect("batches have no longer keys");
+        let length = u16::try_from(self.key.len()).expect("batches limit the key length");
         with_checksum([&self.sequence.to_le_bytes()[..], &length.to_le_bytes(), &self.key].concat())
     }
 
@@ -58,14 +56,14 @@ impl Removal {
     }
 }
 
-/// The header fits into one sector, so a power cut leaves either the old one or the new one.
+/// The log's header. It fits in one sector, so a power cut leaves either the old or the new one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Header {
-    /// The log covers all batches up to this one. They were synced.
+    /// The last batch that the log covers. All batches up to it were synced.
     pub through: u64,
-    /// The log covers all tombstones that were reaped under this fence, or a lower one.
+    /// The log covers all tombstones that were reaped under this fence or a lower one.
     pub fence: u64,
-    /// The bytes that were deleted, and that may still take space.
+    /// The number of deleted bytes that may still take up space.
     pub freed_bytes: u64,
     pub file_bytes: u64,
 }
@@ -92,9 +90,9 @@ impl Header {
 
 pub struct Removals {
     path: PathBuf,
-    /// The header on the disk. It is locked while the file changes.
+    /// The header as it is on disk. Locked while the file is modified.
     header: Mutex<Header>,
-    /// The removals that are not in the file yet, in the order of their batches.
+    /// The removals that are not in the file yet, in batch order.
     waiting: Mutex<Vec<Removal>>,
     synced: AtomicU64,
     pub freed_bytes: AtomicU64,
@@ -102,15 +100,15 @@ pub struct Removals {
 }
 
 impl Removals {
-    /// Returns `None` if the log in the database `database` is missing or damaged.
+    /// Opens the log in the `database` directory. Returns `None` if it is missing or damaged.
     pub fn open(database: &Path) -> Option<Self> {
         let path = database.join(FILE);
         let header = Header::read(&mut File::open(&path).ok()?)?;
         let log = Self::of(path, header);
-        log.is_whole().then_some(log)
+        log.is_intact().then_some(log)
     }
 
-    /// Replaces the log by one with its readable entries and with `removals`.
+    /// Replaces the log with one that has its readable entries plus `removals`.
     pub fn create(
         database: &Path,
         header: Header,
@@ -136,11 +134,11 @@ impl Removals {
         *lock(&self.header)
     }
 
-    /// Reads the whole file.
-    pub fn is_whole(&self) -> bool {
+    /// Reads the entire file, and returns whether it is undamaged.
+    pub fn is_intact(&self) -> bool {
         let header = lock(&self.header);
         let file_bytes = header.file_bytes;
-        let found = File::open(&self.path).map(|mut it| Header::read(&mut it));
+        let found = File::open(&self.path).map(|mut file| Header::read(&mut file));
         let has_header = found.is_ok_and(|found| found == Some(*header));
         drop(header);
         let entries = read_entries(&self.path, file_bytes);
@@ -162,13 +160,12 @@ impl Removals {
         self.synced.fetch_max(sequence, Ordering::SeqCst);
     }
 
-    /// Makes the removals of all synced batches durable. If there are none, the file changes only if it has to name a higher
-    /// `fence`, or to cover the batch `needed`.
+    /// Makes the removals of all synced batches durable. If there are none, the file is only written to record a higher `fence` or to cover batch `needed`.
     pub fn secure(&self, needed: u64, fence: u64) -> Result<(), EngineError> {
         let mut header = lock(&self.header);
         let synced = self.synced.load(Ordering::SeqCst).max(needed);
         let due: Vec<Removal> =
-            lock(&self.waiting).iter().take_while(|it| it.sequence <= synced).cloned().collect();
+            lock(&self.waiting).iter().take_while(|removal| removal.sequence <= synced).cloned().collect();
         if due.is_empty() && needed <= header.through && fence <= header.fence {
             return Ok(());
         }
@@ -190,14 +187,13 @@ impl Removals {
         Ok(())
     }
 
-    /// Checks whether the log has doubled since it was last pruned.
+    /// Returns whether the log has doubled in size since it was last pruned.
     pub fn has_grown(&self) -> bool {
         self.header().file_bytes
             > (2 * self.bytes_after_pruning.load(Ordering::Relaxed)).max(PRUNED_BYTES_MIN)
     }
 
-    /// Writes the file anew. `entries` gets its present entries, and returns those that take their place. No entry or header
-    /// names a later batch than `last` afterwards. Only one thread at a time may call this.
+    /// Rewrites the file. `entries` maps the current entries to their replacements. Afterwards, neither the entries nor the header refer to a batch after `last`. Must not be called concurrently.
     pub fn rewrite<I: Iterator<Item = Result<Removal, EngineError>>>(
         &self,
         last: u64,
@@ -205,7 +201,7 @@ impl Removals {
     ) -> Result<(), EngineError> {
         let old_bytes = self.header().file_bytes;
         let entries = entries(Box::new(read_entries(&self.path, old_bytes)));
-        let within = |it: Removal| Removal { sequence: it.sequence.min(last.saturating_add(1)), ..it };
+        let within = |removal: Removal| Removal { sequence: removal.sequence.min(last.saturating_add(1)), ..removal };
         let mut file = write_temporary(&self.path, entries.map(|entry| entry.map(within)))?;
         let mut header = lock(&self.header);
         if header.file_bytes > old_bytes {
@@ -221,7 +217,7 @@ impl Removals {
     }
 }
 
-/// The file may be gone. Its earlier entries then read as damaged.
+/// Opens the file, creating it if it has disappeared. Its earlier entries then read as damaged.
 fn open_for_writing(path: &Path) -> io::Result<File> {
     File::options().write(true).create(true).truncate(false).mode(0o600).open(path)
 }
@@ -248,7 +244,7 @@ fn write_entries(
     Ok(writer.into_inner().map_err(io::IntoInnerError::into_error)?)
 }
 
-/// Gives the temporary `file` its header, and puts it in the place of the log.
+/// Writes the header of the temporary `file`, and renames it over the log.
 fn install(path: &Path, file: &File, header: Header) -> io::Result<Header> {
     let header = Header { file_bytes: file.metadata()?.len(), ..header };
     header.write(file)?;
@@ -271,7 +267,7 @@ pub fn with_checksum(mut bytes: Vec<u8>) -> Vec<u8> {
     bytes
 }
 
-/// Returns `None` if `bytes` do not end in their checksum.
+/// Verifies and strips a trailing checksum. Returns `None` if it does not match.
 pub fn without_checksum(bytes: &[u8]) -> Option<&[u8]> {
     let (content, checksum) = bytes.split_last_chunk()?;
     (!content.is_empty() && crc32c::crc32c(content).to_le_bytes() == *checksum).then_some(content)
@@ -297,20 +293,20 @@ mod tests {
     fn only_the_removals_of_synced_batches_reach_the_file() {
         let dir = tempfile::tempdir().expect("a directory");
         drop(log_with_two_entries(dir.path()));
-        let log = Removals::open(dir.path()).expect("whole");
+        let log = Removals::open(dir.path()).expect("intact");
         assert_eq!((log.header().through, log.header().fence), (2, 7));
         assert_eq!(Vec::from_iter(log.entries()), [removal(1), removal(2)]);
     }
 
     #[test]
-    fn every_flipped_bit_and_every_cut_is_noticed() {
+    fn every_flipped_bit_and_every_truncation_is_detected() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = log_with_two_entries(dir.path()).path;
-        let whole = fs::read(&path).expect("readable");
-        for at in 0..whole.len() {
-            let mut flipped = whole.clone();
+        let intact = fs::read(&path).expect("readable");
+        for at in 0..intact.len() {
+            let mut flipped = intact.clone();
             flipped[at] ^= 1 << (at % 8);
-            for damaged in [&flipped[..], &whole[..at]] {
+            for damaged in [&flipped[..], &intact[..at]] {
                 fs::write(&path, damaged).expect("written");
                 assert!(Removals::open(dir.path()).is_none(), "byte {at}");
             }
@@ -327,7 +323,7 @@ mod tests {
         };
         log.rewrite(u64::MAX, without_first).expect("written");
         assert_eq!(
-            Vec::from_iter(Removals::open(dir.path()).expect("whole").entries()),
+            Vec::from_iter(Removals::open(dir.path()).expect("intact").entries()),
             [removal(2), removal(3)]
         );
     }

@@ -1,4 +1,4 @@
-//! A snapshot contains only whole batches, and later writes, flushes and compactions do not change it.
+//! Snapshots. A snapshot contains only complete batches, and is unaffected by later writes, flushes and compactions.
 
 use std::iter::{self, Peekable};
 use std::ops::Bound;
@@ -21,8 +21,7 @@ pub struct View {
 }
 
 impl View {
-    /// Returns the value that a key had in memory after the batch `sequence`. The outer `None` means that the value is
-    /// that of the tables.
+    /// Returns a key's in-memory value as of batch `sequence`, or `None` if the tables have to be consulted.
     pub fn recent(&self, keyspace: Keyspace, key: &[u8], sequence: u64) -> Option<Option<StoredValue>> {
         self.generations
             .iter()
@@ -49,7 +48,7 @@ impl Drop for SnapshotState {
 impl Snapshot {
     /// The first generation of `view` must be the one that receives new writes.
     pub fn of(view: &View, snapshots: &Arc<ActiveSnapshots>) -> Self {
-        // This lock prevents that a batch is visible in part, and that a write drops a value which the snapshot needs.
+        // The lock keeps a batch from being partly visible, and keeps writes from dropping a value that the snapshot needs.
         let active = view.generations[0].read();
         let sequence = active.sequence;
         snapshots.add(sequence);
@@ -58,23 +57,23 @@ impl Snapshot {
 
     pub fn get(&self, keyspace: Keyspace, key: &[u8]) -> Result<Option<Slice>, EngineError> {
         match self.0.view.recent(keyspace, key, self.0.sequence) {
-            Some(found) => Ok(found.map(StoredValue::into_whole)),
+            Some(found) => Ok(found.map(StoredValue::into_full)),
             None => self.0.view.tables[keyspace as usize].get(key),
         }
     }
 
-    /// Returns the entries of a range, in the order of their keys.
+    /// Returns the entries of a range in key order.
     pub fn range(&self, keyspace: Keyspace, range: KeyRange) -> Entries {
         Entries(self.writes(keyspace, range))
     }
 
-    /// Unlike [`range`](Self::range), this includes the removed keys that no merge has dropped yet.
+    /// Like [`range`](Self::range), but includes removed keys that no merge has dropped yet.
     pub fn writes(&self, keyspace: Keyspace, range: KeyRange) -> Writes {
         let recent = self.0.view.generations.iter().map(|generation| {
             source(read_in_chunks(Arc::clone(generation), keyspace, self.0.sequence, range.clone()).map(Ok))
         });
         let tables = self.0.view.tables[keyspace as usize].range(range.clone());
-        let tables = tables.map(|write| write.map(|(key, _, value)| (key, value.map(StoredValue::Whole))));
+        let tables = tables.map(|write| write.map(|(key, _, value)| (key, value.map(StoredValue::Full))));
         Writes { sources: recent.chain([source(tables)]).collect(), _snapshot: self.clone() }
     }
 
@@ -87,8 +86,7 @@ impl Snapshot {
     }
 }
 
-/// Returns the upper bound of the keys that begin with `prefix`. A scan needs one even if it stops by itself, because the
-/// search for the next key goes through all deleted keys before it.
+/// Returns the upper bound of the keys that start with `prefix`. Even a scan that stops by itself needs one, because finding the next key means stepping over all deleted keys before it.
 pub fn end_of_prefix(prefix: &[u8]) -> Bound<Vec<u8>> {
     match prefix.iter().rposition(|byte| *byte < u8::MAX) {
         Some(last) => Bound::Excluded([&prefix[..last], &[prefix[last] + 1]].concat()),
@@ -96,20 +94,20 @@ pub fn end_of_prefix(prefix: &[u8]) -> Bound<Vec<u8>> {
     }
 }
 
-/// This iterator ends after an error.
+/// An iterator over live entries. It ends after an error.
 pub struct Entries(Writes);
 
 impl Iterator for Entries {
     type Item = Result<(Slice, Slice), EngineError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.0.find_map(|write| write.map(|(key, value)| Some((key, value?.into_whole()))).transpose())
+        self.0.find_map(|write| write.map(|(key, value)| Some((key, value?.into_full()))).transpose())
     }
 }
 
-/// This iterator ends after an error.
+/// An iterator over the latest write to each key, including removals. It ends after an error.
 pub struct Writes {
-    /// The generations and the tables, newest first. If several have the same key, the first one is valid.
+    /// The generations and the tables, newest first. If several have the same key, the first wins.
     sources: Vec<Source>,
     _snapshot: Snapshot,
 }
@@ -126,9 +124,9 @@ impl Iterator for Writes {
 
     fn next(&mut self) -> Option<Self::Item> {
         // An error has no key, and so comes first. For equal keys, `min_by` returns the newest source.
-        let heads = self.sources.iter_mut().enumerate().filter_map(|(at, source)| {
+        let heads = self.sources.iter_mut().enumerate().filter_map(|(index, source)| {
             let next = source.peek()?;
-            Some((at, next.as_ref().ok().map(|(key, _)| key)))
+            Some((index, next.as_ref().ok().map(|(key, _)| key)))
         });
         let (newest, _) = heads.min_by(|(_, a), (_, b)| a.cmp(b))?;
         let write = self.sources[newest].next()?;
@@ -146,7 +144,7 @@ impl Iterator for Writes {
     }
 }
 
-/// Reads a generation piece by piece, while other threads may write to it.
+/// Reads a generation in chunks, while other threads may be writing to it.
 fn read_in_chunks(
     generation: Arc<Generation>,
     keyspace: Keyspace,

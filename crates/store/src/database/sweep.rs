@@ -1,13 +1,10 @@
-//! Lets scans jump over the entries that earlier scans have found removed or expired.
+//! Scans that skip the entries that earlier scans found to be removed or expired.
 //!
-//! Removed entries stay in the memory and in the tables until a merge drops them, which may never happen. `lsm-tree` can neither
-//! remove a range of keys nor merge a chosen one. So a *sweep* is a scan that remembers each long run of entries that it ignores as
-//! a *vacancy*, and later sweeps jump over it. A write into a vacancy divides it before the write is visible, so no entry is missed.
+//! Removed entries stay in memory and in the tables until a merge drops them, which may never happen, and `lsm-tree` can neither delete nor merge a chosen key range. A *sweep* is therefore a scan that remembers each long run of ignored entries as a *vacancy*, which later sweeps skip. A write into a vacancy splits it before the write becomes visible, so no entry is missed.
 //!
-//! Sweeps run concurrently, and share their vacancies. A sweep may therefore leave out an entry of its snapshot that has been
-//! removed since.
+//! Sweeps run concurrently and share their vacancies, so a sweep may omit an entry of its snapshot that has since been removed.
 //!
-//! Vacancies are only in memory. The [survey] finds those of the index before clients need them.
+//! Vacancies are kept only in memory. The [survey] finds those in the index before clients need them.
 
 mod additions;
 mod survey;
@@ -29,7 +26,7 @@ use super::{
 };
 use crate::sync::lock;
 
-/// A seek costs about as much as this many steps, so a shorter run of ignored entries is no vacancy.
+/// The shortest run of ignored entries that becomes a vacancy. A seek costs about as much as this many steps.
 const RUN_MIN: u64 = 16;
 
 /// The entries that a sweep ignores, besides the removed ones.
@@ -49,7 +46,7 @@ impl Filter {
 #[derive(Clone, Copy)]
 pub enum Layer {
     Base,
-    /// These filters ignore at least what those of the base ignore, so they use its vacancies too.
+    /// Filters that ignore at least what the base filters ignore, and can therefore use their vacancies too.
     Strict,
 }
 
@@ -61,15 +58,14 @@ pub(super) struct Sweeps {
 
 #[derive(Default)]
 pub(super) struct KeyspaceState {
-    /// The vacancies of each [`Layer`]. They are true as of the last batch.
+    /// The vacancies of each [`Layer`], valid as of the last batch.
     layers: [Vacancies; 2],
-    /// For each running sweep, the keys that its snapshot lacks.
+    /// For each running sweep, the keys that were set after its snapshot.
     running: BTreeMap<u64, Additions>,
 }
 
 impl Sweeps {
-    /// Takes the keys that `changes` set out of all vacancies. The caller must hold the result until the changes are visible, so
-    /// that no sweep begins in between.
+    /// Removes the keys that `changes` set from all vacancies. The caller must hold the returned guard until the changes are visible, so that no sweep starts in between.
     pub fn note(&self, changes: &[Change]) -> MutexGuard<'_, [KeyspaceState; KEYSPACES.len()]> {
         let mut all = lock(&self.keyspaces);
         self.survey.note(changes);
@@ -83,7 +79,7 @@ impl Sweeps {
 }
 
 impl Database {
-    /// Returns a snapshot, and its entries in `range`. Entries that a filter of [`Layer::Base`] has ignored may be left out.
+    /// Returns a snapshot and its entries in `range`. Entries that a [`Layer::Base`] filter has ignored may be omitted.
     pub fn sweep(&self, keyspace: Keyspace, range: KeyRange) -> (Snapshot, Sweep<'_>) {
         let sweep = self.sweep_with(keyspace, range, Filter::NONE);
         (sweep.snapshot.clone(), sweep)
@@ -115,7 +111,7 @@ impl DatabaseState {
     }
 }
 
-/// An iterator over entries that jumps over vacancies, and finds new ones. It ends after an error.
+/// An iterator over entries that skips known vacancies and records new ones. It ends after an error.
 pub struct Sweep<'a> {
     sweeps: &'a Sweeps,
     id: u64,
@@ -131,9 +127,9 @@ pub struct Sweep<'a> {
 struct Run {
     first: Slice,
     last: Slice,
-    /// The end of the last vacancy that the sweep has jumped over.
+    /// The end of the last vacancy that the sweep skipped.
     jumped_to: Vec<u8>,
-    /// The time at which the last of the entries has expired.
+    /// The latest expiry time among the entries.
     since: WallTime,
     steps: u64,
 }
@@ -156,7 +152,7 @@ impl Sweep<'_> {
     /// Reads one entry. Returns its key, and its value unless it is ignored.
     fn step(&mut self) -> Result<Option<(Slice, Option<Slice>)>, EngineError> {
         let Some((key, value)) = self.writes.next().transpose()? else { return Ok(None) };
-        let value = value.map(StoredValue::into_whole);
+        let value = value.map(StoredValue::into_full);
         let expiry = value.as_deref().map_or(Expiry(WallTime(0)), self.filter.expiry);
         if expiry.is_due(self.filter.now) {
             self.ignore(&key, expiry.0);
@@ -166,7 +162,7 @@ impl Sweep<'_> {
         Ok(Some((key, value)))
     }
 
-    /// Adds an entry to the run, and jumps ahead if a long run has led into a vacancy.
+    /// Adds an entry to the run, and skips ahead if a long run has reached a vacancy.
     fn ignore(&mut self, key: &Slice, since: WallTime) {
         let run = self.run.get_or_insert_with(|| Run {
             first: key.clone(),
@@ -193,7 +189,7 @@ impl Sweep<'_> {
         self.writes = self.snapshot.writes(self.keyspace, rest);
     }
 
-    /// Remembers the run if it is long, without the keys that were set since the snapshot.
+    /// Records the run as a vacancy if it is long enough, excluding the keys that were set since the snapshot.
     fn end_run(&mut self) {
         let Some(run) = self.run.take().filter(|run| run.steps >= RUN_MIN) else { return };
         let mut all = lock(&self.sweeps.keyspaces);

@@ -1,7 +1,6 @@
-//! Tells that the database has no record with some key, so that the put of a new key need not ask the filter of each table.
+//! A filter that rules out keys without a record, so that the put of a new key does not have to check every table's filter.
 //!
-//! This is a Bloom filter of the tokens of all records. It has a fixed size, so it saves less the more keys a node has: about four of five
-//! lookups at ten million keys. It is only in memory, and is not used before it has learned the records that the start has found.
+//! It is a Bloom filter over the tokens of all records. Its size is fixed, so it saves less as a node gains keys: about four in five lookups at ten million keys. It is kept only in memory, and is not used until the records that existed at startup have been added.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -17,7 +16,7 @@ pub struct TokenFilter {
 
 impl Default for TokenFilter {
     fn default() -> Self {
-        // Without optimisation, a loop over single words would take longer than the rest of a start.
+        // In unoptimized builds, initializing word by word would take longer than the rest of startup.
         let mut pages = Vec::with_capacity(WORDS / PAGE_WORDS);
         for _ in 0..WORDS / PAGE_WORDS {
             pages.push(const { [const { AtomicU64::new(0) }; PAGE_WORDS] });
@@ -32,7 +31,7 @@ impl TokenFilter {
         word.fetch_or(bits, Ordering::Relaxed);
     }
 
-    /// The caller must have added the keys of all records that the database had when it was opened, and still has.
+    /// Enables the filter. The caller must have added the key of every record that existed when the database was opened and still exists.
     pub fn complete(&self) {
         self.is_complete.store(true, Ordering::Release);
     }
@@ -42,7 +41,7 @@ impl TokenFilter {
         self.is_complete.load(Ordering::Acquire) && word.load(Ordering::Relaxed) & bits != bits
     }
 
-    /// Returns the two bits of a key. They depend on the end of its token, because its partition is in the beginning.
+    /// Returns the word and the two bits for a key. They come from the low bits of its token, because the high bits determine the partition.
     fn place(&self, key: &[u8]) -> (&AtomicU64, u64) {
         let token = token_of(key);
         (&self.words[(token >> 12) as usize % WORDS], 1 << (token % 64) | 1 << ((token >> 6) % 64))

@@ -1,6 +1,4 @@
-//! Finds the records with expired values. Each record with a value that expires has one entry in the index of listings, apart
-//! from all others: [`PREFIX`], the earliest expiry, and the disk key of the record. Each tombstone that waits has one too, with the
-//! beginning of its wait, so that the retention can change.
+//! The index of expiring records. Each record with an expiring value has one entry in a separate range of the `index` keyspace: [`PREFIX`], the earliest expiry, and the record's disk key. Each retained tombstone has one too. It holds the start of the retention period rather than its end, so that the period can be reconfigured.
 
 use std::ops::Bound;
 
@@ -14,10 +12,10 @@ use cartwheel_wire::encode_key;
 use super::{Engine, decode_key_or_log, decode_stored};
 use crate::database::{BatchWriter, EngineError, Keyspace, end_of_prefix};
 
-/// No entry of a listing begins like this, because a zero in a name is escaped.
+/// No listing entry starts like this, because zeros in names are escaped.
 pub const PREFIX: &[u8] = &[0, 0];
 
-/// The times of waiting tombstones have this bit, so their entries follow those of all values that a clock can reach.
+/// Set in the times of retained tombstones, so that their entries sort after every expiry that a clock can reach.
 const WAITING: u64 = 1 << 63;
 
 pub fn expiry_entry(key: &Key, record: &Record) -> Option<Bytes> {
@@ -28,13 +26,13 @@ pub fn expiry_entry(key: &Key, record: &Record) -> Option<Bytes> {
     Some([PREFIX, &time.to_be_bytes(), &encode_key(key)].concat().into())
 }
 
-/// Returns the disk key of the record, or `None` if `entry` is one of a listing.
+/// Returns the disk key of the record, or `None` if `entry` is a listing entry.
 pub fn record_of_entry(entry: &[u8]) -> Option<&[u8]> {
     entry.strip_prefix(PREFIX)?.get(size_of::<u64>()..)
 }
 
 impl Engine {
-    /// Returns the first page of the records that are [due](Record::is_due): expired values, and then tombstones that have waited.
+    /// Returns the first page of [due](Record::is_due) records: expired values, then tombstones whose retention has ended.
     pub fn scan_expired(
         &self,
         now: WallTime,
@@ -52,17 +50,17 @@ impl Engine {
         let records = entries.map(|entry| {
             let (entry, _) = entry.map_err(|error| self.read_failed(&error))?;
             let Some(key) = record_of_entry(&entry).and_then(decode_key_or_log) else { return Ok(None) };
-            // This read fills the cache, so the update that follows does not ask the tables again.
+            // This read fills the cache, so the update that follows does not go to the tables again.
             match self.read(&key) {
                 Err(StorageError::Corrupt) => Ok(None),
                 record => Ok(record?.map(|record| (key, record))),
             }
         });
-        // An older release does not remove entries. So the record decides.
+        // Older releases do not remove entries, so the record has the final say.
         Self::page(records, limit, |record| record.is_due(now, stamped_by))
     }
 
-    /// Moves the entries of waiting tombstones from the end of their wait, where release 803ff86f has them, to its beginning.
+    /// Migrates the entries of retained tombstones from the end of their retention period, where release 803ff86f stores them, to its start.
     pub(super) fn move_waiting_tombstones(&self, writer: &mut BatchWriter<'_>) -> Result<(), EngineError> {
         for entry in self.db.snapshot().prefix(Keyspace::Index, PREFIX) {
             let (entry, _) = entry?;

@@ -1,9 +1,6 @@
-//! Counts the hints for each home. The totals are updated in the batch that changes the records, so that a start does
-//! not have to read all hints.
+//! Hint totals per target node. They are updated in the same batch as the records, so that a start does not have to read all hints.
 //!
-//! One entry in `meta` contains all totals, with 24 big-endian bytes for each home: the home, the number of keys, and
-//! the bytes of their values. The entry is missing in the data of older releases, and after a damaged record was
-//! replaced together with its hints. In these cases, the next start counts the hints.
+//! One entry in `meta` holds all totals, as three big-endian 8-byte numbers per node: its ID, the number of keys, and the size of their values. The entry is missing in data from older releases, and after a damaged record was replaced along with its hints. The next start then recounts the hints.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +26,7 @@ impl Engine {
         let mut batch = Batch::default();
         batch.insert(Keyspace::Meta, TOTALS, encode(&counted));
         if let Err(error) = self.db.write(batch) {
-            tracing::warn!(%error, "the next start counts the hints again");
+            tracing::warn!(%error, "cannot save the hint totals; the next start will recount them");
         }
         Ok(counted.into_iter().collect())
     }
@@ -85,7 +82,7 @@ impl Engine {
     }
 }
 
-/// Returns the homes for which a record has hints, with the bytes of its values.
+/// Returns the target node of each of a record's hints, with the size of the record's values.
 fn hints(record: &Option<Record>) -> impl Iterator<Item = (NodeId, u64)> {
     record.iter().flat_map(|record| record.hints.iter().map(|home| (*home, record.siblings.value_bytes())))
 }
@@ -112,7 +109,7 @@ mod tests {
     use crate::testing::{memory_directory, new_store};
 
     cartwheel_laws::laws! {
-        /// Each commit changes one of a few keys: it writes another value or other hints, or removes the record.
+        /// Each commit changes one of a few keys: it writes a different value or different hints, or removes the record.
         fn stored_totals_equal_counted_totals(commits: Vec<(u8, Option<(u8, u8)>)>) -> bool {
             let (_dir, opened) = new_store(memory_directory());
             for (name, now) in commits {

@@ -1,16 +1,10 @@
-//! Maintains the index of the keys in each bucket, and of the index entries of their values.
+//! The index of each bucket's keys, and of the secondary index entries of their values.
 //!
-//! An [`Indexer`], which is a pure function of the client API, determines the entries of a value. Each key also has an
-//! entry for itself. The [`Visibility`] of an entry says when it expires, and whether the latest version of its key has it.
-//! So the index stays valid when a bucket changes between showing all versions and showing one.
+//! An [`Indexer`], a pure function supplied by the client API, determines the entries of a value. Each key also has an entry of its own. An entry's [`Visibility`] records when it expires and whether the latest version of its key has it, so the index stays valid when a bucket switches between returning all siblings and returning one value.
 //!
-//! A marker contains the format of the index, the version of the indexer, and the number of commits after which the
-//! index was last exact. When the directory is opened, the marker reveals three cases: there is no index, another
-//! indexer built it, or a release that did not know the index has changed records since. In each case, the store builds
-//! the index again from the records, once, before the node takes part.
+//! A marker records the index format, the indexer version, and the commit count at which the index was last exact. On open, it reveals whether there is no index, a different indexer built it, or a release that predates the index has changed records since. In each case, the store rebuilds the index from the records, once, before the node starts serving.
 //!
-//! A new index has no entries of damaged records. Such a record is indexed as soon as it is rebuilt. Entries that an
-//! existing index still has for it are removed then.
+//! A newly built index has no entries for damaged records. Such a record is indexed as soon as it is rebuilt, and any entries that an existing index still has for it are removed at that point.
 
 use std::ops::Bound;
 
@@ -33,21 +27,21 @@ use crate::error::OpenError;
 pub const MARKER: &str = "index";
 
 const FORMAT: u8 = 3;
-/// This format differs only in the entries of waiting tombstones.
+/// Differs from `FORMAT` only in the entries of retained tombstones.
 const FORMAT_OF_803FF86F: u8 = 2;
 
-/// The maximum number of visible entries that are scanned for a page, including those of keys that the scan does not cover.
+/// The most visible entries to scan for one page, including those of keys that the scan does not cover.
 const SCANNED_MAX: usize = 16_384;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Indexing {
-    /// If another version of the indexer built the existing index, the store builds it again.
+    /// The indexer's version. An index built by a different version is rebuilt.
     pub version: u32,
     pub indexer: Indexer,
 }
 
 impl Default for Indexing {
-    /// Values have no index entries. Keys can be listed all the same.
+    /// Returns an indexer that gives values no index entries. Keys can still be listed.
     fn default() -> Self {
         Self { version: 0, indexer: |_| Vec::new() }
     }
@@ -82,8 +76,7 @@ impl Indexing {
         expiry_entry(key, record).map(|entry| (entry, Bytes::new())).into_iter().chain(of_listings).collect()
     }
 
-    /// Returns the disk keys of all index entries of a value of `key`. Entries that are too long for a disk key are logged and
-    /// left out. Client APIs refuse such entries.
+    /// Returns the disk keys of all index entries for a value of `key`. Entries that are too long for a disk key are logged and skipped; the client APIs reject them.
     fn disk_keys(self, key: &Key, value: &Value) -> impl Iterator<Item = Bytes> {
         let terms = match value {
             Value::Data(data) => (self.indexer)(data),
@@ -92,7 +85,7 @@ impl Indexing {
         let of_key = (!matches!(value, Value::Tombstone)).then(|| encode_index_key(key, b"", b""));
         of_key.into_iter().chain(terms.into_iter().filter_map(move |(field, term)| {
             if field.is_empty() || !index_key_fits(key, &field, &term) {
-                tracing::error!(%key, bytes = term.len(), "left out an index entry that is too long");
+                tracing::error!(%key, bytes = term.len(), "skipped an index entry that is too long");
                 return None;
             }
             Some(encode_index_key(key, &field, &term))
@@ -107,7 +100,7 @@ impl Engine {
         RecordChange { key, before, now, .. }: &RecordChange,
     ) {
         // If only the hints have changed, the index entries stay the same.
-        let [old, new] = [before, now].map(|record| record.as_ref().map(|it| (&it.siblings, it.stamp)));
+        let [old, new] = [before, now].map(|record| record.as_ref().map(|record| (&record.siblings, record.stamp)));
         if old == new {
             return;
         }
@@ -122,8 +115,7 @@ impl Engine {
         }
     }
 
-    /// Removes the index entries of a damaged record. Only the index still knows them, so this reads all entries of the
-    /// bucket, and all expiries.
+    /// Removes the index entries of a damaged record. Only the index still has them, so this scans all of the bucket's entries and all expiries.
     pub(super) fn unindex_entries(&self, batch: &mut Batch, key: &Key) -> Result<(), EngineError> {
         let prefix = index_prefix(&[key.bucket_type(), key.bucket()]);
         for entry in self.db.snapshot().prefix(Keyspace::Index, &prefix) {
@@ -183,7 +175,7 @@ impl Engine {
             })?;
         }
         if keys > 0 {
-            tracing::info!(keys, "built the index of keys and of secondary indexes");
+            tracing::info!(keys, "built the key index and the secondary indexes");
         }
         Ok(())
     }
@@ -232,7 +224,7 @@ impl Engine {
         Ok(page.finish())
     }
 
-    /// Reads the keys of each bucket only until it finds one that the scan covers.
+    /// Lists buckets, reading each one's keys only until it finds one that the scan covers.
     fn scan_buckets(&self, bucket_type: &[u8], scan: &Scan) -> Result<EntryPage, StorageError> {
         let of_type = index_prefix(&[bucket_type]);
         let mut from =
@@ -255,7 +247,7 @@ impl Engine {
         Ok(page.finish())
     }
 
-    /// Returns the number of entries that were read, and whether the bucket of `key` has a key that the scan covers.
+    /// Returns the number of entries read, and whether the bucket of `key` has a key that the scan covers.
     fn has_covered_key(&self, key: &Key, scan: &Scan) -> Result<(usize, bool), StorageError> {
         let prefix = index_prefix(&[key.bucket_type(), key.bucket(), b""]);
         let keys = (Bound::Included(prefix.to_vec()), end_of_prefix(&prefix));
@@ -280,7 +272,7 @@ impl Engine {
         self.db.sweep_with(Keyspace::Index, range, filter)
     }
 
-    /// Checks whether `key` lies in one of the partitions of the scan.
+    /// Returns whether `key` is in one of the scan's partitions.
     fn is_covered(&self, scan: &Scan, key: &Key) -> bool {
         let partitions = self.trees.get().map_or(0, |trees| trees.partitions);
         partitions > 0 && scan.covers(key.token().partition(partitions))

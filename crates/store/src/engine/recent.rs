@@ -1,4 +1,4 @@
-//! Implements a cache of decoded records that were recently read or replaced. Reads from the cache need no lookup and no checksum.
+//! A cache of decoded records that were recently read or overwritten. A hit needs neither a database lookup nor a checksum.
 
 use std::sync::Mutex;
 
@@ -13,17 +13,17 @@ use quick_cache::unsync::Cache;
 use super::RecordChange;
 use crate::sync::lock;
 
-/// This limit is compared with estimated sizes, so it is approximate.
+/// The cache's capacity. Approximate, because record sizes are estimated.
 const BYTES_MAX: u64 = 48 << 20;
-/// Records with large sets and maps have a limit of their own, beside the largest of them.
+/// The separate capacity for records with large sets and maps, not counting the largest of them.
 const LARGE_BYTES_MAX: u64 = 96 << 20;
 /// The approximate size of a record without its versions: its key, and its entry in the cache.
 const RECORD_BYTES: u64 = 512;
 /// The approximate size of a version without its value.
 const VERSION_BYTES: u64 = 256;
-/// The memory of a data type, relative to the bytes of its parts. Each part has versions of its own.
+/// A data type's memory usage relative to the size of its parts, each of which has its own versions.
 const DATA_TYPE_FACTOR: u64 = 8;
-/// The cache does not copy a written record with larger values. The next read of that record adds it to the cache.
+/// Written records with larger values are not copied into the cache. They are cached on their next read.
 const COPIED_BYTES_MAX: u64 = 16 << 10;
 
 pub struct RecentRecords(Mutex<State>);
@@ -72,8 +72,7 @@ impl RecentRecords {
         lock(&self.0).commits
     }
 
-    /// Adds a record that was read after `moment`, unless there was a commit since then, which may have changed the
-    /// record.
+    /// Caches a record that was read after `moment`, unless a commit since then may have changed it.
     pub fn note_read(&self, moment: u64, key: &Key, record: &Record) {
         let mut state = lock(&self.0);
         let evicted = (state.commits == moment).then(|| state.insert(key, record.clone()));
@@ -82,9 +81,9 @@ impl RecentRecords {
         drop(evicted);
     }
 
-    /// Updates the cache after a commit. The store must call this before it reports the commit.
+    /// Updates the cache after a commit. Must be called before the commit is reported.
     ///
-    /// New records are not added, because many of them are never read. Their first read adds them.
+    /// New records are not cached until their first read, because many are never read.
     pub fn note_commit<'a>(&self, changes: impl Iterator<Item = &'a RecordChange>) {
         let mut state = lock(&self.0);
         state.commits += 1;
@@ -110,7 +109,7 @@ impl RecentRecords {
 }
 
 impl State {
-    /// Returns the large records that had to make room.
+    /// Caches a record, and returns any large records that were evicted.
     fn insert(&mut self, key: &Key, record: Record) -> Vec<(Key, Record)> {
         if !has_large_value(&record.siblings) {
             self.large_records.remove(key);
@@ -123,11 +122,9 @@ impl State {
     }
 }
 
-/// Copies a record and its values. The values of a record that was just written are slices of a network buffer, and
-/// would keep the whole buffer in memory. The function returns `None` if the copy would take long.
+/// Copies a record and its values, or returns `None` if that would be slow. The values of a freshly written record are slices of a network buffer, and would keep the entire buffer alive.
 ///
-/// A single value is not copied. It becomes a slice of `encoded`, which is hardly larger, and which the database keeps in
-/// memory too.
+/// A single value is not copied. It becomes a slice of `encoded`, which is barely larger and which the database keeps in memory anyway.
 fn copy_record(record: &Record, encoded: &Bytes) -> Option<Record> {
     // A large value owns its bytes, and the next change needs it decoded.
     if has_large_value(&record.siblings) {
@@ -160,7 +157,7 @@ mod tests {
     use super::*;
     use crate::engine::tests::{change, record_with as record};
 
-    /// Notes a commit that replaces a record with `now`. It returns the encoded form of `now`.
+    /// Reports a commit that replaces a record with `now`, and returns the encoding of `now`.
     fn note_replaced(recent: &RecentRecords, key: &Key, now: Option<&Record>) -> Option<Bytes> {
         let change = change(key, Some(record(0, &Bytes::new())), now.cloned());
         recent.note_commit([&change].into_iter());

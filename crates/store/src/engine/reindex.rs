@@ -1,4 +1,4 @@
-//! Brings the records and the indexes of some ranges of keys back in line, after damage has taken changes from them.
+//! Making records and indexes consistent again in the token ranges where damage has lost changes.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use super::{Engine, HINT_TOTALS, decode_stored, hint_key, token_range};
 use crate::database::{Batch, BatchWriter, EngineError, Keyspace, Tokens, contains, token_of};
 
 impl Engine {
-    /// Removes the records within `tokens` that were deleted before, and returns their number. Their indexes must be built next.
+    /// Removes the records within `tokens` that had been deleted but have reappeared, and returns how many there were. Their indexes must be rebuilt next.
     pub fn remove_uncovered(&self, tokens: &[Tokens]) -> Result<usize, EngineError> {
         let mut removed = BTreeSet::new();
         let mut writer = BatchWriter::new(&self.db, Batch::default());
@@ -25,7 +25,7 @@ impl Engine {
         writer.finish().map(|()| removed.len())
     }
 
-    /// Makes the entries of all indexes anew for the keys within `tokens`. It reads all indexes, but only these records.
+    /// Rebuilds the entries of all indexes for the keys within `tokens`. Scans every index, but only those records.
     pub fn rebuild_indexes(&self, tokens: &[Tokens]) -> Result<(), EngineError> {
         let snapshot = self.db.snapshot();
         let mut writer = BatchWriter::new(&self.db, Batch::default());

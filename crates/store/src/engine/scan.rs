@@ -1,4 +1,4 @@
-//! Scans for many records at once: hints, partitions, tombstones, and the keys of leaves.
+//! Scans over many records: hints, partitions, tombstones, and the keys in Merkle tree leaves.
 
 use std::iter::Peekable;
 use std::ops::Bound;
@@ -17,7 +17,7 @@ use super::{Engine, decode_hint, decode_stored, hint_key, partition_range, token
 use crate::database::{KeyRange, Keyspace, Writes, end_of_prefix, token_of};
 use crate::yielding::yielding;
 
-/// A page takes no further records once their values have this many bytes.
+/// A page is full once its values reach this size.
 const PAGE_BYTES_MAX: u64 = 1 << 20;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -28,14 +28,12 @@ pub struct PartitionStats {
     /// Records with hints for other nodes.
     pub hinted: u64,
     pub bytes: u64,
-    /// The root of the partition's hash tree. Two nodes with the same versions of the same keys have the same root.
-    /// `None`: the tree is incomplete.
+    /// The root of the partition's Merkle tree, or `None` if the tree is incomplete. Two nodes with the same versions of the same keys have the same root.
     pub root: Option<TreeHash>,
 }
 
 impl Engine {
-    /// Returns the keys in some leaves of `partition`, each with the digest of its versions. It returns an error if the
-    /// keys do not fit into one message.
+    /// Returns the keys in the given leaves of `partition`, each with the digest of its versions. Fails if they do not fit in one message.
     pub fn leaf_keys(
         &self,
         partition: Partition,
@@ -48,9 +46,7 @@ impl Engine {
         let mut keys = Vec::new();
         let mut previous: Option<(Token, Peekable<Writes>)> = None;
         for (first, last) in yielding(tokens) {
-            // A seek reads a block of each table. A node that fetches a partition asks for one leaf with records after the
-            // other, so the scan of the previous leaf usually stands at the right record already. It includes removed records,
-            // because the search for the next stored one could lead far beyond the leaf.
+            // A seek reads a block from every table. A node that fetches a partition requests its non-empty leaves in order, so the previous leaf's scan is usually already at the right record. The scan includes removed records, because looking for the next live one could run far past the leaf.
             let mut records = previous
                 .take()
                 .filter(|(read_until, _)| *read_until < first)
@@ -64,7 +60,7 @@ impl Engine {
             {
                 let (disk_key, value) = entry.map_err(|error| self.read_failed(&error))?;
                 let stored = value
-                    .and_then(|value| decode_stored(&disk_key, value.into_whole()))
+                    .and_then(|value| decode_stored(&disk_key, value.into_full()))
                     .filter(|(_, record)| !record.siblings.is_empty());
                 keys.extend(stored.map(|(key, record)| (key, record.siblings.digest())));
                 if keys.len() > KEYS_PER_STEP_MAX {
@@ -76,8 +72,7 @@ impl Engine {
         Ok(keys)
     }
 
-    /// Returns keys that have a hint for `home`, with their versions, in key order, starting after `after`. It ends
-    /// when there are `limit` keys, or when their values have [`HINT_PAGE_BYTES_MAX`] bytes.
+    /// Returns the keys after `after` that have a hint for `home`, with their versions, in key order. Stops at `limit` keys, or once their values reach [`HINT_PAGE_BYTES_MAX`].
     pub fn scan_hints(
         &self,
         home: NodeId,
@@ -134,12 +129,11 @@ impl Engine {
                 .and_then(|encoded| decode_stored(&disk_key, encoded)))
         });
         let records = records.map(|found| found.map_err(|error| self.read_failed(&error)));
-        // The index can have too many entries if an older release did not update it. So the record decides.
+        // The index can have stale entries if an older release did not update it, so the record has the final say.
         Self::page(records, limit, Record::is_reapable)
     }
 
-    /// Returns the first of `records` that are readable and wanted. A page is limited in number and in bytes, but can always
-    /// take one record.
+    /// Returns a page of the first readable `records` that match `is_wanted`. A page is limited by count and by size, but always has room for one record.
     pub(super) fn page(
         records: impl Iterator<Item = Result<Option<(Key, Record)>, StorageError>>,
         limit: u32,
@@ -159,8 +153,7 @@ impl Engine {
         Ok(page)
     }
 
-    /// Returns the digest of the versions of each key, and whether it has hints. The node may agree to reap the keys after this,
-    /// so their removals are made durable.
+    /// Returns the digest of each key's versions, and whether it has hints. The node may then agree to reap the keys, so their removals are made durable first.
     pub fn names(&self, keys: &[Key]) -> Result<Vec<RecordSummary>, StorageError> {
         let name = |record: Record| RecordSummary {
             digest: (!record.siblings.is_empty()).then(|| record.siblings.digest()),
@@ -182,9 +175,7 @@ impl Engine {
         Ok(occupied)
     }
 
-    /// A complete hash tree gives the answer without a read. A seek in a partition that was handed off reads all of its
-    /// deleted records, until merges have dropped them. A tree leaves out only records that are damaged or have no
-    /// versions, and these contain nothing that the node could hand off.
+    /// Returns whether `partition` has any records. A complete Merkle tree answers this without a read, whereas a seek in a partition that was handed off steps over all its deleted records until merges have dropped them. A tree omits only records that are damaged or have no versions, and those have nothing to hand off.
     fn is_occupied(&self, partition: Partition) -> Result<bool, StorageError> {
         if let Ok(root) = self.tree_hashes(partition, &[TreeNode::ROOT]) {
             return Ok(root != [TreeHash::default()]);
@@ -193,7 +184,7 @@ impl Engine {
         Ok(first.transpose().map_err(|error| self.read_failed(&error))?.is_some())
     }
 
-    /// Reads the whole store, and returns the statistics of each partition in order.
+    /// Reads the entire store, and returns the statistics of each partition in order.
     pub fn partition_stats(&self) -> Result<Vec<PartitionStats>, StorageError> {
         let partitions = self.trees.get().ok_or(StorageError::Failed)?.partitions;
         (0..partitions).map(|partition| self.stats(Partition(partition))).collect()

@@ -21,7 +21,7 @@ use crate::testing::{self, identity, new_store, open};
 const PARTITIONS: u32 = 8;
 const KEYS: u64 = 1_000;
 
-/// The home for which the odd records of [`hint_or_tombstone`] have hints.
+/// The target of the hints in the odd records of [`hint_or_tombstone`].
 const HOME: NodeId = NodeId(9);
 
 pub(super) fn key(n: u64) -> Key {
@@ -29,7 +29,7 @@ pub(super) fn key(n: u64) -> Key {
 }
 
 pub(super) fn record(n: u64) -> Record {
-    // The bytes cannot be compressed, so that the records spread over many blocks.
+    // The bytes are incompressible, so that the records span many blocks.
     let value =
         (0..64_u64).flat_map(|word| (n * 64 + word).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_le_bytes());
     record_with(n, &value.collect())
@@ -65,7 +65,7 @@ pub(super) fn change(key: &Key, before: Option<Record>, now: Option<Record>) -> 
     RecordChange { key: key.clone(), before, is_damaged: false, encoded: now.as_ref().map(encode), now }
 }
 
-/// If `now` is `None`, this removes the record.
+/// Commits one record, or removes it if `now` is `None`.
 pub(super) fn commit(engine: &Engine, key: &Key, now: Option<&Record>) {
     commit_together(engine, [(key.clone(), now.cloned())]);
 }
@@ -87,8 +87,7 @@ fn largest_file(dir: PathBuf) -> Option<(u64, PathBuf)> {
     entries.filter_map(|path| if path.is_dir() { largest_file(path) } else { size(path) }).max()
 }
 
-/// Creates a directory with [`KEYS`] records, and flips one bit at each of `places` in the largest table of `keyspace`.
-/// The places are percentages of the table's length. The function returns the directory and its store id.
+/// Creates a directory with [`KEYS`] records, and flips one bit at each of `places` in the largest table of `keyspace`. `places` are percentages of the table's length. Returns the directory and its store ID.
 fn create_damaged_directory(
     record: impl Fn(u64) -> Record,
     keyspace: &str,
@@ -120,12 +119,12 @@ fn count_intact(engine: &Engine) -> u64 {
 fn damaged_blocks_are_found_soon_after_the_start_and_only_their_records_are_lost() {
     for places in [&[33][..], &[5, 50, 51, 90]] {
         let (dir, store) = create_damaged_directory(record, "records", places);
-        let opened = Store::open(dir.path(), &identity()).expect("a block within a table is not looked at");
+        let opened = Store::open(dir.path(), &identity()).expect("opening does not read data blocks");
         let (sender, done) = mpsc::channel();
         let store_that_fails =
-            opened.start(PARTITIONS, move |done| done.into_iter().for_each(|it| drop(sender.send(it))));
-        let is_told = done.iter().any(|completion| completion == StorageCompletion::SyncFailed);
-        assert!(is_told, "the scrub finds damage that no request has read");
+            opened.start(PARTITIONS, move |done| done.into_iter().for_each(|completion| drop(sender.send(completion))));
+        let is_reported = done.iter().any(|completion| completion == StorageCompletion::SyncFailed);
+        assert!(is_reported, "the scrub finds damage that no request has read");
         drop(store_that_fails);
 
         let opened = Store::open(dir.path(), &identity()).expect("repaired in place");
@@ -136,15 +135,15 @@ fn damaged_blocks_are_found_soon_after_the_start_and_only_their_records_are_lost
         let in_gaps = (0..KEYS).filter(|n| contains(&gaps, key(*n).token().0)).count() as u64;
         let lost = KEYS - count_intact(&opened.engine);
         assert!(0 < lost && lost <= in_gaps && in_gaps <= 40 * places.len() as u64, "{lost} of {in_gaps}");
-        let is_whole =
+        let is_kept =
             |n: u64| contains(&gaps, key(n).token().0) || opened.engine.read(&key(n)) == Ok(Some(record(n)));
-        assert!((0..KEYS).all(is_whole));
+        assert!((0..KEYS).all(is_kept));
         assert_eq!(opened.engine.db.snapshot().iter(Keyspace::Index).count() as u64, KEYS - lost);
         assert!(!file_names(&dir).iter().any(|name| name.starts_with("engine.")), "no copy is made");
     }
 }
 
-/// The values are in one table, and their removals in the journal or in a later table, which `damage` takes away.
+/// The values are in one table, and their removals are in the journal or a later table, which `damage` destroys.
 fn check_that_deleted_values_stay_deleted(is_flushed: bool, damage: impl Fn(&Path)) {
     let (dir, opened) = new_store(testing::directory());
     let engine = &opened.engine;
@@ -163,13 +162,13 @@ fn check_that_deleted_values_stay_deleted(is_flushed: bool, damage: impl Fn(&Pat
     let opened =
         open().or_else(|_| Store::rebuild(dir.path(), &identity()).and_then(|_| open())).expect("repaired");
     let is_found =
-        |n: &u64| opened.engine.read(&key(*n)).expect("readable").is_some_and(|it| it.siblings.is_found());
+        |n: &u64| opened.engine.read(&key(*n)).expect("readable").is_some_and(|record| record.siblings.is_found());
     assert_eq!(
         Vec::from_iter((0..40).filter(is_found)),
         Vec::from_iter([11, 13, 15, 17].into_iter().chain(19..40))
     );
 
-    // The numbers of the lost batches are used again. The old removals must not count against these writes.
+    // The sequence numbers of lost batches are reused, so the old removals must not apply to these writes.
     commit(&opened.engine, &key(9), Some(&record(9)));
     drop(opened);
     fs::remove_file(dir.path().join("boot")).expect("removed");
@@ -184,7 +183,7 @@ fn damage_uncovers_no_deleted_value() {
     check_that_deleted_values_stay_deleted(false, |engine| {
         let files = fs::read_dir(engine).expect("listed").map(|entry| entry.expect("listed").path());
         files
-            .filter(|file| file.extension().is_some_and(|it| it == "wal"))
+            .filter(|file| file.extension().is_some_and(|extension| extension == "wal"))
             .for_each(|file| fs::write(file, []).expect("cut"));
     });
 }
@@ -207,7 +206,7 @@ fn a_compaction_frees_the_space_of_deleted_values_and_of_their_removals() {
 }
 
 #[test]
-fn the_keys_of_leaves_do_not_cost_the_removed_records_between_them() {
+fn listing_leaf_keys_skips_the_removed_records_between_leaves() {
     let (_dir, opened) = new_store(testing::directory());
     let engine = &opened.engine;
     engine.create_trees(1);
@@ -240,7 +239,7 @@ fn a_damaged_index_is_rebuilt_from_the_records() {
         assert_eq!(totals, KEYS / 2, "{keyspace}");
         let dead = engine.scan_tombstones(None, u32::MAX).expect("readable").records;
         assert!(dead.into_iter().map(|(key, _)| key).eq(sorted(0)), "{keyspace}");
-        assert_eq!(gaps, 0, "what was in {keyspace} is all there");
+        assert_eq!(gaps, 0, "nothing in {keyspace} is lost");
     }
 }
 
@@ -260,39 +259,38 @@ fn a_start_completes_an_interrupted_rebuild() {
 }
 
 #[test]
-fn a_copy_is_made_again_if_the_damaged_engine_is_still_in_its_place() {
+fn a_copy_is_made_again_if_the_damaged_engine_is_still_in_place() {
     let (dir, _) = create_damaged_directory(record, "records", &[33]);
     let copied = rebuild::make_copy(dir.path()).expect("copied");
-    drop(Store::open(dir.path(), &identity()).expect("a block within a table is not looked at"));
-    assert!(!file_names(&dir).contains(&"engine.salvaged".into()), "later writes would be missing in it");
+    drop(Store::open(dir.path(), &identity()).expect("opening does not read data blocks"));
+    assert!(!file_names(&dir).contains(&"engine.salvaged".into()), "later writes would be missing from it");
     let RebuildReport { records, gaps, .. } = Store::rebuild(dir.path(), &identity()).expect("rebuilt");
     assert_eq!((records, gaps), copied);
 }
 
-/// The index of hints is read as a whole when a damaged record is replaced. If the next start did not find the damage, the
-/// core would replace the record again, and the store would fail again.
+/// Replacing a damaged record scans the entire hint index. If the next start did not find the damage, the core would replace the record again and the store would fail again.
 #[test]
-fn a_start_looks_for_damage_that_a_commit_has_met() {
+fn a_start_looks_for_damage_that_a_commit_has_hit() {
     let (dir, _) = create_damaged_directory(hint_or_tombstone, "hints", &[33]);
-    let opened = Store::open(dir.path(), &identity()).expect("a block within a table is not looked at");
+    let opened = Store::open(dir.path(), &identity()).expect("opening does not read data blocks");
     let disk_key = encode_key(&key(1)).to_vec();
     opened.tamper("records", |records| records.get_mut(&disk_key).expect("stored")[20] ^= 1);
     let (sender, done) = mpsc::channel();
-    let store = opened.start(PARTITIONS, move |done| done.into_iter().for_each(|it| drop(sender.send(it))));
+    let store = opened.start(PARTITIONS, move |done| done.into_iter().for_each(|completion| drop(sender.send(completion))));
     let store = store.expect("threads");
     let update = Update::Salvage { siblings: Siblings::default(), policy: Policy::KeepSiblings };
     store.submit(StorageRequest { ticket: Ticket(1), op: StorageOp::Apply { key: key(1), update } });
     assert!(done.iter().any(|completion| completion == StorageCompletion::SyncFailed));
     drop(store);
-    let opened = Store::open(dir.path(), &identity()).expect("the index is built again");
+    let opened = Store::open(dir.path(), &identity()).expect("the index is rebuilt");
     assert!(opened.engine.db.snapshot().iter(Keyspace::Hints).all(|entry| entry.is_ok()));
 }
 
-/// A part of a copy could take all the space that other programs need.
+/// A partial copy could use up the space that other programs need.
 #[test]
-fn a_failed_rebuild_leaves_no_part_of_a_copy() {
+fn a_failed_rebuild_leaves_no_partial_copy() {
     let (dir, _) = create_damaged_directory(record, "records", &[33]);
-    // The copy cannot take its name.
+    // The copy cannot be renamed into place.
     std::os::unix::fs::symlink("nowhere", dir.path().join("engine.salvaged")).expect("created");
     assert!(Store::rebuild(dir.path(), &identity()).is_err());
     assert!(!file_names(&dir).contains(&"engine.tmp".into()), "{:?}", file_names(&dir));
@@ -311,7 +309,7 @@ fn a_crash_while_a_loss_is_handled_does_not_hide_the_loss() {
     bytes[8 * 4096..9 * 4096].fill(0);
     fs::write(&journal, bytes).expect("written");
 
-    // The start ends early, because it cannot read this file.
+    // The start aborts, because it cannot read this file.
     fs::create_dir(dir.path().join("cluster")).expect("created");
     assert!(Store::open(dir.path(), &identity()).is_err());
     let (db, found) = Database::open(&path).expect("readable");
@@ -332,13 +330,13 @@ fn a_crash_while_a_loss_is_handled_does_not_hide_the_loss() {
     let with_hint: Vec<u64> = held.filter(|n| n % 2 == 1).collect();
     assert!(with_hint.len() >= 9, "one batch was damaged: {with_hint:?}");
     let hints = opened.engine.scan_hints(HOME, None, u32::MAX).expect("readable");
-    assert_eq!(hints.len(), with_hint.len(), "the index of hints is complete again");
+    assert_eq!(hints.len(), with_hint.len(), "the hint index is complete again");
 }
 
 #[test]
 fn reading_a_damaged_block_fences_the_store() {
     let (dir, _) = create_damaged_directory(record, "records", &[33]);
-    let opened = Store::open(dir.path(), &identity()).expect("a block within a table is not looked at");
+    let opened = Store::open(dir.path(), &identity()).expect("opening does not read data blocks");
     let engine = &opened.engine;
     let found = (0..KEYS).find(|n| engine.read(&key(*n)).is_err());
     assert!(found.is_some() && engine.is_damaged() && engine.is_fenced());
@@ -367,7 +365,7 @@ fn a_backup_without_enough_free_space_fails_and_is_removed() {
 fn a_failed_backup_of_a_damaged_store_is_removed() {
     let (dir, _) = create_damaged_directory(record, "records", &[33]);
     let backups = testing::directory();
-    let opened = Store::open(dir.path(), &identity()).expect("a block within a table is not looked at");
+    let opened = Store::open(dir.path(), &identity()).expect("opening does not read data blocks");
     let refused = opened.engine.back_up(&backups.path().join("monday"));
     assert!(matches!(refused, Err(BackupError::Damaged)), "{refused:?}");
     assert_eq!(file_names(&backups), [""; 0]);
@@ -384,16 +382,14 @@ fn a_backup_cannot_have_the_suffix_of_incomplete_backups() {
     opened.engine.back_up(&backups.path().join("partial")).expect("another name");
 }
 
-/// Returns the disk space of the journal in the data directory `dir`: the size of those files of its engine that are
-/// not in the directory of a keyspace.
+/// Returns the disk space used by the journal in the data directory `dir`: the size of the engine's files outside the keyspace directories.
 fn journal_bytes(dir: &Path) -> u64 {
     let entries = fs::read_dir(dir.join("engine")).expect("a directory");
     let sizes = entries.map(|entry| entry.expect("an entry").metadata().expect("metadata"));
     sizes.filter(Metadata::is_file).map(|file| file.blocks() * 512).sum()
 }
 
-/// The engine keeps everything in memory that is in its journal but not in its tables. So a backup must not go through
-/// the journal.
+/// The engine keeps in memory everything that is in its journal but not in its tables, so a backup must bypass the journal.
 #[test]
 fn a_backup_has_an_empty_journal_and_accepts_later_writes() {
     let (dir, opened) = new_store(testing::directory());

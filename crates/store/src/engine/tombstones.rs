@@ -1,12 +1,11 @@
-//! A directory of a release without the index of tombstones gets one when it is opened. The marker that the index is
-//! complete is written last. So if a crash or a damaged block interrupts the building, the next start builds it again.
+//! The tombstone index. A directory from a release that lacked it gets one when it is opened. The completion marker is written last, so if a crash or a damaged block interrupts the build, the next start tries again.
 
 use cartwheel_core::internal::Record;
 
 use super::{Engine, RecordChange, decode_stored};
 use crate::database::{Batch, BatchWriter, EngineError, Keyspace, Slice};
 
-/// The name of the marker in `meta` that the index is complete.
+/// The name of the `meta` entry that marks the index as complete.
 pub const INDEXED: &str = "tombstones_indexed";
 
 pub fn index_tombstone(batch: &mut Batch, disk_key: &[u8], RecordChange { before, now, .. }: &RecordChange) {
@@ -17,20 +16,19 @@ pub fn index_tombstone(batch: &mut Batch, disk_key: &[u8], RecordChange { before
     }
 }
 
-/// Writes the record again too, because each entry of this index marks all earlier batches of its key as removed.
+/// Adds a tombstone to the index. This also rewrites the record, because an entry in this index marks all earlier batches of its key as removed.
 pub fn reindex_tombstone(batch: &mut Batch, disk_key: Slice, encoded: Slice) {
     batch.insert(Keyspace::Records, disk_key.clone(), encoded);
     batch.insert(Keyspace::Tombstones, disk_key, []);
 }
 
 impl Engine {
-    /// Builds the index if it is incomplete. A failure is logged, and the next start tries again. Until then,
-    /// tombstones that are missing in the index are kept.
+    /// Builds the index if it is incomplete. A failure is logged, and the next start tries again. Until then, tombstones that are missing from the index are not reaped.
     pub fn complete_tombstones(&self) {
         match self.build_tombstones() {
             Ok(0) => {}
-            Ok(found) => tracing::info!(found, "built the index of tombstones"),
-            Err(error) => tracing::error!(%error, "the index of tombstones is incomplete; they are kept"),
+            Ok(found) => tracing::info!(found, "built the tombstone index"),
+            Err(error) => tracing::error!(%error, "the tombstone index is incomplete; unindexed tombstones are kept"),
         }
     }
 

@@ -1,5 +1,4 @@
-//! Builds the [hash trees](crate::trees) of the stored records, a few records at a time, so that the worker can execute
-//! requests in between. On its way, the builder fills the database's filter of tokens.
+//! Incremental building of the [Merkle trees](crate::trees) from the stored records, a few records at a time so that the worker can serve requests in between. The builder also fills the database's token filter.
 
 use std::time::{Duration, Instant};
 
@@ -13,19 +12,18 @@ use crate::yielding::yielding;
 
 #[derive(Default)]
 pub struct TreeBuilder {
-    /// A partition, and the records that must still be read for its tree.
+    /// The partition being built, and the records still to be read for it.
     current: Option<(Partition, Entries)>,
     /// The search for the next incomplete tree starts at this partition.
     next: u32,
-    /// The worker has nothing to build before the next request.
+    /// Whether there is nothing to build until the next request.
     pub is_idle: bool,
     records: u64,
     took: Duration,
 }
 
 impl TreeBuilder {
-    /// Reads up to `records_max` records. It returns true if there may be more to do. After an error, the next step
-    /// continues with another partition, and returns to the unreadable one later.
+    /// Reads up to `records_max` records, and returns `true` if there may be more to do. After an error, the next step moves on to another partition, and comes back to the unreadable one later.
     pub fn step(&mut self, engine: &Engine, records_max: usize) -> Result<bool, StorageError> {
         let Some(trees) = engine.trees.get().filter(|_| !engine.is_fenced()) else { return Ok(false) };
         let began = Instant::now();
@@ -39,7 +37,7 @@ impl TreeBuilder {
         Ok(true)
     }
 
-    /// Reads one record, or begins a tree. It returns false if all trees are complete.
+    /// Reads one record or starts a tree. Returns `false` if all trees are complete.
     fn advance(&mut self, engine: &Engine, trees: &Trees) -> Result<bool, StorageError> {
         let Some((partition, mut remaining)) = self.current.take() else {
             let Some(partition) = trees.next_missing(Partition(self.next)) else { return Ok(false) };
@@ -57,7 +55,7 @@ impl TreeBuilder {
         let (disk_key, encoded) = entry.map_err(|error| engine.read_failed(&error))?;
         self.records += 1;
         engine.db.token_filter.add(&disk_key);
-        // A damaged record is left out, as if it did not exist, so that peers send their versions of it.
+        // A damaged record is skipped as if it did not exist, so that peers send their versions of it.
         let stored = decode_stored(&disk_key, encoded);
         if stored.is_none_or(|(key, record)| trees.add(&key, &record.siblings)) {
             self.current = Some((partition, remaining));
@@ -67,14 +65,14 @@ impl TreeBuilder {
 
     fn report(&mut self) {
         if self.records > 0 {
-            tracing::info!(records = self.records, took = ?self.took, "built the hash trees");
+            tracing::info!(records = self.records, took = ?self.took, "built the Merkle trees");
         }
         self.records = 0;
         self.took = Duration::ZERO;
     }
 }
 
-/// Returns the records of `partition`.
+/// Starts the tree of `partition`, and returns its records.
 fn begin(engine: &Engine, trees: &Trees, partition: Partition) -> Result<Entries, StorageError> {
     let take_snapshot = || {
         let snapshot = engine.db.snapshot();

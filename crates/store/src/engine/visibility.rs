@@ -1,4 +1,4 @@
-//! Defines the value of an index entry, which says when listings find the entry.
+//! The value of an index entry, which determines when listings return the entry.
 
 use bytes::Bytes;
 use cartwheel_core::time::WallTime;
@@ -6,14 +6,14 @@ use cartwheel_core::version::Expiry;
 
 use crate::database::{Filter, Layer};
 
-/// The value of an entry that never expires, and only counts in buckets that show all versions.
+/// The value of an entry that never expires, and is only visible in buckets that return all siblings.
 const HIDDEN: &[u8] = &[1];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Visibility {
-    /// The last of the versions that have the entry expires then.
+    /// The latest expiry among the versions that have the entry.
     pub of_any: Expiry,
-    /// The latest version of the key expires then. `None`: it does not have the entry.
+    /// The expiry of the key's latest version, or `None` if that version does not have the entry.
     pub of_latest: Option<Expiry>,
 }
 
@@ -29,12 +29,12 @@ impl Visibility {
         Filter { layer: Layer::Strict, expiry, now }
     }
 
-    /// An entry without expiry has the same bytes as in releases that do not know expiry.
+    /// Encodes the value. An entry without an expiry has the same bytes as in releases that predate expiry.
     pub fn encode(self) -> Bytes {
         match (self.of_any, self.of_latest) {
             (Expiry::NEVER, Some(Expiry::NEVER)) => Bytes::new(),
             (Expiry::NEVER, None) => Bytes::from_static(HIDDEN),
-            (any, latest) => [any].into_iter().chain(latest).flat_map(|it| it.0.0.to_be_bytes()).collect(),
+            (any, latest) => [any].into_iter().chain(latest).flat_map(|expiry| expiry.0.0.to_be_bytes()).collect(),
         }
     }
 

@@ -1,5 +1,4 @@
-//! Remembers in the file `engine/scrub` how far a scrub has come, so that it goes on after a restart. Without a readable file,
-//! the scrub begins anew.
+//! The scrub's position, saved in `engine/scrub` so that it resumes after a restart. If that file is unreadable, the scrub starts over.
 
 use std::cmp::Reverse;
 use std::fs;
@@ -10,7 +9,7 @@ use crate::state_file::StateFile;
 
 const FILE: &str = "scrub";
 
-/// The next table to check. A scrub goes through the positions downwards, so tables that are written meanwhile do not prolong it.
+/// The next table to check. A scrub visits positions in descending order, so tables written in the meantime do not prolong it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
     keyspace: u64,
@@ -36,12 +35,12 @@ impl Position {
     }
 
     pub fn remove(engine: &Path) {
-        // A short scrub has written no file.
+        // A short scrub never writes the file.
         drop(fs::remove_file(engine.join(FILE)));
     }
 }
 
-/// Returns the tables that a scrub checks if it begins at `from`, in its order. Each has a keyspace, a number and a size.
+/// Returns the keyspace, number and size of the tables that a scrub checks when it starts at `from`, in scrub order.
 pub fn remaining(mut tables: Vec<(Keyspace, u64, u64)>, from: Option<Position>) -> Vec<(Keyspace, u64, u64)> {
     tables.retain(|(keyspace, table, _)| from.is_none_or(|from| Position::of(*keyspace, *table) <= from));
     tables.sort_by_key(|(keyspace, table, _)| Reverse(Position::of(*keyspace, *table)));

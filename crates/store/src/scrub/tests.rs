@@ -9,7 +9,7 @@ use crate::testing::{directory, open};
 
 const LARGE_BYTES: usize = 1 << 20;
 
-/// Returns the progress of the scrub as soon as `is_reached` accepts it.
+/// Waits until `is_reached` accepts the scrub's progress, and returns it.
 fn scrub_until(store: &StoreHandle, is_reached: impl Fn(&ScrubProgress) -> bool) -> ScrubProgress {
     loop {
         match store.inspector().health().expect("the store is open") {
@@ -24,7 +24,7 @@ fn start(opened: OpenedStore, interval: Duration, bytes_per_second: u64) -> Stor
     opened.start(8, drop).expect("started")
 }
 
-/// Stops a store while its scrub reads the only table of records. It returns the sizes of that table, and of all tables.
+/// Stops a store while its scrub is reading the only record table. Returns the size of that table, and of all tables.
 fn interrupt_scrub(dir: &Path) -> (u64, u64) {
     let opened = open(dir);
     let mut batch = Batch::default();
@@ -41,7 +41,7 @@ fn interrupt_scrub(dir: &Path) -> (u64, u64) {
 }
 
 #[test]
-fn a_scrub_goes_on_after_a_restart_and_the_next_one_reads_everything() {
+fn a_scrub_resumes_after_a_restart_and_the_next_one_reads_everything() {
     let dir = directory();
     let (records, all) = interrupt_scrub(dir.path());
     let store = start(open(dir.path()), Duration::from_millis(1), 8 << 10);

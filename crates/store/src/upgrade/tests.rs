@@ -1,5 +1,4 @@
-//! Tests the upgrade from the first release, which stored its data with the library fjall. The data must be complete
-//! afterwards, even if the upgrade was interrupted. Damage in the old journal must be reported.
+//! Tests of the upgrade from the first release, which stored its data with fjall. The data must be complete afterwards, even if the upgrade was interrupted, and damage in the old journal must be reported.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -30,13 +29,12 @@ fn unpack(archive: &str) -> TempDir {
     dir
 }
 
-/// fjall 3.1.13 has written these rounds as one batch each, and has flushed the records after the rounds 99, 199 and 299. It pads
-/// its journal with zeros, which the archive lacks.
+/// Unpacks a database, and returns it with its expected contents. fjall 3.1.13 wrote each round below as one batch, and flushed the records after rounds 99, 199 and 299. It pads its journal with zeros, which the archive omits.
 fn unpack_fjall_database() -> (TempDir, Content) {
     let dir = unpack("src/upgrade/fjall.tar.gz");
     let journal = fs::File::options().write(true).open(dir.path().join("0.jnl"));
     journal.and_then(|journal| journal.set_len(1_200_000)).expect("padded");
-    let mut content: Content = KEYSPACES.iter().map(|it| (it.name(), BTreeMap::new())).collect();
+    let mut content: Content = KEYSPACES.iter().map(|keyspace| (keyspace.name(), BTreeMap::new())).collect();
     for round in 0..400_u32 {
         for (number, entries) in (0..).zip(content.values_mut()) {
             let key = (round * 7 % 90 + number).to_be_bytes().to_vec();
@@ -51,13 +49,13 @@ fn unpack_fjall_database() -> (TempDir, Content) {
     (dir, content)
 }
 
-/// Converts a database and opens the result. It returns whether all synced batches could be read, and the content.
+/// Converts a database and opens the result. Returns whether all synced batches were readable, and the contents.
 fn convert_and_open(from: &Path) -> (bool, Content) {
     let to = TempDir::new().expect("a directory");
-    let is_whole = format_1::convert(from, to.path()).expect("converted");
+    let is_intact = format_1::convert(from, to.path()).expect("converted");
     let (database, found) = Database::open(to.path()).expect("a database");
     assert!(!found.is_loss() && found.torn.is_none(), "{found}");
-    (is_whole, content(&database))
+    (is_intact, content(&database))
 }
 
 #[test]
@@ -65,18 +63,18 @@ fn tables_and_journal_are_converted() {
     let (dir, written) = unpack_fjall_database();
     assert!(written["records"].len() > 50);
     assert_eq!(convert_and_open(dir.path()), (true, written.clone()));
-    assert_eq!(convert_and_open(dir.path()), (true, written), "the old one is as it was");
+    assert_eq!(convert_and_open(dir.path()), (true, written), "the old database is unchanged");
 }
 
 /// Returns the last file of the old journal, and the length of its content.
 fn last_journal_file(database: &Path) -> (PathBuf, usize) {
     let files = fs::read_dir(database).expect("a directory").map(|entry| entry.expect("an entry").path());
-    let journal = files.filter(|path| path.extension().is_some_and(|it| it == "jnl")).max().expect("one");
+    let journal = files.filter(|path| path.extension().is_some_and(|extension| extension == "jnl")).max().expect("one");
     let bytes = fs::read(&journal).expect("readable");
     (journal, bytes.iter().rposition(|byte| *byte != 0).expect("written") + 1)
 }
 
-/// The library fjall refuses to open a journal with such a hole, but the upgrade reads it.
+/// fjall refuses to open a journal with such a hole, but the upgrade reads it.
 #[test]
 fn a_hole_in_the_last_batch_loses_only_that_batch() {
     let (dir, written) = unpack_fjall_database();
@@ -85,29 +83,29 @@ fn a_hole_in_the_last_batch_loses_only_that_batch() {
     bytes.truncate(end);
     bytes[end - 60..end - 20].fill(0);
     fs::write(&path, bytes).expect("written");
-    let (is_whole, converted) = convert_and_open(dir.path());
-    assert!(is_whole, "the batch was never reported as durable");
+    let (is_intact, converted) = convert_and_open(dir.path());
+    assert!(is_intact, "the batch was never reported as durable");
     let changed =
         |name| converted[name].iter().filter(|(key, value)| written[name].get(*key) != Some(*value)).count();
-    assert!(KEYSPACES.iter().all(|it| changed(it.name()) <= 1));
+    assert!(KEYSPACES.iter().all(|keyspace| changed(keyspace.name()) <= 1));
 }
 
-/// For some flipped bits, the library fjall would drop all later batches without an error.
+/// For some bit flips, fjall would silently drop all later batches.
 #[test]
 fn a_flipped_bit_in_the_old_journal_loses_one_batch_and_is_reported() {
     let (dir, written) = unpack_fjall_database();
     let (path, end) = last_journal_file(dir.path());
-    let whole = fs::read(&path).expect("readable")[..end].to_vec();
-    for place in (0..15).map(|part| end * part / 20) {
-        let mut bytes = whole.clone();
-        bytes[place] ^= 4;
+    let intact = fs::read(&path).expect("readable")[..end].to_vec();
+    for offset in (0..15).map(|part| end * part / 20) {
+        let mut bytes = intact.clone();
+        bytes[offset] ^= 4;
         fs::write(&path, bytes).expect("written");
-        let (is_whole, converted) = convert_and_open(dir.path());
-        let differ = KEYSPACES.iter().any(|it| converted[it.name()] != written[it.name()]);
-        assert!(!is_whole || !differ, "data is missing, but no loss is reported, at {place} of {end}");
+        let (is_intact, converted) = convert_and_open(dir.path());
+        let differ = KEYSPACES.iter().any(|keyspace| converted[keyspace.name()] != written[keyspace.name()]);
+        assert!(!is_intact || !differ, "data is missing, but no loss is reported, at {offset} of {end}");
         let lost =
             written["records"].iter().filter(|(key, value)| converted["records"].get(*key) != Some(*value));
-        assert!(lost.count() <= 1, "at {place} of {end}");
+        assert!(lost.count() <= 1, "at {offset} of {end}");
     }
 }
 
@@ -157,7 +155,7 @@ fn an_interrupted_upgrade_is_completed_by_the_next_start() {
             "after {done} steps"
         );
         let text = fs::read_to_string(Identity::path(&dir)).expect("text");
-        assert!(text.contains("\nformat = 3\n"), "the identity file names format 3: {text}");
+        assert!(text.contains("\nformat = 3\n"), "the identity file has format 3: {text}");
     }
 }
 

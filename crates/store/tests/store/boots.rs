@@ -1,5 +1,4 @@
-//! Tests the values that the core gets at each start: the store id, the boot number, and the first boot since which
-//! every stop was clean.
+//! Tests of the values that the core gets on each start: the store ID, the boot count, and the earliest boot since which every stop was clean.
 
 use std::fs;
 use std::path::Path;
@@ -9,7 +8,7 @@ use tempfile::TempDir;
 
 use crate::support::{TestStore, copy, identity, key, new_store, open, put, start};
 
-/// Opens the store, and drops it like a crash. It returns the store id, the boot number, and `continuous_since`.
+/// Opens the store and drops it, simulating a crash. Returns the store ID, the boot count, and `continuous_since`.
 fn boot(dir: &Path) -> (u64, u64, u64) {
     let opened = open(dir);
     (opened.store.0, opened.number, opened.continuous_since)
@@ -81,7 +80,7 @@ fn a_store_whose_boot_file_was_deleted_gets_a_new_id() {
     assert_ne!(new_store, store);
 }
 
-/// The tables of a young store are empty, so its journal is all that it has.
+/// A young store's tables are empty, so all its data is in the journal.
 #[test]
 fn a_young_store_that_lost_its_journal_starts_as_a_new_one_from_then_on() {
     let dir = TempDir::new().expect("a directory");
@@ -97,7 +96,7 @@ fn a_young_store_that_lost_its_journal_starts_as_a_new_one_from_then_on() {
     assert_eq!([boot(dir.path()).0, boot(dir.path()).0], [new_store; 2]);
 }
 
-/// The engine is an old copy, as after a restore, or after the journal was cut in the middle.
+/// The engine is a stale copy, as after a restore or a truncation of the journal.
 #[test]
 fn a_store_whose_engine_lost_durable_commits_gets_a_new_id() {
     let dir = TempDir::new().expect("a directory");

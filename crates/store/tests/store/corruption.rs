@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use crate::support::{HOME, key, new_store, open, put, put_with_hint, start, values};
 
-/// Calls `change` with the stored records of alice and bob, to change alice's.
+/// Calls `change` with the stored records of alice and bob, so that it can modify alice's.
 fn tamper(dir: &Path, change: impl FnOnce(&mut Vec<u8>, &Vec<u8>)) {
     open(dir).tamper("records", |records| {
         let bobs = records[&encode_key(&key("bob"))[..]].clone();
@@ -61,10 +61,10 @@ fn a_corrupt_record_is_replaced_only_by_the_state_of_the_other_homes() {
         store.write(&key("alice"), update);
         let held = store.read(&key("alice")).expect("readable again");
         assert_eq!(values(&held), found.into_iter().collect::<Vec<_>>());
-        assert_eq!(store.keys_with_hint_for(HOME), [key("bob")], "its hint went with it");
-        let planted = store.roots();
+        assert_eq!(store.keys_with_hint_for(HOME), [key("bob")], "the damaged record's hint is removed with it");
+        let roots = store.roots();
         store.close();
-        assert_eq!(start(dir.path()).roots(), planted, "the tree is that of what is stored");
+        assert_eq!(start(dir.path()).roots(), roots, "the tree matches the stored records");
     }
 }
 

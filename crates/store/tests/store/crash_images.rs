@@ -1,7 +1,4 @@
-//! Simulates power cuts of the real store. A trace records what a running store has written, synced and reported as
-//! durable. From this trace, the test creates directories in the state after a power cut. It opens each one, and
-//! compares it with what was reported. Some of them are then written to again, and lose power again, even during their
-//! recovery. The recorded processes are also killed, and system calls of theirs fail.
+//! Simulated power cuts of the real store. A trace records what a running store has written, synced and reported as durable. From that trace, the test creates images of the directory after a power cut, opens each one, and compares it with what was reported. Some images are then written to and lose power again, even during recovery. The recorded processes are also killed, and their system calls are made to fail.
 //!
 //! The environment variable `CARTWHEEL_CRASH_IMAGES` sets the number of images, for example to 10000.
 
@@ -19,10 +16,10 @@ use crate::writer::Promises;
 /// The default number of images. `just ci-full` tries 2,000.
 const IMAGES: usize = 100;
 const POWER_CUTS_PER_DIRECTORY: usize = 6;
-/// The number of times that the program is killed and started again before the power fails.
+/// How often the program is killed and restarted before the power fails.
 const KILLS_PER_RECORDING: usize = 2;
 
-/// Implements `SplitMix64`.
+/// A `SplitMix64` random number generator.
 struct RandomSource(u64);
 
 impl RandomSource {
@@ -51,11 +48,11 @@ fn synced_updates_survive_a_power_cut() {
     try_images(2_500, 50, |_| None);
 }
 
-/// After an error, the store goes on or must be opened again. Both must be safe.
+/// After an error, the store either continues or has to be reopened. Both must be safe.
 #[test]
 #[ignore = "second tier: needs strace"]
 fn synced_updates_survive_a_power_cut_after_errors_of_the_disk() {
-    // An error has an effect only if it comes at the right moment, so there are many short recordings.
+    // An error only matters if it hits at the right moment, so this uses many short recordings.
     try_images(250, 15, |random| {
         if random.below(2) == 0 {
             return None;
@@ -69,18 +66,16 @@ fn synced_updates_survive_a_power_cut_after_errors_of_the_disk() {
     });
 }
 
-/// Records several processes that use one directory after the other, cuts the power at random points, and checks the
-/// directories that are left. The first process syncs `tickets` tickets. `draw_faults` returns the errors of the disk for the
-/// next process, in the syntax of strace.
+/// Records several processes that use one directory in turn, cuts the power at random points, and checks the resulting directories. The first process syncs `tickets` tickets. `draw_faults` returns the disk errors for the next process, in strace syntax.
 fn try_images(
     tickets: u64,
     images_per_recording: usize,
     draw_faults: impl Fn(&mut RandomSource) -> Option<String>,
 ) {
     require_strace();
-    // The log of a failed test says which damage the store has found.
+    // If the test fails, its log shows what damage the store found.
     _ = tracing_subscriber::fmt().with_test_writer().with_max_level(tracing::Level::WARN).try_init();
-    let images = std::env::var("CARTWHEEL_CRASH_IMAGES").map_or(IMAGES, |it| it.parse().expect("a number"));
+    let images = std::env::var("CARTWHEEL_CRASH_IMAGES").map_or(IMAGES, |value| value.parse().expect("a number"));
     let mut last: Option<Image> = None;
     for round in 0..images.div_ceil(images_per_recording) {
         let mut random = RandomSource(round as u64 ^ 1 << 32);
@@ -93,7 +88,7 @@ fn try_images(
         let mut recording = Recording::of(dir.path(), promises, last_ticket, faults.as_deref());
         assert!(
             round % POWER_CUTS_PER_DIRECTORY != 0 || tickets < 1_000 || recording.removed() > 20,
-            "tables were merged, so old ones went"
+            "tables were merged, so old ones were removed"
         );
         for _ in 0..KILLS_PER_RECORDING {
             if !recording.run_again(dir.path(), tickets / 10, draw_faults(&mut random).as_deref()) {
@@ -104,7 +99,7 @@ fn try_images(
             let mut random = RandomSource(seed as u64);
             let image = recording.image(|limit| random.below(limit));
             let dir = write_image(&image);
-            #[expect(clippy::print_stdout, reason = "a test that fails shows which image it was")]
+            #[expect(clippy::print_stdout, reason = "a failing test shows which image it was")]
             {
                 println!("image {seed}");
             }
@@ -120,8 +115,7 @@ fn try_images(
 #[ignore = "second tier: needs strace"]
 fn a_list_of_tables_is_durable_before_older_ones_are_deleted() {
     require_strace();
-    // At these syncs, the thread that writes tables has just replaced the list of one of the keyspaces. Sometimes the end of a
-    // process interrupts a call, so there are several attempts.
+    // At these syncs, the flush thread has just replaced the table list of one of the keyspaces. A process sometimes exits in the middle of a call, so there are several attempts.
     for number in [14, 21, 28].repeat(3) {
         let dir = temporary_directory();
         let mut recording = Recording::of(dir.path(), Promises::default(), 300, None);

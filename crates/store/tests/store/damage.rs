@@ -1,6 +1,4 @@
-//! Damages one file of a data directory while no process has it open: a flipped bit, a page of zeros, or a truncated
-//! file. The node must start, and must have every record that the damage did not hit. If records are missing, the store
-//! must have a new id.
+//! Damage to one file of a closed data directory: a flipped bit, a zeroed page, or a truncation. The node must start, and must have every record that the damage did not hit. If any are missing, the store must have a new ID.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -26,8 +24,7 @@ use crate::support::{
 const KEYS: u64 = 90;
 const PAGE: usize = 4096;
 
-/// Fills a directory so that tables and journal both hold records. The function returns it with its store id and the
-/// records.
+/// Creates a directory with records in both the tables and the journal, and returns it with its store ID and the records.
 fn create_filled_directory() -> (TempDir, u64, BTreeMap<Key, Siblings>) {
     let dir = temporary_directory();
     let mut held = BTreeMap::new();
@@ -51,7 +48,7 @@ fn create_filled_directory() -> (TempDir, u64, BTreeMap<Key, Siblings>) {
     (dir, store, held)
 }
 
-/// Starts a node as `cartwheel serve` does: it tries again after a failure, and rebuilds a damaged engine.
+/// Starts a node as `cartwheel serve` does: it retries after a failure, and rebuilds a damaged engine.
 fn restart(dir: &Path, held: &BTreeMap<Key, Siblings>) -> Restart {
     for _ in 0..4 {
         let opened = match Store::open(dir, &identity()) {
@@ -75,8 +72,7 @@ struct Restart {
     missing: usize,
 }
 
-/// Counts the records that the store does not return or list. An error means that the store has failed and must be started
-/// again.
+/// Counts the records that the store does not return or list. An error means that the store has failed and must be restarted.
 fn count_missing(store: &TestStore, held: &BTreeMap<Key, Siblings>) -> Result<usize, StorageError> {
     let mut missing = 0;
     for (key, siblings) in held {
@@ -109,7 +105,7 @@ fn count_missing(store: &TestStore, held: &BTreeMap<Key, Siblings>) -> Result<us
     let all = [
         (hints?.len(), of(1)),
         (dead?.records.len(), of(0)),
-        (listed?.entries.len(), held.values().filter(|it| it.is_found()).count()),
+        (listed?.entries.len(), held.values().filter(|siblings| siblings.is_found()).count()),
     ];
     Ok(missing + all.into_iter().map(|(found, wanted)| wanted.abs_diff(found)).sum::<usize>())
 }
@@ -120,33 +116,32 @@ fn submit_one(store: &TestStore, op: StorageOp) -> StorageCompletion {
     store.receive().remove(0)
 }
 
-#[expect(clippy::print_stdout, reason = "a test that fails shows what was damaged")]
+#[expect(clippy::print_stdout, reason = "a failing test shows what was damaged")]
 fn print_damage(damage: &str) {
     println!("{damage}");
 }
 
-/// Damages one file after the other in many ways, in copies of the same directory.
+/// Damages each file in turn in many ways, each time in a fresh copy of the same directory.
 fn damage_each_file(name: &str, damages: impl Fn(&[u8]) -> Vec<Vec<u8>>) {
     let (original, store, held) = create_filled_directory();
     let mut all = files(original.path());
     all.retain(|path, _| !path.ends_with("LOCK"));
-    assert!(all.len() > 20, "tables of all keyspaces, lists of them, a journal, and files beside");
-    for (path, whole) in all {
-        for (number, damaged) in damages(&whole).iter().enumerate() {
+    assert!(all.len() > 20, "tables of all keyspaces, table lists, a journal, and metadata files");
+    for (path, intact) in all {
+        for (number, damaged) in damages(&intact).iter().enumerate() {
             let dir = temporary_directory();
             copy(original.path(), dir.path());
             fs::write(dir.path().join(&path), damaged).expect("written");
-            print_damage(&format!("{name} {number} in {} ({} bytes)", path.display(), whole.len()));
+            print_damage(&format!("{name} {number} in {} ({} bytes)", path.display(), intact.len()));
             let found = restart(dir.path(), &held);
             assert!(
                 found.missing == 0 || found.store != store,
                 "{} records are missing, but the store has kept its id",
                 found.missing
             );
-            // In a small table, a single block can contain all keys. In the journal, each page has a batch with one
-            // key.
+            // In a small table, a single block can hold all keys. In the journal, each page holds a batch with one key.
             let is_of_journal =
-                path.extension().is_some_and(|it| it == "wal") && damaged.len() == whole.len();
+                path.extension().is_some_and(|extension| extension == "wal") && damaged.len() == intact.len();
             assert!(
                 !is_of_journal || found.missing <= 3,
                 "{} records are missing after damage to one batch",
@@ -159,42 +154,42 @@ fn damage_each_file(name: &str, damages: impl Fn(&[u8]) -> Vec<Vec<u8>>) {
 #[test]
 #[ignore = "second tier: slow"]
 fn a_flipped_bit_is_reported_or_harmless() {
-    // In a small file the test flips a bit of every third byte, so it hits each field. `just ci-full` flips more in large ones.
+    // In a small file, flipping a bit in every third byte hits every field. `just ci-full` flips more bits in large files.
     let flips: usize =
-        std::env::var("CARTWHEEL_FLIPS_PER_FILE").map_or(10, |it| it.parse().expect("a number"));
-    damage_each_file("bit", |whole| {
-        let step = if whole.len() < 160 { 3 } else { (whole.len() / flips).max(3) };
+        std::env::var("CARTWHEEL_FLIPS_PER_FILE").map_or(10, |value| value.parse().expect("a number"));
+    damage_each_file("bit", |intact| {
+        let step = if intact.len() < 160 { 3 } else { (intact.len() / flips).max(3) };
         let flipped = |at: usize| {
-            let mut damaged = whole.to_vec();
+            let mut damaged = intact.to_vec();
             damaged[at] ^= 1 << (at / step % 8);
             damaged
         };
-        (0..whole.len()).step_by(step).map(flipped).collect()
+        (0..intact.len()).step_by(step).map(flipped).collect()
     });
 }
 
 #[test]
 #[ignore = "second tier: slow"]
 fn a_page_of_zeros_is_reported_or_harmless() {
-    damage_each_file("page", |whole| {
+    damage_each_file("page", |intact| {
         let zeroed = |at: usize| {
-            let mut damaged = whole.to_vec();
-            let end = (at + PAGE).min(whole.len());
+            let mut damaged = intact.to_vec();
+            let end = (at + PAGE).min(intact.len());
             damaged[at..end].fill(0);
             damaged
         };
-        (0..whole.len()).step_by(PAGE).take(12).map(zeroed).collect()
+        (0..intact.len()).step_by(PAGE).take(12).map(zeroed).collect()
     });
 }
 
 #[test]
 #[ignore = "second tier: slow"]
 fn a_truncated_file_is_reported_or_harmless() {
-    damage_each_file("end", |whole| [0, 1, 2].map(|part| whole[..whole.len() * part / 3].to_vec()).into());
+    damage_each_file("end", |intact| [0, 1, 2].map(|part| intact[..intact.len() * part / 3].to_vec()).into());
 }
 
 #[test]
-fn a_damaged_index_is_built_again_and_the_store_stays_the_same() {
+fn a_damaged_index_is_rebuilt_and_the_store_keeps_its_id() {
     let (original, store, held) = create_filled_directory();
     for index in ["hints", "tombstones", "index"] {
         let dir = temporary_directory();

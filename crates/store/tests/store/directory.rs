@@ -1,4 +1,4 @@
-//! Tests directories that the store refuses. Each error says what is wrong, where, and what was expected.
+//! Tests of directories that the store rejects. Each error says what is wrong, where, and what was expected.
 
 use std::fs;
 use std::path::Path;
@@ -88,7 +88,7 @@ fn a_foreign_directory_is_refused_and_not_changed() {
     fs::write(dir.path().join("thesis.tex"), "").expect("written");
     let error = open_error(dir.path(), &identity());
     assert!(matches!(&error, OpenError::Foreign { found, .. } if found == "thesis.tex"), "{error}");
-    assert_eq!(fs::read_dir(dir.path()).expect("listed").count(), 1, "not even a lock file was put there");
+    assert_eq!(fs::read_dir(dir.path()).expect("listed").count(), 1, "not even a lock file was created");
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn a_later_format_is_refused() {
     assert!(matches!(error, OpenError::NewerFormat { found: 4, known: 3, .. }), "{error}");
 }
 
-/// With a lower boot number, the store would issue the same dots again.
+/// With a lower boot count, the store would reissue the same dots.
 #[test]
 fn an_edited_boot_file_gives_the_store_a_new_id() {
     let dir = create_store();
@@ -154,9 +154,9 @@ fn a_damaged_engine_can_be_rebuilt_although_the_identity_file_is_damaged_too() {
     drop(open(dir.path()));
 }
 
-/// A node tries again after errors of its disk, and ends after errors of its configuration.
+/// A node retries after disk errors, but exits after configuration errors.
 #[test]
-fn a_journal_that_cannot_be_written_counts_as_an_error_of_the_disk() {
+fn a_journal_that_cannot_be_written_counts_as_a_disk_error() {
     let dir = create_store();
     // The journal writes each new segment to a file with this name.
     let next = dir.path().join("engine/next");
@@ -168,7 +168,7 @@ fn a_journal_that_cannot_be_written_counts_as_an_error_of_the_disk() {
 }
 
 #[test]
-fn a_backup_can_be_restored_to_a_path_with_a_slash_at_its_end() {
+fn a_backup_can_be_restored_to_a_path_with_a_trailing_slash() {
     let dir = TempDir::new().expect("a directory");
     let parent = TempDir::new().expect("a directory");
     let backup = parent.path().join("monday");

@@ -69,7 +69,7 @@ fn each_update_completes_once_and_synced_tickets_rise_to_the_last() {
                 }
                 StorageCompletion::Synced { through: now } => {
                     assert!(now > through, "the watermark rises");
-                    assert_eq!(applied.last(), Some(&now), "it covers what was applied, and nothing else");
+                    assert_eq!(applied.last(), Some(&now), "it covers exactly what was applied");
                     through = now;
                 }
                 other => panic!("unexpected {other:?}"),
@@ -105,7 +105,7 @@ fn siblings_of(node: u64) -> Siblings {
     Siblings::from_versions((1..=SIBLINGS_MAX as u64).map(version).collect())
 }
 
-/// If a home could not store the siblings that other homes have accepted, these homes would never agree.
+/// If a primary replica could not store the siblings that the others have accepted, they would never converge.
 #[test]
 #[ignore = "second tier: slow"]
 fn the_siblings_of_many_coordinators_fit_into_one_record() {

@@ -1,4 +1,4 @@
-//! Tests a disk that is full of the store's own data.
+//! Tests with a disk that is full of the store's own data.
 
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
@@ -13,16 +13,16 @@ use cartwheel_core::version::Policy;
 use crate::support::{PARTITIONS, TestStore, delete, key, open, put, start, temporary_directory};
 
 const KEYS: u64 = 3_000;
-/// The limit for the memory of new writes, and for the size of a table, in bytes.
+/// The cap, in bytes, on the memory for new writes and on the size of a table.
 const MEMORY_MAX: u64 = 1 << 16;
-/// A working store needs far less time.
+/// Far longer than a working store needs.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the size of all files in `dir`. Tables may be deleted while they are counted.
 fn bytes_in(dir: &Path) -> u64 {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let size = |path: &Path| {
-        if path.is_dir() { bytes_in(path) } else { fs::metadata(path).map_or(0, |it| it.len()) }
+        if path.is_dir() { bytes_in(path) } else { fs::metadata(path).map_or(0, |file| file.len()) }
     };
     entries.map(|entry| size(&entry.path())).sum()
 }
@@ -44,7 +44,7 @@ fn a_full_disk_accepts_deletes_which_free_space() {
     opened.set_memory_max(MEMORY_MAX);
     let store = TestStore::start(opened);
     for n in 0..KEYS {
-        // The text cannot be compressed.
+        // The text is incompressible.
         let value: String = (n * 256..(n + 1) * 256)
             .map(|word| format!("{:016x}", (word + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15)))
             .collect();
@@ -69,8 +69,7 @@ fn a_full_disk_accepts_deletes_which_free_space() {
     assert_eq!(store.tombstones().len() as u64, KEYS);
 }
 
-/// A process is killed before its last sync, and the next one starts on a full disk. It can read the last write, but the write
-/// may be only in the page cache.
+/// A process is killed before its last sync, and the next one starts on a full disk. The last write is readable, but may exist only in the page cache.
 #[test]
 fn the_last_write_before_a_start_on_a_full_disk_does_not_count_as_durable() {
     let dir = temporary_directory();
@@ -91,7 +90,7 @@ fn the_last_write_before_a_start_on_a_full_disk_does_not_count_as_durable() {
     else {
         panic!("{at_start:?}")
     };
-    assert_eq!(durable + 1, found, "the store has found everything, so it is no old copy");
+    assert_eq!(durable + 1, found, "the store has found everything, so it is not a stale copy");
     drop(handle);
     let store = start(dir.path());
     assert!(store.read(&key("alice")).expect("readable").is_found());
@@ -99,11 +98,11 @@ fn the_last_write_before_a_start_on_a_full_disk_does_not_count_as_durable() {
     assert!(store.into_handle().close().is_err(), "not everything is durable");
     fs::remove_file(engine.join("next")).expect("removed");
 
-    // The power fails. The write and the seal behind it have one page each.
+    // Simulate a power cut. The write and the seal after it take one page each.
     let journal = File::options().write(true).open(engine.join("2.wal")).expect("the last segment");
     journal.set_len(journal.metadata().expect("metadata").len() - 2 * 4096).expect("truncated");
     let opened = open(dir.path());
-    assert_eq!(opened.store, id, "nothing is lost that was durable");
+    assert_eq!(opened.store, id, "nothing durable is lost");
     let store = TestStore::start(opened);
     assert!(!store.read(&key("alice")).expect("readable").is_found());
     store.write(&key("alice"), merge);

@@ -1,4 +1,4 @@
-//! The index of hints must always match the hints in the records.
+//! The hint index must always match the hints in the records.
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::Update;
@@ -56,7 +56,7 @@ fn a_record_with_two_hints_stays_until_both_are_deleted() {
     assert!(store.read(&cart).expect("readable").is_found());
     store.write(&cart, delete_hint(OTHER, &written, LastHintAction::KeepRecord));
     assert!(store.keys_with_hint_for(OTHER).is_empty());
-    assert!(store.read(&cart).expect("readable").is_found(), "this node is a home itself");
+    assert!(store.read(&cart).expect("readable").is_found(), "this node is itself a primary replica");
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn a_scan_returns_the_hints_of_one_home_in_key_order() {
     assert!(store.keys_with_hint_for(NodeId(u64::MAX)).is_empty());
 }
 
-/// Hint delivery sends at most `HINT_PAGE_BYTES_MAX` bytes at once, and would read the rest again.
+/// Hint delivery sends at most `HINT_PAGE_BYTES_MAX` bytes at a time, and would have to reread the rest.
 #[test]
 fn a_scan_ends_when_it_has_read_enough_bytes() {
     let (_dir, store) = new_store();

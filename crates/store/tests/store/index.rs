@@ -1,5 +1,4 @@
-//! The index must match the records. The expected result comes from [`Scan::of`], a pure function of all stored
-//! records.
+//! The index must match the records. Expected results come from [`Scan::of`], a pure function of all stored records.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -22,7 +21,7 @@ use crate::support::{PARTITIONS, TestStore, delete, identity, put, put_with_hint
 /// Some of the values have expired at this time.
 const NOW: WallTime = WallTime(2);
 
-/// Returns the index entries of a value: its words of the form `field=term`, separated by spaces.
+/// Returns the index entries of a value: its space-separated words of the form `field=term`.
 fn index_entries(value: &Bytes) -> Vec<(Bytes, Bytes)> {
     let text = String::from_utf8_lossy(value).into_owned();
     let entries = text.split(' ').filter_map(|word| word.split_once('='));
@@ -97,7 +96,7 @@ fn read_all_pages(store: &TestStore, query: &Query, partitions: &[Partition], li
     }
 }
 
-/// Of the buckets, only `b` shows a single value.
+/// Returns a scan in which only the bucket `b` has a single visible value per key.
 fn scan(query: &Query, partitions: &[Partition], after: Option<Entry>, limit: u32) -> Scan {
     let one_value = OneValueBuckets { are_all_others: false, names: vec![b"b".to_vec()] };
     Scan { query: query.clone(), partitions: partitions.into(), after, limit, one_value, now: NOW }
@@ -139,8 +138,7 @@ fn check_index(store: &TestStore, records: &BTreeMap<Key, Siblings>) {
     }
 }
 
-/// Applies writes, overwrites, siblings, deletes and drops. There are enough buckets and keys that some names begin
-/// like others.
+/// Applies writes, overwrites, siblings, deletes and drops. Some bucket and key names are prefixes of others.
 fn apply_changes(store: &TestStore, records: &mut BTreeMap<Key, Siblings>, from: u64, steps: u64) {
     let buckets = ["b", "b\0", "bb", "c"];
     for step in from..from + steps {
@@ -225,7 +223,7 @@ fn writes_of_a_release_without_the_index_are_indexed() {
 }
 
 #[test]
-fn waiting_tombstones_are_found_by_the_beginning_of_their_wait() {
+fn retained_tombstones_are_found_by_the_start_of_their_retention() {
     let dir = TempDir::new().expect("a directory");
     let store = start(dir.path());
     let keys = ["of 803ff86f", "earlier", "later"].map(|name| typed("b", name));
@@ -246,7 +244,7 @@ fn waiting_tombstones_are_found_by_the_beginning_of_their_wait() {
     check(&store);
     store.close();
 
-    // Release 803ff86f has the format 2, and lists tombstones by the end of their wait.
+    // Release 803ff86f uses index format 2, which lists tombstones by the end of their retention.
     let opened = open_with(dir.path(), indexing(1));
     opened.tamper("meta", |meta| meta.get_mut(&b"index"[..]).expect("the key exists")[0] = 2);
     opened.tamper("index", |index| {
@@ -258,7 +256,7 @@ fn waiting_tombstones_are_found_by_the_beginning_of_their_wait() {
 }
 
 #[test]
-fn another_indexer_builds_the_index_again() {
+fn a_different_indexer_rebuilds_the_index() {
     let dir = TempDir::new().expect("a directory");
     let store = TestStore::start(open_with(dir.path(), Indexing::default()));
     let mut records = BTreeMap::new();
@@ -270,7 +268,7 @@ fn another_indexer_builds_the_index_again() {
         [],
         "without an index function, values have no index entries"
     );
-    assert_ne!(read_all_pages(&store, &queries()[2], &all, 10), [], "keys are listed all the same");
+    assert_ne!(read_all_pages(&store, &queries()[2], &all, 10), [], "keys are still listed");
     store.close();
     check_index(&start(dir.path()), &records);
 }

@@ -1,4 +1,4 @@
-//! Tests the cluster state, which is saved beside the records, and directories with missing or foreign files.
+//! Tests of the saved cluster state, and of directories with missing or foreign files.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -89,7 +89,7 @@ fn a_failed_store_saves_no_state() {
 }
 
 #[test]
-fn a_store_that_lost_data_keeps_the_cluster_state_and_reports_the_loss_until_that_names_its_new_id() {
+fn a_store_that_lost_data_keeps_the_cluster_state_and_reports_the_loss_until_the_state_lists_its_new_id() {
     for lost in ["engine", "boot"] {
         let dir = TempDir::new().expect("a directory");
         start(dir.path()).save_cluster(save(cluster(3))).expect("the cluster's state is saved");
@@ -118,7 +118,7 @@ fn a_store_that_lost_data_keeps_the_cluster_state_and_reports_the_loss_until_tha
     }
 }
 
-/// This is the state after a crash while a store gets a new id, or after files were mixed up.
+/// This can result from a crash while a store is getting a new ID, or from mixing up files.
 #[test]
 fn a_directory_with_files_of_two_stores_gets_a_new_id() {
     for name in ["identity", "boot"] {
@@ -155,11 +155,11 @@ fn a_renamed_directory_keeps_its_data_and_the_next_start_is_a_first_one() {
         assert!(start(&aside).read(&key("alice")).expect("readable").is_found());
     }
     stores.dedup();
-    assert_eq!(stores.len(), 2, "each is a store of its own");
+    assert_eq!(stores.len(), 2, "each is a separate store");
 }
 
 #[test]
-fn a_first_start_that_has_crashed_is_no_loss_later() {
+fn a_crashed_first_start_is_not_reported_as_a_loss_later() {
     let dir = tempfile::tempdir().unwrap();
     drop(open(dir.path()));
     fs::remove_file(dir.path().join("boot")).expect("removed");

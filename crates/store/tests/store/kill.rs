@@ -1,4 +1,4 @@
-//! Kills a real process with `kill -9` at several points. Everything that it has reported as durable must survive.
+//! Tests that kill a real process with `kill -9` at several points. Everything that it reported as durable must survive.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -41,11 +41,11 @@ fn run(dir: &Path, kill_after: u64, promises: &mut Promises) {
     let mut program = program(dir, &[], u64::MAX);
     let mut child =
         program.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("the writer process starts");
-    // After the kill, the pipe still contains earlier reports. They all count.
+    // After the kill, the pipe still holds earlier reports, and they all count.
     for line in BufReader::new(child.stdout.take().expect("piped")).lines() {
         promises.read_line(&line.expect("text"));
         if promises.through() >= kill_after {
-            // The process may be dead already. Then the kill fails or has no effect, and both are fine.
+            // The process may already be dead, in which case the kill harmlessly fails or does nothing.
             drop(child.kill());
         }
     }

@@ -1,4 +1,4 @@
-//! Tests large sets, of which the journal has only the changes.
+//! Tests of large sets, which the journal stores as deltas.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,13 +21,13 @@ fn add_later(store: &TestStore, number: u64) -> Siblings {
     store.apply(&key("set"), add(2 + number, [format!("later {number:04}")])).unwrap().unwrap().siblings
 }
 
-/// Returns the segments of the journal and the positions at which `text` stands, in order.
+/// Returns the journal segment and offset of each occurrence of `text`, in order.
 fn find_in_journal(dir: &Path, text: &str) -> Vec<(PathBuf, usize)> {
     let files = fs::read_dir(dir.join("engine")).expect("listed").map(|entry| entry.expect("listed").path());
     let mut found = Vec::new();
-    for file in files.filter(|file| file.extension().is_some_and(|it| it == "wal")) {
+    for file in files.filter(|file| file.extension().is_some_and(|extension| extension == "wal")) {
         let bytes = fs::read(&file).expect("readable");
-        let positions = bytes.windows(text.len()).enumerate().filter(|(_, it)| *it == text.as_bytes());
+        let positions = bytes.windows(text.len()).enumerate().filter(|(_, window)| *window == text.as_bytes());
         found.extend(positions.map(|(at, _)| (file.clone(), at)));
     }
     found.sort();
@@ -35,7 +35,7 @@ fn find_in_journal(dir: &Path, text: &str) -> Vec<(PathBuf, usize)> {
 }
 
 #[test]
-fn the_journal_has_only_the_changes_of_a_large_set_after_its_first_writes() {
+fn the_journal_has_only_the_deltas_of_a_large_set_after_its_first_writes() {
     let dir = temporary_directory();
     let store = start(dir.path());
     fill(&store);
@@ -51,11 +51,11 @@ fn the_journal_has_only_the_changes_of_a_large_set_after_its_first_writes() {
     }
     assert_eq!(elements(&last).len(), ELEMENTS + 50);
     assert_eq!(find_in_journal(dir.path(), "first 4999").len(), 2 + 3, "each start writes it once");
-    assert_eq!(Store::verify(dir.path(), |_| {}).expect("whole").damaged_records, 0);
+    assert_eq!(Store::verify(dir.path(), |_| {}).expect("intact").damaged_records, 0);
 }
 
 #[test]
-fn a_long_chain_begins_anew_with_the_whole_set() {
+fn a_long_chain_restarts_with_the_full_set() {
     let dir = temporary_directory();
     let store = start(dir.path());
     fill(&store);
@@ -65,7 +65,7 @@ fn a_long_chain_begins_anew_with_the_whole_set() {
 }
 
 #[test]
-fn scans_and_tables_have_the_whole_set() {
+fn scans_and_tables_have_the_full_set() {
     let dir = temporary_directory();
     let store = start(dir.path());
     fill(&store);
@@ -84,8 +84,7 @@ fn scans_and_tables_have_the_whole_set() {
     assert!(!store.read(&key("set")).expect("readable").is_found());
 }
 
-/// Makes a set with enough later elements for two chains, and flips a bit at the places that `choose` returns. The function returns
-/// how many elements are left.
+/// Creates a set with enough later elements for two chains, and flips a bit at each position that `choose` returns. Returns how many elements survive.
 fn elements_after_damage(choose: impl Fn(&Path) -> Vec<(PathBuf, usize)>) -> usize {
     let dir = temporary_directory();
     let opened = open(dir.path());
@@ -114,10 +113,10 @@ fn elements_after_damage(choose: impl Fn(&Path) -> Vec<(PathBuf, usize)>) -> usi
 
 #[test]
 #[ignore = "second tier: slow"]
-fn one_damaged_batch_costs_no_later_change() {
+fn one_damaged_batch_loses_no_later_change() {
     for copy in 0..3 {
         let left = elements_after_damage(|dir| vec![find_in_journal(dir, "first 2500").remove(copy)]);
-        assert_eq!(left, ELEMENTS + LATER, "whole record {copy}");
+        assert_eq!(left, ELEMENTS + LATER, "full record {copy}");
     }
     for number in [1, 2, 50, LATER - 2] {
         let left =

@@ -1,4 +1,4 @@
-//! These tests use the store in the same way as the driver of a node.
+//! Tests that use the store the way a node's driver does.
 
 mod boots;
 mod corruption;

@@ -1,4 +1,4 @@
-//! Tests the functions that only read a directory.
+//! Tests of the functions that only read a directory.
 
 use std::fs;
 
@@ -21,7 +21,7 @@ fn store_with(names: &[&str]) -> TempDir {
 fn a_check_and_a_comparison_change_no_file() {
     let dir = store_with(&["a", "b", "c"]);
     let old = store_with(&["b", "d"]);
-    // A flush writes its table and its list before `current` names them.
+    // A flush writes its table and its list before `current` points at them.
     for name in ["tables/77", "v77", "tables/notes"] {
         fs::write(dir.path().join("engine/records").join(name), "new").expect("written");
     }

@@ -35,7 +35,7 @@ impl SteppedStore {
         self.handle.submit(StorageRequest { ticket: Ticket(ticket), op });
     }
 
-    /// Returns true if any worker did something.
+    /// Steps every worker once, and returns whether any of them did something.
     fn step(&self) -> bool {
         self.workers.iter().map(Worker::step).filter(|step| *step == Step::Done).count() > 0
     }
@@ -61,7 +61,7 @@ fn nothing_happens_before_a_step_and_one_sync_covers_all_queued_updates() {
     let applied = store.done();
     assert!(applied.iter().all(|done| matches!(done, StorageCompletion::Applied { .. })), "{applied:?}");
     assert_eq!(applied.len(), 3);
-    // This update was queued after the commit. So it is not in the same batch, and is applied only after the sync.
+    // This update is queued after the commit, so it is not in the same batch and is applied only after the sync.
     store.submit(4, apply(4));
     assert!(store.step());
     assert_eq!(store.done(), [StorageCompletion::Synced { through: Ticket(3) }]);

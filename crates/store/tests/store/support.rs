@@ -1,4 +1,4 @@
-//! Provides a small driver, which submits requests and waits for their completions.
+//! A small driver that submits requests and waits for their completions.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,13 +19,13 @@ use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value};
 use cartwheel_store::{Identity, OpenedStore, Store, StoreHandle};
 use tempfile::TempDir;
 
-/// A working store needs far less time than this.
+/// Far longer than a working store needs.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub const PARTITIONS: u32 = 8;
 pub const HOME: NodeId = NodeId(9);
 
-/// Creates a directory in memory, where syncs take no time.
+/// Creates a directory on a RAM disk if possible, where syncs are instant.
 pub fn temporary_directory() -> TempDir {
     TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).expect("a directory")
 }
@@ -69,7 +69,7 @@ pub fn key(name: &str) -> Key {
     Key::new(b"carts", name.as_bytes())
 }
 
-/// Returns the write of a client that has read nothing. `hint_home` is the home that gets a hint.
+/// Returns a write with an empty context. `hint_home` is the target of its hint, if any.
 pub fn put_with_hint(request: u64, value: &str, hint_home: Option<NodeId>) -> Update {
     Update::Coordinate {
         write: Arc::new(Write {
@@ -116,12 +116,12 @@ pub fn add(request: u64, elements: impl IntoIterator<Item = String>) -> Update {
 
 pub fn elements(siblings: &Siblings) -> BTreeSet<String> {
     match MergedValue::of_any(siblings).as_ref().map(|value| value.state()) {
-        Some(State::Set(set)) => set.elements().map(|it| String::from_utf8_lossy(it).into_owned()).collect(),
+        Some(State::Set(set)) => set.elements().map(|element| String::from_utf8_lossy(element).into_owned()).collect(),
         _ => BTreeSet::new(),
     }
 }
 
-/// The result is sorted.
+/// Returns the values as sorted strings.
 pub fn values(siblings: &Siblings) -> Vec<String> {
     let data = siblings.versions().iter().filter_map(|version| match &version.value {
         Value::Data(data) => Some(String::from_utf8_lossy(data).into_owned()),
@@ -132,7 +132,7 @@ pub fn values(siblings: &Siblings) -> Vec<String> {
     values
 }
 
-/// Removes the completions that the store sends without a request.
+/// Removes the unsolicited completions.
 pub fn without_holds(mut done: Vec<StorageCompletion>) -> Vec<StorageCompletion> {
     done.retain(|completion| {
         !matches!(completion, StorageCompletion::Holds { .. } | StorageCompletion::Damaged { .. })
@@ -179,7 +179,7 @@ impl TestStore {
         self.completions.recv_timeout(TIMEOUT).expect("the store answers")
     }
 
-    /// Waits until the update is durable.
+    /// Applies an update, and waits until it is durable.
     pub fn apply(&self, key: &Key, update: Update) -> Result<Result<Change, UpdateError>, StorageError> {
         let ticket = self.submit(StorageOp::Apply { key: key.clone(), update });
         let mut outcome = None;
@@ -201,7 +201,7 @@ impl TestStore {
         }
     }
 
-    /// The store must accept the update.
+    /// Like `apply`, but panics unless the store accepts the update.
     #[track_caller]
     pub fn write(&self, key: &Key, update: Update) -> Change {
         self.apply(key, update).expect("stored").expect("applied")
@@ -229,7 +229,7 @@ impl TestStore {
         self.hints_for(home, None, u32::MAX).into_iter().map(|(key, _)| key).collect()
     }
 
-    /// The request must have a single completion.
+    /// Executes a request that has a single completion.
     pub fn execute(&self, op: StorageOp) -> StorageCompletion {
         self.submit(op);
         let mut completions = self.receive();
@@ -244,7 +244,7 @@ impl TestStore {
         }
     }
 
-    /// Reads all pages, with at most `limit` records each. It returns their keys, and the number of pages.
+    /// Reads all pages of at most `limit` records each. Returns their keys and the number of pages.
     pub fn read_pages(&self, limit: u32, scan: impl Fn(Option<Key>, u32) -> StorageOp) -> (Vec<Key>, usize) {
         let mut keys = Vec::new();
         let mut pages = 0;
@@ -254,7 +254,7 @@ impl TestStore {
             assert!(page.records.len() <= limit as usize, "{} records", page.records.len());
             assert!(
                 page.next.is_none() || !page.records.is_empty(),
-                "a page that is not the last one is never empty"
+                "only the last page may be empty"
             );
             keys.extend(page.records.into_iter().map(|(key, _)| key));
             after = page.next;
@@ -269,7 +269,7 @@ impl TestStore {
         self.read_pages(3, |after, limit| StorageOp::ScanTombstones { after, limit }).0
     }
 
-    /// Waits until the state is durable.
+    /// Saves a cluster state, and waits until it is durable.
     pub fn save_cluster(&self, op: StorageOp) -> Result<(), StorageError> {
         match self.execute(op) {
             StorageCompletion::Saved { result, .. } => result,

@@ -1,4 +1,4 @@
-//! The index of tombstones must contain exactly the records that have only tombstones and no hints.
+//! The tombstone index must contain exactly the records that have only tombstones and no hints.
 
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
@@ -60,5 +60,5 @@ fn a_directory_of_a_release_without_the_index_gets_one() {
     drop(opened);
 
     assert_eq!(start(dir.path()).tombstones(), [key("alice")]);
-    assert_eq!(start(dir.path()).tombstones(), [key("alice")], "built once, kept up since");
+    assert_eq!(start(dir.path()).tombstones(), [key("alice")], "built once, maintained since");
 }

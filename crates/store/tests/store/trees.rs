@@ -1,4 +1,4 @@
-//! The hash trees must always match the stored records.
+//! The Merkle trees must always match the stored records.
 
 use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::{Leaf, MerkleTree, TreeHash, TreeNode};
@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use crate::support::{HOME, PARTITIONS, TestStore, key, new_store, put, put_with_hint, start};
 
 impl TestStore {
-    /// Returns the root of a tree. It repeats the request until the tree is complete.
+    /// Returns the root of a tree, retrying until the tree is complete.
     fn root(&self, partition: Partition) -> TreeHash {
         loop {
             match self.execute(StorageOp::TreeHashes { partition, nodes: vec![TreeNode::ROOT] }) {
@@ -96,7 +96,7 @@ fn trees_match_the_records_even_after_a_crash() {
     assert!(roots.iter().any(|root| *root != TreeHash::default()));
     drop(store);
     let store = start(dir.path());
-    assert_eq!(store.roots(), roots, "built again from the records");
+    assert_eq!(store.roots(), roots, "rebuilt from the records");
 }
 
 #[test]

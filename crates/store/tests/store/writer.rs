@@ -1,6 +1,4 @@
-//! Provides a program that writes until it is killed or its store fails, and a check of everything that it has
-//! reported. All updates that were reported as synced must exist, also the additions to large sets. The index of tombstones must contain exactly the
-//! tombstones. The cluster state must be one that was saved, and not older than the last one reported.
+//! A program that writes until it is killed or its store fails, and a check of everything it reported. Every update reported as synced must exist, including additions to large sets. The tombstone index must contain exactly the tombstones. The cluster state must be one that was saved, and no older than the last one reported.
 //!
 //! The program is this test binary. An environment variable tells it to write instead of running the tests.
 
@@ -23,22 +21,21 @@ use crate::support::{TestStore, add, delete, elements, identity, key, put, value
 const DIRECTORY: &str = "CARTWHEEL_STORE_WRITER";
 const LAST: &str = "CARTWHEEL_STORE_WRITER_LAST";
 const TEST: &str = "writer::writes_until_it_is_killed";
-/// The program begins its reports with these prefixes, because the test harness writes to the same output.
+/// Reports start with these prefixes, because the test harness writes to the same output.
 const BOOT: &str = "boot ";
 const STORE: &str = "store ";
 const SYNCED: &str = "synced ";
-/// The prefix of the ticket of an update that the store has refused, for example because its disk was full.
+/// Precedes the ticket of an update that the store rejected, for example because its disk was full.
 const REFUSED: &str = "refused ";
-/// The prefix of the count of a cluster state that was saved.
+/// Precedes the count of a saved cluster state.
 const KEPT: &str = "kept ";
 const IN_FLIGHT: u64 = 40;
-/// The additions among this many tickets go to one set.
+/// The additions within each range of this many tickets go to the same set.
 const TICKETS_PER_SET: u64 = 200;
-/// The limit for the memory of new writes. It is small, so that there are flushes and merges.
+/// The cap on the memory for new writes. It is small, to cause flushes and merges.
 const MEMORY_MAX: u64 = 64 << 10;
 
-/// Returns the command that runs the program with the directory `dir`. If `tracer` is not empty, this command with its
-/// arguments runs the program. The program ends after `last` tickets were synced.
+/// Returns the command that runs the program in `dir`, under the command line `tracer` if that is not empty. The program exits after `last` tickets have been synced.
 pub fn program(dir: &Path, tracer: &[&OsStr], last: u64) -> Command {
     let this = std::env::current_exe().expect("this binary");
     let arguments = [this.as_os_str(), "--exact".as_ref(), TEST.as_ref(), "--nocapture".as_ref()];
@@ -61,11 +58,11 @@ fn writes_until_it_is_killed() {
 #[derive(Clone, Debug, Default)]
 pub struct Promises {
     boot: u64,
-    /// `None`: the program has not reported its store id yet.
+    /// `None` until the program has reported its store ID.
     store: Option<u64>,
     /// The last synced ticket of each boot.
     through: BTreeMap<u64, u64>,
-    /// The boots and tickets of refused updates.
+    /// The boots and tickets of rejected updates.
     refused: BTreeSet<(u64, u64)>,
     /// The count of the last cluster state that was saved.
     kept: u64,
@@ -99,7 +96,7 @@ impl Promises {
             "nothing is lost, so it is the same store"
         );
         let state = opened.cluster.as_ref().map_or(0, |cluster| cluster.staged.count);
-        assert!(state >= self.kept, "state {state}, although {} was kept", self.kept);
+        assert!(state >= self.kept, "state {state}, although {} was saved", self.kept);
         let store = TestStore::start(opened);
         let mut tombstones: Vec<Key> = Vec::new();
         for (boot, through) in &self.through {
@@ -108,21 +105,21 @@ impl Promises {
                 let name = name(*boot, ticket);
                 if is_addition(ticket) {
                     let set = store.read(&set_key(*boot, ticket)).expect("readable");
-                    assert!(elements(&set).contains(&name), "the element {name} of {through} is gone");
+                    assert!(elements(&set).contains(&name), "the element {name} of {through} is missing");
                     continue;
                 }
                 let siblings = store.read(&key(&name)).expect("readable");
                 let expected = if is_delete(ticket) { vec![] } else { vec![name.clone()] };
-                assert!(!siblings.is_empty() && values(&siblings) == expected, "{name} of {through} is gone");
+                assert!(!siblings.is_empty() && values(&siblings) == expected, "{name} of {through} is missing");
             }
             let candidates = (1..=through + IN_FLIGHT).map(|ticket| key(&name(*boot, ticket)));
             tombstones.extend(
-                candidates.filter(|key| store.read(key).is_ok_and(|it| !it.is_empty() && !it.is_found())),
+                candidates.filter(|key| store.read(key).is_ok_and(|siblings| !siblings.is_empty() && !siblings.is_found())),
             );
         }
         tombstones.sort();
         let all_tombstones = store.tombstones();
-        assert!(all_tombstones.iter().all(|key| store.read(key).is_ok_and(|it| !it.is_found())));
+        assert!(all_tombstones.iter().all(|key| store.read(key).is_ok_and(|siblings| !siblings.is_found())));
         let indexed: Vec<Key> = all_tombstones.into_iter().filter(|key| tombstones.contains(key)).collect();
         assert_eq!(indexed, tombstones);
     }
@@ -140,7 +137,7 @@ fn set_key(boot: u64, ticket: u64) -> Key {
     key(&format!("set-{boot}-{}", ticket / TICKETS_PER_SET))
 }
 
-/// Returns true for the tickets of cluster states.
+/// Returns whether `ticket` saves a cluster state.
 fn is_state(ticket: u64) -> bool {
     ticket.is_multiple_of(7)
 }
@@ -152,23 +149,22 @@ fn state(boot: u64, n: u64) -> Cluster {
     state
 }
 
-/// Returns the key of the write that the program makes under `ticket` in this boot. The value is the same text.
+/// Returns the key that the program writes under `ticket` in this boot. The value is the same text.
 fn name(boot: u64, ticket: u64) -> String {
     format!("{boot}-{ticket}")
 }
 
-/// Keeps writes in flight, and reports each synced ticket up to `last`. Then the process exits as if it were killed. It also exits if
-/// the store fails or cannot be opened, because a node then opens it again.
+/// Keeps writes in flight and reports each synced ticket up to `last`, then exits as if killed. Also exits if the store fails or cannot be opened, because a node would then reopen it.
 fn write(dir: &Path, last: u64) -> ! {
     let Ok(opened) = Store::open(dir, &identity()) else { std::process::exit(0) };
     opened.set_memory_max(MEMORY_MAX);
     let boot = opened.number;
     if boot.is_multiple_of(2) {
-        // The free space is just enough for writes. So the store merges everything into the last level.
+        // There is just enough free space for writes, so the store merges everything into the last level.
         let disk = rustix::fs::statvfs(dir).expect("a disk");
         opened.keep_free(disk.f_bavail * disk.f_frsize / 5 * 4);
     }
-    // Begin a new line, because the test harness has written to this one.
+    // Start a new line, because the test harness has written to this one.
     report(&format!("\n{STORE}{}\n{BOOT}{boot}", opened.store.0));
     let store = TestStore::start(opened);
     let mut submitted = 0;
@@ -185,7 +181,7 @@ fn write(dir: &Path, last: u64) -> ! {
             }
             let name = name(boot, submitted);
             if is_addition(submitted) {
-                // The first additions make the set large, so that the journal gets only amendments of the later ones.
+                // The first additions make the set large, so that the later ones are journaled as deltas.
                 let padding =
                     (submitted % TICKETS_PER_SET < 12).then(|| "x".repeat(SMALL_BYTES_MAX as usize));
                 let update = add(submitted, padding.into_iter().chain([name]));
@@ -221,7 +217,7 @@ fn write(dir: &Path, last: u64) -> ! {
     std::process::exit(0)
 }
 
-/// Prints a line. A test can let any system call fail, even this one, so it is tried again.
+/// Prints a line. A test can make any system call fail, even this one, so it is retried.
 fn report(line: &str) {
     let mut stdout = std::io::stdout().lock();
     let mut print = || writeln!(stdout, "{line}").and_then(|()| stdout.flush());

@@ -1,11 +1,11 @@
-//! Describes a record by its difference from the record that it replaces.
+//! Encoding a record as a delta against the record that it replaces.
 
 use bytes::Bytes;
 use cartwheel_core::internal::Record;
 use cartwheel_core::version::Siblings;
 
 use super::{
-    decode_amendment, decode_value, encode_difference, has_large_value, large_values, put_amendment,
+    decode_delta, decode_value, encode_difference, has_large_value, large_values, put_delta,
     with_large_values, without_large_values,
 };
 use crate::error::DecodeError;
@@ -13,8 +13,7 @@ use crate::limits::RECORD_BYTES_MAX;
 use crate::proto::{self, large_value};
 use crate::record::{check_clock_and_deferred, decode_record, encode_record};
 
-/// Returns `None` if `now` must be encoded whole: it has little in common with `before`, or it may exceed a limit. So a record that
-/// has an amendment can always be encoded whole later.
+/// Encodes `now` as a delta against `before`. Returns `None` if it must be encoded in full, because it has little in common with `before` or might exceed a limit. A record that has a delta can therefore always be encoded in full later.
 pub fn encode_record_amendment(before: &Record, now: &Record) -> Option<Vec<u8>> {
     if !has_large_value(&now.siblings) || !has_large_value(&before.siblings) {
         return None;
@@ -25,7 +24,7 @@ pub fn encode_record_amendment(before: &Record, now: &Record) -> Option<Vec<u8>>
     if rest.len() as u64 + bytes > RECORD_BYTES_MAX as u64 {
         return None;
     }
-    // The reader has the earlier record as a decoder leaves it.
+    // The reader's copy of the earlier record has been normalized by decoding.
     let bases = Siblings::from_versions(before.siblings.versions().to_vec());
     let mut values = Vec::new();
     for (dot, value) in large_values(&now.siblings) {
@@ -40,14 +39,14 @@ pub fn encode_record_amendment(before: &Record, now: &Record) -> Option<Vec<u8>>
         return None;
     }
     let mut bytes = Vec::new();
-    put_amendment(&mut bytes, rest.into(), values);
+    put_delta(&mut bytes, rest.into(), values);
     Some(bytes)
 }
 
-pub fn decode_amended_record(before: &Record, amendment: &Bytes) -> Result<Record, DecodeError> {
-    let (rest, values) = decode_amendment(amendment)?;
+pub fn decode_amended_record(before: &Record, delta: &Bytes) -> Result<Record, DecodeError> {
+    let (rest, values) = decode_delta(delta)?;
     let bases = || large_values(&before.siblings).map(|(_, base)| base);
-    let values: Vec<_> = values.into_iter().map(|it| decode_value(it, bases())).collect::<Result<_, _>>()?;
+    let values: Vec<_> = values.into_iter().map(|value| decode_value(value, bases())).collect::<Result<_, _>>()?;
     let record = decode_record(rest)?;
     Ok(Record { siblings: with_large_values(&record.siblings, &values), ..record })
 }

@@ -1,7 +1,6 @@
-//! Writes and reads the messages of one connection, or the inputs of one segment of a recording.
+//! Delta streams: the messages of one connection, or the inputs of one segment of a recording.
 //!
-//! Both ends keep the last large value of each key in a *slot*. The writer decides what the slots hold, so it knows which bases
-//! the reader has, and the reader never has to ask. Each amendment must be read, and those of one slot in order.
+//! Both ends keep the last large value of each key in a *slot*. The writer decides what the slots hold, so it knows which bases the reader has, and the reader never has to ask. Every delta must be read, and deltas for the same slot must be read in order.
 
 use std::sync::Arc;
 
@@ -12,18 +11,18 @@ use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
 use cartwheel_core::version::{Actor, Dot, Siblings};
 
 use super::{
-    decode_amendment, decode_value, encode_difference, has_large_value, is_amendment, large_values,
-    put_amendment, with_large_values, without_large_values,
+    decode_delta, decode_value, encode_difference, has_large_value, is_amendment, large_values,
+    put_delta, with_large_values, without_large_values,
 };
 use crate::error::DecodeError;
 use crate::large_cache::LargeCache;
 use crate::proto::{self, large_value};
 use crate::{decode_input, decode_message, encode_input, encode_message, put_message};
 
-/// The slots of a stream take this much memory, beside their largest value.
+/// The memory limit for the slots of a stream, not counting their largest value.
 pub const BASES_BYTES_MAX: u64 = 64 << 20;
 
-/// Matches the messages that have one state, and binds that state.
+/// Matches the messages that carry a single state, and binds that state.
 macro_rules! message_with {
     ($state:ident) => {
         Message::Replica(
@@ -51,7 +50,7 @@ macro_rules! input_with {
 
 #[derive(Clone, Debug)]
 pub struct AmendmentWriter {
-    /// An actor belongs to one key, and a clock never loses one. So any actor of a value's clock can find its slot.
+    /// An actor belongs to one key and is never removed from a clock, so any actor in a value's clock identifies its slot.
     slots: LargeCache<Actor, (u64, Arc<DataType>)>,
     next_slot: u64,
     /// The slots that the reader has yet to be told to free.
@@ -61,9 +60,9 @@ pub struct AmendmentWriter {
 /// The result of [`AmendmentWriter::plan`].
 #[derive(Clone, Debug, Default)]
 pub struct AmendmentPlan {
-    /// The estimated size of the values and differences.
+    /// The estimated size of the full values and deltas.
     pub bytes: u64,
-    /// The slots with the bases of the differences.
+    /// The slots that hold the bases of the deltas.
     pub slots: Vec<u64>,
 }
 
@@ -79,27 +78,27 @@ impl AmendmentWriter {
         Self { slots: LargeCache::new(bytes_max), next_slot: 0, evicted: Vec::new() }
     }
 
-    /// Returns the memory of the bases. Without any, the next amendment does not depend on earlier ones.
+    /// Returns the memory used by the bases. If there are none, the next delta does not depend on earlier ones.
     pub fn bases_bytes(&self) -> u64 {
         self.slots.bytes()
     }
 
-    /// Makes the next amendments independent of all earlier ones.
+    /// Makes future deltas independent of all earlier ones.
     pub fn forget_bases(&mut self) {
         self.evicted.extend(self.slots.drain().map(|(slot, _)| slot));
     }
 
-    /// Returns the state that `message` carries, if it is of a kind that can be an amendment.
+    /// Returns the state that `message` carries, if it is a kind of message that can be delta-encoded.
     pub fn state_of(message: &Message) -> Option<&Siblings> {
         if let message_with!(state) = message { Some(state) } else { None }
     }
 
-    /// Checks whether [`put_message`](Self::put_message) writes an amendment.
+    /// Returns whether [`put_message`](Self::put_message) would delta-encode `message`.
     pub fn amends(message: &Message) -> bool {
         matches!(message, message_with!(state) if has_large_value(state))
     }
 
-    /// Returns what the large values of `message` would cost if it was written now.
+    /// Returns what the large values of `message` would cost if it were written now.
     pub fn plan(&mut self, message: &Message) -> AmendmentPlan {
         let mut plan = AmendmentPlan::default();
         let message_with!(state) = message else { return plan };
@@ -118,10 +117,9 @@ impl AmendmentWriter {
         plan
     }
 
-    /// Appends the message to `out`, and returns the slots that it fills. A message without large values has its ordinary encoding.
+    /// Appends the message to `out`, and returns the slots that it fills. A message without large values gets its ordinary encoding.
     ///
-    /// The message may overtake amendments that are still on their way, unless they fill a slot of its [plan](Self::plan). `is_busy`
-    /// names their slots, which must not be freed yet.
+    /// The message may overtake deltas that are still in flight, unless they fill a slot in its [plan](Self::plan). `is_busy` identifies their slots, which must not be freed yet.
     pub fn put_message(
         &mut self,
         out: &mut BytesMut,
@@ -133,10 +131,10 @@ impl AmendmentWriter {
             return Vec::new();
         }
         let mut rest = message.clone();
-        let message_with!(state) = &mut rest else { unreachable!("an amendment has a state") };
+        let message_with!(state) = &mut rest else { unreachable!("a delta has a state") };
         let values = self.take_values(state, is_busy);
         let slots = values.iter().map(|value| value.slot).collect();
-        put_amendment(out, encode_message(&rest), values);
+        put_delta(out, encode_message(&rest), values);
         slots
     }
 
@@ -147,7 +145,7 @@ impl AmendmentWriter {
         let input_with!(state) = &mut rest else { return None };
         let values = self.take_values(state, |_| false);
         let mut bytes = Vec::new();
-        put_amendment(&mut bytes, encode_input(&rest).into(), values);
+        put_delta(&mut bytes, encode_input(&rest).into(), values);
         Some(bytes)
     }
 
@@ -194,7 +192,7 @@ pub struct AmendmentReader {
 }
 
 impl Default for AmendmentReader {
-    /// The writer frees the slots. This limit applies only if the reader has missed that.
+    /// The writer normally frees the slots. This limit only matters if the reader has missed that.
     fn default() -> Self {
         Self { slots: LargeCache::new(2 * BASES_BYTES_MAX) }
     }
@@ -205,8 +203,7 @@ impl AmendmentReader {
     ///
     /// # Errors
     ///
-    /// After [`DecodeError::NoBase`], the two ends disagree about their slots, and the stream must begin anew. Other errors concern
-    /// only this message.
+    /// After [`DecodeError::NoBase`], the two ends disagree about their slots, and the stream must be restarted. Other errors affect only this message.
     pub fn decode_message(&mut self, bytes: Bytes) -> Result<Message, DecodeError> {
         if !is_amendment(&bytes) {
             return decode_message(bytes);
@@ -230,7 +227,7 @@ impl AmendmentReader {
     }
 
     fn decode(&mut self, bytes: &Bytes) -> Result<(Bytes, Values), DecodeError> {
-        let (rest, values) = decode_amendment(bytes)?;
+        let (rest, values) = decode_delta(bytes)?;
         let read = |mut encoded: proto::LargeValue| {
             let slot = encoded.slot;
             let free_slots = std::mem::take(&mut encoded.free_slots);
@@ -245,4 +242,4 @@ impl AmendmentReader {
 
 type Values = Vec<(Dot, Arc<DataType>)>;
 
-const NO_STATE: DecodeError = DecodeError::Missing { field: "the state of an amendment" };
+const NO_STATE: DecodeError = DecodeError::Missing { field: "the state of a delta" };

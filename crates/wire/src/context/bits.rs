@@ -1,4 +1,4 @@
-//! Writes and reads numbers that do not end at the border of a byte. The lowest bit of a number, and of a byte, comes first.
+//! Reading and writing numbers that are not byte-aligned. Bits are ordered least significant first, in both numbers and bytes.
 
 use crate::error::DecodeError;
 
@@ -30,8 +30,7 @@ impl BitWriter {
         }
     }
 
-    /// Writes a 0 for each bit by which `number` is wider than `usual`, then a 1, and then the number: `usual` bits, or all but
-    /// the highest bit of a wider one. This is a variant of the exponential Golomb code.
+    /// Writes `number` in a variant of the exponential Golomb code: one 0 for each bit by which it is wider than `usual`, then a 1, then the number itself. That takes `usual` bits or, for a wider number, all but its highest bit.
     pub fn variable(&mut self, number: u64, usual: u32) {
         let excess = width_of(number).saturating_sub(usual);
         self.fixed(0, excess);
@@ -39,7 +38,7 @@ impl BitWriter {
         self.fixed(number, usual + excess.saturating_sub(1));
     }
 
-    /// Fills the last byte with zeros.
+    /// Pads the last byte with zeros, and returns the bytes.
     pub fn finish(mut self) -> Vec<u8> {
         self.fixed(0, 7);
         self.bytes
@@ -61,7 +60,7 @@ impl<'a> BitReader<'a> {
         self.bytes.is_empty() && self.pending == 0
     }
 
-    /// `width` must be at most 64.
+    /// Reads a number of `width` bits, at most 64.
     pub fn fixed(&mut self, width: u32) -> Result<u64, DecodeError> {
         while self.pending_width < width {
             let byte =

@@ -1,15 +1,15 @@
-//! Defines the body of a context of format 2, which names each store only once.
+//! The body of a format 2 context, which lists each store only once.
 //!
-//! The body is a string of [bits](super::bits). It begins with the time of the latest write, in 64 bits. Then each store has:
+//! The body is a string of [bits](super::bits). It starts with the time of the latest write (64 bits), followed by this for each store:
 //!
 //! | bits | content |
 //! |---|---|
 //! | 64 and 64 | the node and the store |
 //! | variable | the number of entries |
-//! | 3 times 6 | the usual widths of the three numbers of an entry, less [`WIDTHS_MIN`] |
-//! | variable | for each entry: its boot less that of the entry before, its sequence, and its counter |
+//! | 3 times 6 | the usual widths of an entry's three numbers, minus [`WIDTHS_MIN`] |
+//! | variable | for each entry: its boot minus the previous entry's, its sequence, and its counter |
 //!
-//! With whole bytes for each number, the longest context of a busy key would not fit into a head of 4 KiB.
+//! With byte-aligned numbers, the longest context of a busy key would not fit in 4 KiB of HTTP headers.
 
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Dot, VersionVector};
@@ -18,7 +18,7 @@ use super::bits::{BitReader, BitWriter, width_of};
 use crate::error::DecodeError;
 use crate::proto;
 
-/// A sequence has 48 random bits anyway. So every entry takes more than six bytes, and a short context cannot take much memory.
+/// A sequence has 48 random bits anyway. This makes every entry take more than six bytes, so a short context cannot decode to much memory.
 const WIDTHS_MIN: [u32; 3] = [0, 47, 0];
 const WIDTH_BITS: u32 = 6;
 const USUAL_COUNT_WIDTH: u32 = 4;

@@ -44,12 +44,12 @@ impl TryFrom<proto::Cluster> for Cluster {
         let n = narrow("cluster.n", n)?;
         let ring = Ring::with_founding_n(&ring, n);
         let metadata: Metadata = decode_list("metadata entries", metadata.unwrap_or_default(), decode_entry)?;
-        // Properties can have been set under a higher N, even if that was taken back since.
+        // Properties may have been set under a higher N that has since been reverted.
         let n_max = if metadata.contains_key(&b"cluster-n"[..]) { u8::MAX } else { n };
         let decode_props = |written| props::decode_checked(written, n_max);
         let props = decode_list("buckets with properties", props.unwrap_or_default(), decode_props)?;
         let types =
-            decode_list("bucket types", types.unwrap_or_default(), |it| props::decode_type(it, n_max))?;
+            decode_list("bucket types", types.unwrap_or_default(), |written| props::decode_type(written, n_max))?;
         Ok(Self { members, ring, staged, fence, n, founding, props, types, metadata })
     }
 }

@@ -12,7 +12,7 @@ use crate::proto;
 impl From<&Key> for proto::Key {
     fn from(key: &Key) -> Self {
         let bucket_type = (key.bucket_type() != Key::DEFAULT_TYPE).then(|| key.bucket_type());
-        // One buffer for all names takes fewer allocations.
+        // Sharing one buffer between all names saves allocations.
         let mut names = Bytes::from([bucket_type.unwrap_or_default(), key.bucket(), key.key()].concat());
         let bucket_type = bucket_type.map(|name| names.split_to(name.len()));
         Self { bucket_type, bucket: names.split_to(key.bucket().len()), key: names }
@@ -56,8 +56,8 @@ impl From<&VersionVector> for proto::VersionVector {
 impl TryFrom<proto::VersionVector> for VersionVector {
     type Error = DecodeError;
     fn try_from(proto::VersionVector { dots, latest }: proto::VersionVector) -> Result<Self> {
-        let mut dots: Vec<Dot> = decode_list("entries of a past", dots, Dot::try_from)?;
-        // In a sorted vector, each insertion is an append. The sender can choose any order, so sort the dots first.
+        let mut dots: Vec<Dot> = decode_list("entries of a version vector", dots, Dot::try_from)?;
+        // The sender may use any order. Sorting first makes each insertion an append.
         dots.sort_unstable();
         Ok(dots.into_iter().collect::<Self>().with_latest(WallTime(latest)))
     }
@@ -76,7 +76,7 @@ impl TryFrom<proto::VersionVector> for Context {
     }
 }
 
-// Riak uses these numbers for the quorums that have names.
+// Riak's numbers for the symbolic quorums.
 const ONE: u32 = u32::MAX - 1;
 const MAJORITY: u32 = u32::MAX - 2;
 const ALL: u32 = u32::MAX - 3;

@@ -29,7 +29,7 @@ impl From<&DataType> for proto::DataType {
                 State::Counter(counter) => data_type::State::Counter(positions.encode_counter(counter)),
                 State::Map(map) => data_type::State::Map(positions.encode_map(map)),
                 State::Hll(hll) => data_type::State::Hll(hll.into()),
-                State::Set(_) | State::GSet(_) => unreachable!("the kind is that of the state"),
+                State::Set(_) | State::GSet(_) => unreachable!("the kind matches the state"),
             },
         };
         let deferred = value.deferred();
@@ -60,13 +60,13 @@ impl TryFrom<proto::DataType> for DataType {
     }
 }
 
-/// The dots in an encoded value refer to actors by their position in the clock of the value.
+/// Translates between actors and their positions in a value's clock, which is how encoded dots refer to them.
 struct ClockPositions<'a>(&'a VersionVector);
 
 impl ClockPositions<'_> {
     fn position(&self, actor: Actor) -> u32 {
-        let at = self.0.entries().binary_search_by_key(&actor, |dot| dot.actor);
-        u32::try_from(at.expect("a value has seen all of its dots"))
+        let index = self.0.entries().binary_search_by_key(&actor, |dot| dot.actor);
+        u32::try_from(index.expect("a value's clock covers all of its dots"))
             .expect("a clock has fewer than 2^32 entries")
     }
 
@@ -80,7 +80,7 @@ impl ClockPositions<'_> {
 
     fn decode_dot(&self, position: u64, counter: u64) -> Result<Dot> {
         let entry = usize::try_from(position).ok().and_then(|position| self.0.entries().get(position));
-        let last = *entry.ok_or_else(|| out_of_range("place of an actor", position))?;
+        let last = *entry.ok_or_else(|| out_of_range("position of an actor", position))?;
         match counter {
             0 => Err(DecodeError::ZeroCounter),
             _ if counter > last.counter => Err(out_of_range("counter of a dot", counter)),
@@ -216,8 +216,8 @@ impl From<&Hll> for proto::Hll {
         let registers = hll.registers();
         let counting = (0..=u16::MAX).zip(registers).filter(|(_, rank)| **rank > 0);
         let few = 3 * counting.clone().count() < registers.len();
-        let sparse = counting.flat_map(|(at, &rank)| {
-            let [low, high] = at.to_le_bytes();
+        let sparse = counting.flat_map(|(index, &rank)| {
+            let [low, high] = index.to_le_bytes();
             [low, high, rank]
         });
         Self {
@@ -238,14 +238,14 @@ impl TryFrom<proto::Hll> for Hll {
         if registers.is_empty() {
             registers.resize(1 << precision, 0);
         }
-        let bad = |at: usize| out_of_range("registers of a HyperLogLog", at);
+        let bad = |got: usize| out_of_range("registers of a HyperLogLog", got);
         let (triples, rest) = sparse.as_chunks::<3>();
         if !rest.is_empty() {
             return Err(bad(sparse.len()));
         }
         for &[low, high, rank] in triples {
-            let at = usize::from(u16::from_le_bytes([low, high]));
-            *registers.get_mut(at).ok_or_else(|| bad(at))? = rank;
+            let index = usize::from(u16::from_le_bytes([low, high]));
+            *registers.get_mut(index).ok_or_else(|| bad(index))? = rank;
         }
         let len = registers.len();
         let is_precise = len == 1 << precision;

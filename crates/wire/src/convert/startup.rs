@@ -15,14 +15,14 @@ use super::{
 use crate::error::DecodeError;
 use crate::proto;
 
-// The policy of a planted bug is not included, because no real node uses it.
+// The policy used by a planted bug is omitted, because no real node uses it.
 const POLICIES: &Codes<Policy, proto::Policy> = &[
     (Policy::KeepSiblings, proto::Policy::KeepSiblings),
     (Policy::LastWriteWins, proto::Policy::LastWriteWins),
     (Policy::OneValue, proto::Policy::OneValue),
 ];
 
-// The settings are too many to destructure. The compiler still reports a new one of `Config`, where that is built.
+// There are too many settings to destructure. The compiler still flags a new field of `Config` below, where one is constructed.
 impl From<&NodeConfig> for proto::Config {
     fn from(config: &NodeConfig) -> Self {
         let shares = config

@@ -1,4 +1,4 @@
-//! Defines the messages whose lists are limited during decoding. The generator leaves them out.
+//! Handwritten messages whose lists are bounded during decoding. The generator skips them.
 
 use bytes::{Buf, BufMut};
 use cartwheel_core::anti_entropy::NODES_PER_STEP;
@@ -36,10 +36,7 @@ pub type WrittenTypeList = BoundedList<super::WrittenType, TYPES_MAX>;
 
 /// The message `{ repeated T items = 1; }` with at most `MAX` items.
 ///
-/// With the derived code, the limit could be checked only after the whole list was decoded. That would be dangerous,
-/// because an empty item of two bytes becomes a struct of up to 200 bytes. This type therefore checks the limit while
-/// it decodes. It skips further items and sets [`overflow`](Self::overflow). The conversion to the core's types then
-/// refuses the message.
+/// With derived code, the limit could only be checked after decoding the entire list. That is dangerous, because an empty two-byte item becomes a struct of up to 200 bytes. This type checks the limit as it decodes, skipping any excess items and setting [`overflow`](Self::overflow). The conversion to the core's types then rejects the message.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BoundedList<T, const MAX: usize> {
     pub items: Vec<T>,
@@ -88,7 +85,7 @@ impl<T: prost::Message + Default, const MAX: usize> prost::Message for BoundedLi
     }
 }
 
-/// The dots are field 1 of this message itself: the encoding has no message around the list.
+/// A version vector. The dots are field 1 of this message itself, with no wrapper message around the list.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct VersionVector {
     pub dots: BoundedList<super::Dot, VECTOR_ENTRIES_MAX>,

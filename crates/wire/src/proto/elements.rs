@@ -1,4 +1,4 @@
-//! Defines the list of the elements of a set. A set can have a million of them, so the encoder makes no message for each.
+//! The element list of a set. A set can have a million elements, so the encoder does not build a message for each.
 
 use bytes::{Buf, BufMut};
 use prost::DecodeError;
@@ -9,13 +9,13 @@ use crate::limits::ELEMENTS_MAX;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ElementList {
-    /// The decoder fills this.
+    /// Filled by the decoder.
     pub decoded: BoundedList<Element, ELEMENTS_MAX>,
     encoded: Vec<u8>,
 }
 
 impl ElementList {
-    /// Appends the same bytes as an [`Element`] with these fields has.
+    /// Appends the encoding of an [`Element`] with these fields.
     pub fn push(&mut self, value: &[u8], dots: impl Iterator<Item = u64> + Clone) {
         let dots_bytes = dots.clone().map(encoded_len_varint).sum();
         let field_bytes =

@@ -1,4 +1,4 @@
-//! Tests messages and records that contain their large sets as differences.
+//! Tests of messages and records whose large sets are encoded as deltas.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use cartwheel_wire::{
 
 const SMALL_BYTES: usize = 500;
 
-/// Returns `record` after the node `node` has added elements to it.
+/// Returns `record` after `node` has added elements to it.
 fn with_elements(record: &Record, node: u64, numbers: std::ops::Range<u32>) -> Record {
     let request = RequestId(u128::from(node) << 32 | u128::from(numbers.start));
     let adds = numbers.map(|number| Bytes::from(number.to_string())).collect();
@@ -58,7 +58,7 @@ fn encode(writer: &mut AmendmentWriter, record: &Record) -> Bytes {
     bytes.freeze()
 }
 
-/// Sends the records over one connection, and returns for each whether its message was small.
+/// Sends the records over one connection, and returns whether each message was small.
 fn send(mut writer: AmendmentWriter, records: &[&Record]) -> Vec<bool> {
     let mut reader = AmendmentReader::default();
     let send = |record: &&Record| {
@@ -70,7 +70,7 @@ fn send(mut writer: AmendmentWriter, records: &[&Record]) -> Vec<bool> {
 }
 
 #[test]
-fn a_connection_carries_a_large_value_whole_only_once() {
+fn a_connection_carries_a_large_value_in_full_only_once() {
     let first = large_set(1);
     let [left, right] =
         [2, 3].map(|node| with_elements(&first, node, 1_000 * node as u32..1_000 * node as u32 + 1));
@@ -82,39 +82,39 @@ fn a_connection_carries_a_large_value_whole_only_once() {
 }
 
 #[test]
-fn a_value_whose_base_had_to_make_room_travels_whole() {
+fn a_value_whose_base_was_evicted_is_sent_in_full() {
     let [a, b] = [1, 2].map(large_set);
     assert_eq!(send(AmendmentWriter::with_limit(0), &[&a, &a, &b, &a]), [false, true, false, false]);
 }
 
 #[test]
-fn a_reader_refuses_a_difference_from_another_base() {
+fn a_reader_refuses_a_delta_against_another_base() {
     let mut writer = AmendmentWriter::default();
     let mut reader = AmendmentReader::default();
     let first = large_set(1);
     let second = with_elements(&first, 1, 1_000..1_001);
     let third = with_elements(&second, 1, 1_001..1_002);
-    let [whole, _lost, last] = [&first, &second, &third].map(|record| encode(&mut writer, record));
+    let [full, _lost, last] = [&first, &second, &third].map(|record| encode(&mut writer, record));
     assert_eq!(reader.decode_message(last.clone()), Err(DecodeError::NoBase));
-    reader.decode_message(whole).expect("a whole value");
+    reader.decode_message(full).expect("a full value");
     assert_eq!(reader.decode_message(last), Err(DecodeError::NoBase));
-    let amendment = encode_record_amendment(&second, &third).expect("an amendment").into();
-    assert_eq!(decode_amended_record(&first, &amendment), Err(DecodeError::NoBase));
+    let delta = encode_record_amendment(&second, &third).expect("a delta").into();
+    assert_eq!(decode_amended_record(&first, &delta), Err(DecodeError::NoBase));
 }
 
 #[test]
-fn the_readers_of_earlier_releases_refuse_an_amendment() {
-    let amendment = encode(&mut AmendmentWriter::default(), &large_set(1));
-    assert!(decode_message(amendment.clone()).is_err() && decode_record(amendment).is_err());
+fn the_readers_of_earlier_releases_refuse_a_delta() {
+    let delta = encode(&mut AmendmentWriter::default(), &large_set(1));
+    assert!(decode_message(delta.clone()).is_err() && decode_record(delta).is_err());
 }
 
 #[test]
 fn a_flipped_bit_never_gives_other_elements() {
     let before = large_set(1);
     let now = with_elements(&before, 1, 1_000..1_002);
-    let amendment = encode_record_amendment(&before, &now).expect("an amendment");
-    for bit in 0..amendment.len() * 8 {
-        let mut flipped = amendment.clone();
+    let delta = encode_record_amendment(&before, &now).expect("a delta");
+    for bit in 0..delta.len() * 8 {
+        let mut flipped = delta.clone();
         flipped[bit / 8] ^= 1 << (bit % 8);
         let Ok(read) = decode_amended_record(&before, &flipped.into()) else { continue };
         let expected = &now.siblings.versions()[0].value;
@@ -134,7 +134,7 @@ fn the_format_does_not_change() {
     );
     let before = decode_record(encode_record(&large_set(1)).expect("small").into()).expect("valid");
     let now = with_elements(&before, 1, 1_000..1_001);
-    let amendment = encode_record_amendment(&before, &now).expect("an amendment");
-    assert_eq!(amendment.iter().map(|byte| format!("{byte:02x}")).collect::<String>(), GOLDEN);
-    assert!(decode_amended_record(&before, &amendment.into()) == Ok(now));
+    let delta = encode_record_amendment(&before, &now).expect("a delta");
+    assert_eq!(delta.iter().map(|byte| format!("{byte:02x}")).collect::<String>(), GOLDEN);
+    assert!(decode_amended_record(&before, &delta.into()) == Ok(now));
 }

@@ -1,4 +1,4 @@
-//! Generates random values of the core's types. Small numbers are likely, so that actors, dots and pasts often match.
+//! Generators for random values of the core's types. Small numbers are favored, so that actors, dots and causal histories often match.
 
 #[path = "arbitrary/datatype.rs"]
 mod datatype;
@@ -119,7 +119,7 @@ fn value(g: &mut Gen) -> Value {
     match below(g, 4) {
         0 => Value::Tombstone,
         1 => Value::Data(Bytes::from(any::<Vec<u8>>(g))),
-        // Large values take other ways through the flight recorder.
+        // Large values take a different path through the flight recorder.
         2 => Value::Data(Bytes::from(vec![any::<u8>(g); 250 + usize::from(any::<u8>(g) % 16)])),
         _ => Value::DataType(Arc::new(data_type(g))),
     }
@@ -153,7 +153,7 @@ fn stamp(g: &mut Gen) -> Stamp {
     stamp
 }
 
-/// No member has the id 0, whose dots stand for stamps.
+/// Returns a dot whose node ID is not 0. No member has that ID, because its dots encode retention timestamps.
 fn dot_of_member(g: &mut Gen) -> Dot {
     let mut dot = dot(g);
     dot.actor.node = dot.actor.node.max(NodeId(1));
@@ -439,7 +439,7 @@ fn props_of_bucket(g: &mut Gen, n: u8) -> Props {
         datatype: option(g, |g| *g.choose(&Datatype::ALL).expect("five")),
         hll_precision: option(g, any),
         write_once: option(g, any),
-        others: (0..below(g, 4)).map(|at| (vec![at as u8], any(g))).collect(),
+        others: (0..below(g, 4)).map(|index| (vec![index as u8], any(g))).collect(),
         ttl: option(g, any),
     }
 }
@@ -587,7 +587,7 @@ fn admin_op(g: &mut Gen) -> AdminOp {
             let n = any::<u8>(g).max(1);
             let bucket_type = if any(g) { Key::DEFAULT_TYPE.to_vec() } else { any(g) };
             let bucket = Bucket { bucket_type, name: any(g) };
-            // Operators can request anything, including properties that the core refuses.
+            // Operators can request anything, including properties that the core rejects.
             AdminOp::SetProps { bucket, props: Props { n_val: option(g, any), ..props_of_bucket(g, n) } }
         }
         _ => AdminOp::ResetProps { bucket: bucket(g) },

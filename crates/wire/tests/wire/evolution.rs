@@ -1,4 +1,4 @@
-//! Tests that an older release can read what a newer one has written, because nodes are upgraded one by one.
+//! Tests that an older release can read what a newer one writes, because nodes are upgraded one at a time.
 
 use bytes::Bytes;
 use cartwheel_core::Key;
@@ -46,7 +46,7 @@ struct NewerWriteReply {
 #[derive(Clone, PartialEq, prost::Message)]
 struct EmptyMessage {}
 
-/// A context as release 3bf0cfc decodes it. It knows only the dots.
+/// A context as release 3bf0cfc decodes it, with only the dots.
 #[derive(Clone, PartialEq, prost::Message)]
 struct OlderContext {
     #[prost(message, repeated, tag = "1")]
@@ -180,8 +180,7 @@ fn a_request_without_its_required_parts_is_refused() {
     assert_eq!(decode_message(Bytes::from_static(&[0x12, 2, 0x1a, 0])), Ok(accepted));
 }
 
-/// Adds unknown fields to a member and to the end of the cluster state. The reader must ignore them: a later release reads the
-/// disk of an earlier one, and the reverse.
+/// Adds unknown fields to a member and to the end of the cluster state. The reader must ignore them, because earlier and later releases read each other's disks.
 #[test]
 fn fields_added_to_a_cluster_state_are_ignored() {
     #[derive(Clone, PartialEq, prost::Message)]

@@ -1,5 +1,4 @@
-//! Compares the formats byte by byte. Disks, peers and clients depend on these bytes, so never change them. To extend a format,
-//! add a field.
+//! Golden tests of the formats. Disks, peers and clients depend on these exact bytes, so never change them. To extend a format, add a field.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -66,7 +65,7 @@ fn assert_message(message: Message, golden: &str) {
     assert_eq!(decode_message(bytes), Ok(message));
 }
 
-/// Two versions. Each one has a dot, a past, a request id, a time and a value.
+/// Two versions, each with a dot, a causal history, a request ID, a time and a value.
 const SIBLINGS: &str = concat!(
     "0a480a1809010000000000000011bc0a000000000000180320012802",
     "121a0a1809010000000000000011bc0a000000000000180320012801",
@@ -372,7 +371,7 @@ fn a_cluster_state() {
     assert_message(Message::Membership(digest), "2a140a12090201000000000000110403000000000000");
 }
 
-/// The ring lists two homes per partition before the change, and one after it.
+/// The ring lists two primary replicas per partition before the change, and one after it.
 #[test]
 fn a_ring_that_lists_all_homes() {
     let a = NodeId(0xa);

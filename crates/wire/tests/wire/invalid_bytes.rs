@@ -1,4 +1,4 @@
-//! Tests decoding with invalid bytes: random ones, and valid ones that were damaged on a disk or changed by a client.
+//! Tests of decoding invalid bytes: random ones, and valid ones that were corrupted on disk or modified by a client.
 
 use bytes::Bytes;
 use cartwheel_core::Key;
@@ -115,7 +115,7 @@ fn replace_bytes(bytes: &[u8], from: &[u8], to: &[u8]) -> Bytes {
     bytes.into()
 }
 
-/// Returns the last six bytes of an encoded dot: field 3 (boot 3), field 4 (mint 1) and field 5 (the counter).
+/// Returns the last six bytes of an encoded dot: field 3 (boot 3), field 4 (sequence 1) and field 5 (the counter).
 fn encoded_tail(dot: Dot) -> [u8; 6] {
     let counter = u8::try_from(dot.counter).expect("the counter fits into one byte");
     [0x18, 3, 0x20, 1, 0x28, counter]
@@ -132,7 +132,7 @@ fn a_dot_with_counter_zero_is_refused() {
     );
 }
 
-/// A dot with a larger counter is refused, whoever sends it. Otherwise the actor could run out of counters.
+/// A dot with a larger counter is rejected no matter who sends it. Otherwise the actor could run out of counters.
 #[test]
 fn a_dot_with_a_counter_above_the_maximum_is_refused() {
     let context = |counter| Context(VersionVector::from_iter([dot(1, counter)]));
@@ -150,7 +150,7 @@ fn a_dot_with_a_counter_above_the_maximum_is_refused() {
 }
 
 #[test]
-fn a_version_in_its_own_past_is_refused() {
+fn a_version_in_its_own_causal_history_is_refused() {
     let bytes = read_reply_with(siblings());
     let claimed = replace_bytes(&bytes, &encoded_tail(dot(1, 1)), &encoded_tail(dot(1, 2)));
     assert_eq!(decode_message(claimed), Err(DecodeError::OwnPast(dot(1, 2))));
@@ -180,11 +180,11 @@ fn invalid_rings_are_refused() {
     ] {
         assert!(matches!(with_ring(&ring), Err(DecodeError::OutOfRange { .. })), "{ring:?}");
     }
-    // The next owners are for another number of partitions.
+    // The next owners have a different number of partitions.
     let next = field(4, &[&[8, 1][..], &field(2, &[0; 16])].concat());
     let ring = [&node[..], &owners(&[0; 8]), &next].concat();
     assert!(matches!(with_ring(&ring), Err(DecodeError::OutOfRange { .. })));
-    // This version does not know the phase.
+    // This release does not know the phase.
     let next = field(4, &[&[8, 3][..], &field(2, &[0; 8])].concat());
     let ring = [&node[..], &owners(&[0; 8]), &next].concat();
     assert_eq!(with_ring(&ring), Err(DecodeError::UnknownCode { what: "phase", code: 3 }));

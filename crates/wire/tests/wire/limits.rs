@@ -1,4 +1,4 @@
-//! Tests that nothing is decoded beyond a limit, and that nothing is encoded that could not be decoded again.
+//! Tests that nothing beyond a limit is decoded, and that nothing is encoded that could not be decoded.
 
 use bytes::Bytes;
 use cartwheel_core::anti_entropy::{LEAVES_PER_STEP, Leaf};
@@ -81,11 +81,11 @@ fn too_many_siblings_are_neither_encoded_nor_decoded() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn a_too_long_past_is_neither_encoded_nor_decoded() {
+fn a_too_long_causal_history_is_neither_encoded_nor_decoded() {
     let version = version(dot(1, 1), vector(VECTOR_ENTRIES_MAX + 1));
     let record = Record { siblings: Siblings::from_versions(vec![version]), ..Record::default() };
-    assert_eq!(encode_record(&record).map_err(|e| e.what), Err("entries of a past"));
-    let refused = DecodeError::TooMany { what: "entries of a past", max: VECTOR_ENTRIES_MAX };
+    assert_eq!(encode_record(&record).map_err(|e| e.what), Err("entries of a version vector"));
+    let refused = DecodeError::TooMany { what: "entries of a version vector", max: VECTOR_ENTRIES_MAX };
     assert_eq!(decode_message(reply(record.siblings)), Err(refused));
 }
 
@@ -168,7 +168,7 @@ fn a_listing_page_has_at_most_as_many_entries_as_the_core_requests() {
 fn a_scan_can_cover_every_partition_of_the_largest_ring() {
     let ask = |count: usize| {
         let partitions =
-            (0..count).map(|at| Partition(u32::try_from(at).expect("small"))).collect::<Vec<_>>();
+            (0..count).map(|index| Partition(u32::try_from(index).expect("small"))).collect::<Vec<_>>();
         let query = Query::Buckets { bucket_type: "default".into() };
         let scan = Box::new(Scan::new(query, partitions.into(), None, 1));
         Message::Coverage(ListingMessage::Ask { op: OpId(1), n: 3, scan })
@@ -187,7 +187,7 @@ fn a_scan_can_cover_every_partition_of_the_largest_ring() {
 
 /// Returns the largest possible ring, with `owners` nodes that own its partitions in turn.
 fn ring(owners: usize) -> Ring {
-    let owners = (0..PARTITIONS_MAX).map(|at| NodeId((at % owners) as u64)).collect();
+    let owners = (0..PARTITIONS_MAX).map(|index| NodeId((index % owners) as u64)).collect();
     Ring::from_parts(RingEpoch(1), owners, None).expect("a ring")
 }
 
@@ -225,7 +225,7 @@ fn buckets(count: usize, name_bytes: usize) -> Cluster {
 /// Creates bucket types whose uninterpreted properties use all the space that is allowed for them.
 fn types(count: usize, name_bytes: usize) -> Cluster {
     let room = OTHERS_BYTES_OF_ALL_MAX / count;
-    let others = (0..room / 32).map(|at| (format!("{at:016}").into_bytes(), vec![b'1'; 16])).collect();
+    let others = (0..room / 32).map(|index| (format!("{index:016}").into_bytes(), vec![b'1'; 16])).collect();
     let props = Register { count: 1, by: NodeId(1), value: Props { others, ..Props::default() } };
     let bucket_type = |number: usize| {
         let mut name = number.to_le_bytes().to_vec();
@@ -308,7 +308,7 @@ fn a_cluster_state_beyond_a_limit_is_neither_encoded_nor_decoded() {
     assert_eq!(refused, Err(too_many("bytes of a cluster state", CLUSTER_BYTES_MAX)));
 }
 
-/// The core refuses such a request. The flight recorder must still be able to read it.
+/// The core rejects such a request, but the flight recorder must still be able to read it.
 #[test]
 fn a_request_with_a_name_that_is_too_long_can_be_decoded() {
     let changes = vec![(vec![b'x'; METADATA_NAME_BYTES_MAX + 1], None)];

@@ -1,4 +1,4 @@
-//! Tests contexts of format 2.
+//! Tests of format 2 contexts.
 
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::time::WallTime;
@@ -10,16 +10,16 @@ fn dot(store: u64, boot: u64, sequence: u64, counter: u64) -> Dot {
     Dot { actor: Actor { node: NodeId(store / 2), store: StoreId(store), boot, sequence }, counter }
 }
 
-/// Each entry is a store, three numbers, and how much narrower these become.
+/// Each entry is a store, three numbers, and a shift that makes those numbers narrower.
 type Entries = Vec<(u8, u64, u64, u64, u8)>;
 
 /// Returns a context that is long enough to be packed.
 fn long(entries: Entries) -> Context {
-    let drawn = entries.into_iter().map(|(store, boot, sequence, counter, shift)| {
+    let random = entries.into_iter().map(|(store, boot, sequence, counter, shift)| {
         let [boot, sequence, counter] = [boot, sequence, counter].map(|number| number >> (shift % 64));
         dot(u64::from(store % 6), boot, sequence, counter.clamp(1, Dot::COUNTER_MAX))
     });
-    Context(drawn.chain((0..33).map(|boot| dot(9, boot, 7, 1))).collect())
+    Context(random.chain((0..33).map(|boot| dot(9, boot, 7, 1))).collect())
 }
 
 fn with_checksum(body: &[u8]) -> Vec<u8> {
@@ -31,7 +31,7 @@ cartwheel_laws::laws! {
         let context = Context(long(entries).0.with_latest(WallTime(latest)));
         [(Plain, 1), (Packed, 2)].into_iter().all(|(format, first)| {
             let bytes = format.encode(&context);
-            bytes[0] == first && decode_context(&bytes).is_ok_and(|it| it == context && it.0.latest().0 == latest)
+            bytes[0] == first && decode_context(&bytes).is_ok_and(|decoded| decoded == context && decoded.0.latest().0 == latest)
         })
     }
 
@@ -40,7 +40,7 @@ cartwheel_laws::laws! {
         Packed.encode(&context) == Plain.encode(&context)
     }
 
-    fn a_cut_or_changed_context_is_refused(entries: Entries, at: usize, flip: u8) -> bool {
+    fn a_truncated_or_changed_context_is_refused(entries: Entries, at: usize, flip: u8) -> bool {
         let mut bytes = Packed.encode(&long(entries)).to_vec();
         let at = at % bytes.len();
         bytes[at] ^= flip.max(1);
@@ -52,7 +52,7 @@ cartwheel_laws::laws! {
         flips.into_iter().all(|(at, flip)| {
             let mut changed = body.to_vec();
             changed[at % body.len()] ^= flip;
-            !decode_context(&with_checksum(&changed)).is_ok_and(|it| 6 * it.0.entries().len() > body.len())
+            !decode_context(&with_checksum(&changed)).is_ok_and(|decoded| 6 * decoded.0.entries().len() > body.len())
         })
     }
 }
@@ -69,16 +69,16 @@ fn impossible_numbers_are_refused() {
     assert!(matches!(decode_context(&with_checksum(&[0; 40])), Err(DecodeError::TooMany { max: 64, .. })));
 }
 
-/// A key has 256 actors at most, one more for its last write, and attempt entries in the room that remains.
+/// A key has at most 256 actors, plus one for its last write, and attempt entries in whatever room remains.
 #[test]
-fn the_longest_contexts_leave_400_bytes_of_a_head_of_4096() {
+fn the_longest_contexts_leave_400_of_4096_header_bytes() {
     let random = |seed: u64| seed.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     for (stores, writes_per_boot) in [(5, 1_000_000), (20, 1_000), (30, 10)] {
         for actors in [1_u64, 100, 192, 257] {
             let real = (0..actors)
-                .map(|at| dot(2 + at % stores, 500 + at / stores, random(at) >> 16, writes_per_boot));
+                .map(|n| dot(2 + n % stores, 500 + n / stores, random(n) >> 16, writes_per_boot));
             let attempts =
-                (0..32.max((257 - actors) / 2)).map(|at| dot(0, 100_000 + at, random(at), 1 + at % 3));
+                (0..32.max((257 - actors) / 2)).map(|n| dot(0, 100_000 + n, random(n), 1 + n % 3));
             let context = Context(VersionVector::from_iter(real.chain(attempts)));
             let base64 = Packed.encode(&context).len().div_ceil(3) * 4;
             assert!(base64 + 400 <= 4_096, "{base64} bytes for {actors} actors of {stores} stores");

@@ -17,7 +17,7 @@ use cartwheel_wire::{
 use crate::arbitrary::{AnyBoot, AnyCluster, AnyConfig, AnyContext, AnyInput, AnyKey, AnyMessage, AnyRecord};
 use crate::golden;
 
-/// Encodes `input` without its large values, and inserts them again.
+/// Encodes `input` without its large values, then reinserts them.
 fn join_values(input: &Input, message: Option<&Bytes>) -> Bytes {
     let mut split = SplitMessage::default();
     put_input(&mut split, input, message);
@@ -96,7 +96,7 @@ cartwheel_laws::laws! {
         decode_input(join_values(&input.0, None)).as_ref() == Ok(&input.0)
     }
 
-    /// The values of a message that a node has received are slices of its bytes. Those of other messages are not.
+    /// The values of a received message are slices of its bytes, while those of other messages are not.
     fn split_inputs_from_peers(message: AnyMessage) -> bool {
         let bytes = encode_message(&message.0);
         [decode_message(bytes.clone()).expect("encoded bytes can be decoded"), message.0].into_iter().all(|message| {

@@ -1,4 +1,4 @@
-//! Runs the thread that merges tables.
+//! The thread that merges tables.
 
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
@@ -10,18 +10,18 @@ use crate::database::lsm::{Merge, Tree};
 use crate::database::{DatabaseState, EngineError};
 use crate::sync::lock;
 
-/// The thread that merges looks this often whether a compaction is due.
+/// How often the merge thread checks whether a compaction is due.
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
-/// The disk counts as full for this time after a refused update.
+/// How long the disk is considered full after an update was rejected.
 const REFUSAL_SPAN: Duration = Duration::from_mins(1);
 
 impl DatabaseState {
     fn room(&self) -> Room {
         let last_reclaim = lock(&self.tasks.state).last_reclaim;
-        if last_reclaim.is_some_and(|at| at.elapsed() < REFUSAL_SPAN) { Room::Lacking } else { Room::Enough }
+        if last_reclaim.is_some_and(|last| last.elapsed() < REFUSAL_SPAN) { Room::Lacking } else { Room::Enough }
     }
 
-    /// Waits for work, and returns whether it includes a compaction. `None`: the database is closed.
+    /// Waits for work, and returns whether it includes a compaction, or `None` if the database is closing.
     fn await_merges(&self, schedule: &mut Schedule) -> Option<bool> {
         loop {
             if schedule.is_due(
@@ -74,7 +74,7 @@ impl DatabaseState {
         }
     }
 
-    /// The store can do without this work, so only damage counts as a failure.
+    /// Runs a compaction, or prunes the removal log. This work is optional, so only damage counts as a failure.
     fn compact_or_prune(&self, compacts: bool) -> Result<(), EngineError> {
         let done = if compacts {
             self.compact()
@@ -84,18 +84,17 @@ impl DatabaseState {
             Ok(())
         };
         match done {
-            // The log of removals is pruned when merges have freed enough space.
+            // The removal log is pruned once merges have freed enough space.
             Err(EngineError::NoRoom) if !compacts => Ok(()),
             Err(error) if !error.is_damage() => {
-                tracing::warn!(%error, "the space of deleted values cannot be freed now");
+                tracing::warn!(%error, "the space of deleted values cannot be reclaimed now");
                 Ok(())
             }
             done => done,
         }
     }
 
-    /// Merges tables as far as necessary, with one merge in each keyspace after the other. The merges of the records can
-    /// take minutes. Meanwhile, each flush adds a table to the small keyspaces, too.
+    /// Runs all necessary merges, round-robin across the keyspaces. Merging the records can take minutes, and meanwhile every flush also adds a table to the small keyspaces.
     pub(super) fn merge_in_turns(&self) -> Result<(), EngineError> {
         let mut has_merged = true;
         while has_merged {
@@ -107,8 +106,7 @@ impl DatabaseState {
         Ok(())
     }
 
-    /// Runs the next merge in `tree`, and returns true if there was one. If there is too little free space, the
-    /// function runs all of them, and returns false.
+    /// Runs the next merge in `tree`, and returns whether there was one. If space is low, runs all of them and returns `false`.
     fn merge(&self, tree: &Tree) -> Result<bool, EngineError> {
         let Limits { table_bytes, merged_flushes, .. } = self.limits();
         let usual = Merge::Usual { table_bytes, flushes: merged_flushes };
@@ -120,14 +118,14 @@ impl DatabaseState {
         Ok(false)
     }
 
-    /// Repeats `merge` until there is nothing left to merge, or until the merges only follow new writes.
+    /// Repeats `merge` until there is nothing left to merge, or until it is only chasing new writes.
     pub fn merge_with(&self, tree: &Tree, merge: Merge) -> Result<(), EngineError> {
         let mut merges = 0..(tree.tables().len() + 64) * tree.level_bytes().len();
         while merges.next().is_some() && self.merge_once(tree, merge)? {}
         Ok(())
     }
 
-    /// Runs `merge` if the database stays open, and if the disk has space for a usual merge.
+    /// Runs `merge`, unless the database is closing or the disk has no space for a regular merge.
     pub fn merge_once(&self, tree: &Tree, merge: Merge) -> Result<bool, EngineError> {
         if self.is_closing() {
             return Ok(false);
@@ -138,13 +136,13 @@ impl DatabaseState {
         self.run_merge(tree, merge)
     }
 
-    /// Runs one merge, and shows the new tables to readers. It returns false if there was nothing to merge.
+    /// Runs one merge and publishes the new tables to readers. Returns `false` if there was nothing to merge.
     pub fn run_merge(&self, tree: &Tree, merge: Merge) -> Result<bool, EngineError> {
         let Some(replaced) = tree.merge(merge)? else { return Ok(false) };
         self.tasks.merges.fetch_add(1, Ordering::Relaxed);
         self.publish_tables(|_| ());
         self.update_merge_bytes();
-        // The writer may wait for this merge.
+        // The writer may be waiting for this merge.
         self.tasks.change(|_| ());
         replaced.free();
         Ok(true)

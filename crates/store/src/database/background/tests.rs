@@ -17,7 +17,7 @@ fn writes_become_slower_with_each_flush_that_waits_for_a_merge() {
     assert_eq!(pauses, [0, 0, 1, 25, 102, 921]);
 }
 
-/// Creates a database without a thread for merges, as if that were busy with a long merge.
+/// Creates a database with no merge thread, as if that thread were busy with a long merge.
 fn create_database_that_merges() -> (TempDir, Database) {
     let (dir, db) = new_database(directory());
     let shared = Arc::clone(&db.shared);
@@ -32,7 +32,7 @@ fn create_database_that_merges() -> (TempDir, Database) {
     (dir, Database { _upkeep: upkeep, shared, repairs: 0, token_filter: TokenFilter::default() })
 }
 
-/// Without this space, the new tables could grow too large to be merged, and the disk would stay full for ever.
+/// Without this space, the new tables could grow too large to merge, and the disk would stay full forever.
 #[test]
 fn space_is_kept_free_for_the_merge_of_all_new_tables() {
     let (_dir, db) = create_database_that_merges();
@@ -68,7 +68,7 @@ fn writes_continue_while_a_long_merge_is_running() {
         drop(db.shared.tasks.wait(|state| state.frozen.is_empty()));
     }
     assert_eq!(db.shared.runs(), 2 * RUNS_MAX_WITHOUT_ROOM);
-    // From now on, each write ends a generation.
+    // From here on, every write freezes a generation.
     db.set_memory_max(1);
     let (done, is_done) = std::sync::mpsc::channel();
     thread::scope(|scope| {
@@ -77,7 +77,7 @@ fn writes_continue_while_a_long_merge_is_running() {
             done.send(()).expect("the test waits");
         });
         let written = is_done.recv_timeout(Duration::from_secs(60));
-        // Otherwise, a writer that waits would never end.
+        // Otherwise a blocked writer would hang the test.
         db.shared.tasks.change(|state| state.is_closing = true);
         written.expect("the writer does not wait for the merge");
     });

@@ -1,5 +1,4 @@
-//! Reads the journal of format 1, which fjall 3 wrote. Its files are `0.jnl`, `1.jnl`, and so on. Each one contains
-//! batches, and zeros up to its end.
+//! A reader for the format 1 journal, written by fjall 3. Its files are `0.jnl`, `1.jnl` and so on, each holding batches followed by zero padding.
 //!
 //! A batch, with all numbers in little-endian order:
 //!
@@ -9,7 +8,7 @@
 //! | ... | the entries |
 //! | 1, 8, 4 | 3; xxh3 of the entries; `FJL` 3 |
 //!
-//! An entry is 4 and the number of a keyspace that is cleared (8 bytes), or 2 and:
+//! An entry is either the byte 4 and the number of a keyspace to clear (8 bytes), or the byte 2 followed by:
 //!
 //! | bytes | content |
 //! |---|---|
@@ -17,8 +16,7 @@
 //! | 8, 2, 4, 4 | the keyspace; the lengths of the key, of the value, and of the value as stored here |
 //! | ... | the key, then the value |
 //!
-//! fjall itself cannot be used to read the journal. It does not open a journal with a hole in its last batch, as a
-//! power cut can leave it. And after some flipped bits, it drops all later batches without an error.
+//! fjall itself is unsuitable for reading the journal. It refuses to open one with a hole in its last batch, which a power cut can leave, and after some bit flips it silently drops all later batches.
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -30,28 +28,27 @@ const END: u8 = 3;
 const CLEAR: u8 = 4;
 const TRAILER: &[u8] = b"FJL\x03";
 
-/// The sequence numbers of two adjacent batches differ by less than this, if they are right. No checksum covers them.
+/// The largest plausible step between the sequence numbers of adjacent batches. No checksum covers them.
 const STEP_MAX: u64 = 1 << 20;
 
 /// The entries of a batch take effect in order.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Entry {
-    /// A change that sets or removes a key: the keyspace, the key, and the new value. `None`: the key is removed.
+    /// Sets or removes a key: the keyspace, the key, and the new value, or `None` for a removal.
     Change(u64, Slice, Option<Slice>),
-    /// A change that removes all keys of a keyspace.
+    /// Removes all keys of a keyspace.
     Clear(u64),
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DamageReport {
-    /// There are invalid bytes before a valid batch, or a sequence number is wrong.
+    /// Whether there are invalid bytes before a valid batch, or a sequence number is wrong.
     pub is_damaged: bool,
-    /// There are invalid bytes at the end.
+    /// Whether there are invalid bytes at the end.
     pub is_torn: bool,
 }
 
-/// Calls `take` with all batches of a file that can be read, and with their sequence numbers. `last` is the sequence
-/// number of the last batch so far, over all files.
+/// Passes every readable batch of a file and its sequence number to `take`. `last` tracks the last sequence number across all files.
 pub fn read(bytes: &[u8], last: &mut Option<u64>, mut take: impl FnMut(u64, Vec<Entry>)) -> DamageReport {
     let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
     let mut rest = &bytes[..end];
@@ -110,12 +107,11 @@ impl<'a> Reader<'a> {
             entries.push(self.entry()?);
         }
         let written = &begin[..begin.len() - self.0.len()];
-        let is_whole = self.byte()? == END
+        let is_intact = self.byte()? == END
             && u64::from_le_bytes(self.array()?) == xxh3_64(written)
             && self.bytes(TRAILER.len())? == TRAILER;
-        // The entries are decoded only after the checksum was verified, because decompression allocates memory for the
-        // stored length.
-        let entries = is_whole.then(|| entries.into_iter().map(StoredEntry::decode).collect::<Option<_>>());
+        // Entries are decoded only after the checksum is verified, because decompression allocates based on the stored length.
+        let entries = is_intact.then(|| entries.into_iter().map(StoredEntry::decode).collect::<Option<_>>());
         Some((sequence, entries??))
     }
 

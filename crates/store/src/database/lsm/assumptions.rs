@@ -1,4 +1,4 @@
-//! Tests what the store assumes about `lsm-tree`. If a test fails after an upgrade, the code that relies on it must change too.
+//! Tests of what the store assumes about `lsm-tree`. If one fails after an upgrade, the code that relies on it must change too.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
@@ -16,7 +16,7 @@ use lsm_tree::{AbstractTree, AnyTree, Cache, Checksum, CompressionType, Config, 
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::merge::{MERGED_TABLES_MAX, PARTS};
-use super::tests::{WHOLE, add, new_tree, patch};
+use super::tests::{FULL, add, new_tree, patch};
 use super::*;
 
 const BLOCK: Option<&[u8]> = Some(&[7; 4_096]);
@@ -84,7 +84,7 @@ fn no_checksum_of_a_list_or_of_a_whole_table_is_checked() {
 }
 
 #[test]
-fn an_opening_deletes_unlisted_files_and_takes_a_tree_without_current_for_a_new_one() {
+fn opening_deletes_unlisted_files_and_treats_a_tree_without_current_as_new() {
     let (dir, tree) = new_tree();
     add(&tree, [[1]], 1, BLOCK);
     let unlisted = ["tables/77", "v77"].map(|name| dir.path().join(name));
@@ -96,7 +96,7 @@ fn an_opening_deletes_unlisted_files_and_takes_a_tree_without_current_for_a_new_
 }
 
 #[test]
-fn unknown_files_among_the_tables_are_refused_unless_they_have_the_names_of_macos() {
+fn unknown_files_among_the_tables_are_rejected_except_macos_metadata() {
     let (dir, _) = new_tree();
     let open_with = |name| {
         fs::write(dir.path().join(table::FOLDER).join(name), "").expect("written");
@@ -120,7 +120,7 @@ fn a_second_attempt_at_a_change_overwrites_the_list_of_the_first() {
 }
 
 #[test]
-fn the_lock_of_the_history_keeps_the_list_as_it_is() {
+fn the_history_lock_blocks_changes_to_the_list() {
     let (dir, tree) = new_tree();
     thread::scope(|scope| {
         let _history = tree.inner.get_version_history_lock();
@@ -186,7 +186,7 @@ fn the_ranges_of_a_tree_hide_removals_but_those_of_its_tables_do_not() {
 }
 
 #[test]
-fn a_run_names_the_first_and_the_last_table_of_a_range() {
+fn a_run_finds_the_first_and_the_last_table_of_a_range() {
     let (_dir, tree) = new_tree();
     (0..4).for_each(|table| add(&tree, [[2 * table], [2 * table + 1]], 1, None));
     let version = tree.inner.current_version();
@@ -217,7 +217,7 @@ fn the_cache_refuses_large_blocks_and_only_our_settings_divide_indexes_and_filte
 }
 
 #[test]
-fn a_damaged_block_hides_no_other_and_a_cut_gives_an_error_of_io() {
+fn a_damaged_block_hides_no_other_and_truncation_is_an_io_error() {
     let (dir, tree) = new_tree();
     add(&tree, [[1], [2]], 1, BLOCK);
     let file = table::path(dir.path(), 0);
@@ -251,11 +251,11 @@ fn a_table_begins_with_a_block_whose_header_shows_the_compression_and_is_scanned
     add(&tree, [[1]], 1, BLOCK);
     for compression in [CompressionType::None, CompressionType::Lz4] {
         let file = Arc::clone(&tables(&tree.inner)[0].path);
-        let whole = fs::read(&*file).expect("readable");
-        let header = block::Header::decode_from(&mut &whole[..]).expect("a header");
+        let intact = fs::read(&*file).expect("readable");
+        let header = block::Header::decode_from(&mut &intact[..]).expect("a header");
         assert_eq!(header.data_length == header.uncompressed_length, compression == CompressionType::None);
-        tree.merge(WHOLE).expect("merged");
-        fs::write(&*file, &whole[..whole.len() - 100]).expect("written");
+        tree.merge(FULL).expect("merged");
+        fs::write(&*file, &intact[..intact.len() - 100]).expect("written");
         assert!(open_alone(&file).is_err());
         let scanner = Scanner::new(&file, usize::MAX, compression, 0).expect("opened");
         assert_eq!(summary(scanner.take_while(Result::is_ok)), [(1, 1, true)]);
@@ -272,7 +272,7 @@ fn merges_keep_the_numbers_of_batches_and_drop_removals_only_in_the_last_level()
     tree.merge(Merge::Join { upper: 3, lower: 5 }).expect("merged");
     assert_eq!([3, 5].map(|level| tree.inner.level_table_count(level)), [Some(0), Some(1)]);
     assert_eq!(summary(tables(&tree.inner)[0].iter()), [(1, 2, false), (2, 1, true)]);
-    tree.merge(WHOLE).expect("merged");
+    tree.merge(FULL).expect("merged");
     assert_eq!(summary(tables(&tree.inner)[0].iter()), [(2, 1, true)]);
 }
 
@@ -306,13 +306,13 @@ fn only_a_drain_merges_the_last_table_above_the_last_level() {
 }
 
 #[test]
-fn a_level_is_divided_only_together_with_invented_deletes() {
+fn a_level_is_divided_only_together_with_dummy_deletes() {
     let (_dir, tree) = new_tree();
     add(&tree, [[0, 0], [255, 0]], 1, BLOCK);
     move_down(&tree, 6);
     add(&tree, (0..=255).map(|first| [first, 0]), 2, BLOCK);
     move_down(&tree, 4);
-    // The parts are compressed, so their size must follow from that of compressed tables.
+    // The parts are compressed, so their size must be derived from compressed tables.
     tree.merge(Merge::Join { upper: 4, lower: 5 }).expect("merged");
     let bytes = tree.level_bytes()[5];
     assert!(tree.merge(Merge::Division { bytes }).expect("no error").is_none());

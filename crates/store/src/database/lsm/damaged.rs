@@ -1,4 +1,4 @@
-//! Reads what is left of damaged tables. Each table is read by itself, so its damage hides nothing in the others.
+//! Salvaging of damaged tables. Each table is read on its own, so its damage cannot hide anything in the others.
 
 use std::fs::{self, File};
 use std::iter;
@@ -20,12 +20,11 @@ const PREFIX_BYTES: usize = 16;
 
 pub type Versions = Box<dyn Iterator<Item = lsm_tree::Result<InternalValue>> + Send>;
 
-/// The readers add the ranges that they could not read.
+/// The token ranges that readers could not read.
 pub type FoundGaps = Arc<Mutex<Vec<Tokens>>>;
 
 impl Tree {
-    /// Replaces a damaged `table` by one with its readable entries. `note_gaps` must make the gaps durable, if there are any. The tree
-    /// must be opened again afterwards. After a crash, the new table may have the old checksum, and is replaced once more.
+    /// Replaces a damaged `table` with one that holds its readable entries. If there are gaps, `note_gaps` must record them durably. The tree must be reopened afterwards. After a crash, the new table may still be listed with the old checksum, and is then rewritten again.
     pub fn rewrite(
         &self,
         super::Table(table): &super::Table,
@@ -34,7 +33,7 @@ impl Tree {
         let gaps = FoundGaps::default();
         let temporary = self.path().join("repaired");
         let mut records = 0;
-        // The writer refuses a file that an earlier attempt has left.
+        // The writer fails if an earlier attempt left this file behind.
         drop(fs::remove_file(&temporary));
         let writer =
             Writer::new(temporary.clone(), table.id(), 0)?.use_partitioned_index().use_partitioned_filter();
@@ -47,7 +46,7 @@ impl Tree {
             writer.finish()?.ok_or_else(|| EngineError::damaged(&table.path, "nothing can be read"))?;
         let gaps = lock(&gaps).clone();
         let count = gaps.len();
-        tracing::error!(table = %table.path.display(), "{records} records could be read, with {count} gaps; the table is written anew");
+        tracing::error!(table = %table.path.display(), "{records} records could be read, with {count} gaps; rewriting the table");
         if !gaps.is_empty() {
             note_gaps(gaps)?;
         }
@@ -57,7 +56,7 @@ impl Tree {
     }
 }
 
-/// A table that has lost its end cannot be opened, but its first blocks can be read.
+/// Reads a possibly damaged table. A truncated table cannot be opened, but its first blocks can still be read.
 pub fn read_table(file: &Path, gaps: &FoundGaps) -> Versions {
     let cache = Arc::new(Cache::with_capacity_bytes(0));
     let error = match Table::recover(file.to_owned(), Checksum::from_raw(0), 0, 0, cache, None, false, false)
@@ -65,7 +64,7 @@ pub fn read_table(file: &Path, gaps: &FoundGaps) -> Versions {
         Ok(table) => return Box::new(TableReader::new(table, Arc::clone(gaps))),
         Err(error) => error,
     };
-    tracing::error!(table = %file.display(), ?error, "a table cannot be opened, and is read up to its first damage");
+    tracing::error!(table = %file.display(), ?error, "cannot open a table; reading it up to the first damaged block");
     lock(gaps).push(ALL_TOKENS);
     let header = File::open(file).ok().and_then(|mut file| block::Header::decode_from(&mut file).ok());
     let is_plain = header.is_some_and(|header| header.data_length == header.uncompressed_length);
@@ -73,11 +72,11 @@ pub fn read_table(file: &Path, gaps: &FoundGaps) -> Versions {
     Box::new(Scanner::new(file, usize::MAX, compression, 0).into_iter().flatten().take_while(Result::is_ok))
 }
 
-/// Reads a table through its index. After an error, it tries without the index, and then behind the damage.
+/// Reads a table through its index. After an error, it retries without the index, and then skips past the damage.
 struct TableReader {
     table: Table,
     versions: Versions,
-    /// The last key that was returned, or the position at which a gap has ended.
+    /// The last key returned, or the position at which the last gap ended.
     last: Slice,
     has_tried_without_index: bool,
     gaps: FoundGaps,
@@ -94,7 +93,7 @@ impl TableReader {
             && let Ok(versions) = self.table.scan()
         {
             let last = self.last.clone();
-            return Box::new(versions.filter(move |it| !it.as_ref().is_ok_and(|it| it.key.user_key <= last)));
+            return Box::new(versions.filter(move |read| !read.as_ref().is_ok_and(|version| version.key.user_key <= last)));
         }
         tracing::error!(table = %self.table.path.display(), "a range of keys cannot be read");
         let end = self.find_gap_end();
@@ -106,10 +105,10 @@ impl TableReader {
         Box::new(self.table.range(end..))
     }
 
-    /// Finds the first position after the last key from which entries can be read again. The steps double, and then halve.
+    /// Finds the first position after the last key at which entries are readable again, by exponential and then binary search.
     fn find_gap_end(&self) -> Option<Slice> {
         let position = |prefix: u128| Slice::from(prefix.to_be_bytes());
-        let is_readable = |prefix| self.table.range(position(prefix)..).next().is_none_or(|it| it.is_ok());
+        let is_readable = |prefix| self.table.range(position(prefix)..).next().is_none_or(|read| read.is_ok());
         let mut prefix = [0; PREFIX_BYTES];
         let known = self.last.len().min(PREFIX_BYTES);
         prefix[..known].copy_from_slice(&self.last[..known]);

@@ -1,4 +1,4 @@
-//! Reads and patches the files in which `lsm-tree` lists the tables of a tree.
+//! Reading and patching the files in which `lsm-tree` lists a tree's tables.
 
 use std::fs::{self, File};
 use std::io;
@@ -14,7 +14,7 @@ use crate::file_system::{replace, sync_directory};
 use crate::sync::lock;
 
 impl Tree {
-    /// The library holds this lock while it changes the list. It does not tell its present list to the holder.
+    /// Takes the lock that the library holds while it changes the list. The holder cannot query the current list.
     pub fn lock_list(&self) -> impl Sized {
         self.inner.get_version_history_lock()
     }
@@ -32,7 +32,7 @@ impl Tree {
         self.change_list(|tree| tree.register_tables(tables, None, None, &[], DROP_OLD_VERSIONS))
     }
 
-    /// Runs `change`, which may replace the list of tables. After a failure, the list on the disk is the old one if possible.
+    /// Runs `change`, which may replace the table list. On failure, restores the old list on disk if possible.
     pub(super) fn change_list(
         &self,
         change: impl FnOnce(&lsm_tree::Tree) -> lsm_tree::Result<()>,
@@ -41,10 +41,9 @@ impl Tree {
         Ok(change(&self.inner).inspect_err(|_| drop(self.undo_failed_change()))?)
     }
 
-    /// Lets `current` name the list of tables that the tree uses. A change can fail after `current` has named the next list, and a
-    /// second attempt would begin by emptying that file. The disk may be full, so `current` is overwritten; it fits into one sector.
+    /// Points `current` back at the table list that the tree is using. A change can fail after `current` already points at the next list, and a retry would start by truncating that file. `current` is overwritten in place because the disk may be full; it fits in one sector.
     fn undo_failed_change(&self) -> Result<(), EngineError> {
-        // No second attempt may begin meanwhile, because it could write the same list, and succeed.
+        // No retry may start in the meantime, because it could write the same list and succeed.
         static UNDOING: Mutex<()> = Mutex::new(());
         let _undoing = lock(&UNDOING);
         let path = self.path();
@@ -65,14 +64,14 @@ impl Tree {
     }
 }
 
-/// Returns the path of the file that names the current list of tables, and the number of that list.
+/// Returns the path of `current`, and the number of the table list that it points at.
 pub fn current(path: &Path) -> Result<(PathBuf, u64), EngineError> {
     let name = path.join("current");
     let bytes = fs::read(&name).map_err(|error| match error.kind() {
-        io::ErrorKind::NotFound => EngineError::damaged(&name, "it is gone"),
+        io::ErrorKind::NotFound => EngineError::damaged(&name, "it is missing"),
         _ => error.into(),
     })?;
-    let number = bytes.first_chunk().ok_or_else(|| EngineError::damaged(&name, "it is cut short"))?;
+    let number = bytes.first_chunk().ok_or_else(|| EngineError::damaged(&name, "it is truncated"))?;
     Ok((name, u64::from_le_bytes(*number)))
 }
 
@@ -83,18 +82,16 @@ pub struct ListedTable {
     pub sequence_offset: SeqNo,
 }
 
-/// `lsm-tree` stores a checksum of the list, but never checks it. With one flipped bit, it could read a shorter list, and would
-/// then delete the tables that are not in it.
+/// Reads the table list and verifies its checksum, which `lsm-tree` stores but never checks. After a single bit flip, the library could read a shorter list and delete the tables missing from it.
 pub fn read(path: &Path) -> Result<Vec<ListedTable>, EngineError> {
     let (current, number) = current(path)?;
     let list = fs::read(path.join(format!("v{number}"))).unwrap_or_default();
-    let is_whole = fs::read(&current)?.get(8..24) == Some(&xxh3_128(&list).to_le_bytes());
-    let reason = format!("it does not match the list of tables v{number} beside it, or that is gone");
-    is_whole.then(|| parse(&list)).flatten().ok_or_else(|| EngineError::damaged(&current, reason))
+    let is_intact = fs::read(&current)?.get(8..24) == Some(&xxh3_128(&list).to_le_bytes());
+    let reason = format!("the table list v{number} is missing or does not match it");
+    is_intact.then(|| parse(&list)).flatten().ok_or_else(|| EngineError::damaged(&current, reason))
 }
 
-/// The list ends with a table of its sections: position (8 bytes), length (8), length of the name (2), and name. The section
-/// `tables` has the levels, their runs and their tables, each after their number.
+/// Parses a table list. The file ends with an index of its sections: offset (8 bytes), length (8), name length (2) and name. The `tables` section holds the levels, their runs and their tables, each sequence prefixed with its count.
 fn parse(list: &[u8]) -> Option<Vec<ListedTable>> {
     const TABLE_BYTES: usize = 33;
     let name = list.windows(8).rposition(|bytes| bytes == b"\x06\0tables")?;
@@ -116,12 +113,12 @@ fn parse(list: &[u8]) -> Option<Vec<ListedTable>> {
     Some(tables)
 }
 
-/// Lets the list of tables in `path` name another checksum for a table. No tree may use the list.
+/// Replaces a table's checksum in the table list in `path`. No open tree may be using the list.
 pub fn replace_checksum(path: &Path, old: Checksum, new: Checksum) -> Result<(), EngineError> {
     let (current, number) = current(path)?;
     let mut list = fs::read(path.join(format!("v{number}")))?;
     let at = list.windows(16).position(|bytes| bytes == old.into_u128().to_le_bytes());
-    let at = at.ok_or_else(|| EngineError::damaged(path, "its list lacks a table"))?;
+    let at = at.ok_or_else(|| EngineError::damaged(path, "a table is missing from its list"))?;
     list[at..at + 16].copy_from_slice(&new.into_u128().to_le_bytes());
     replace(&path.join(format!("v{}", number + 1)), &list)?;
     Ok(replace(&current, &[&(number + 1).to_le_bytes()[..], &xxh3_128(&list).to_le_bytes(), &[0]].concat())?)

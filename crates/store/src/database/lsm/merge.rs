@@ -1,5 +1,4 @@
-//! Makes `lsm-tree` run the merges that the store needs. The library has no strategy for most of them, so they are extreme
-//! settings of its usual one.
+//! The merges that the store asks `lsm-tree` to run. The library has no strategy for most of them, so they are expressed as extreme settings of its leveled strategy.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -12,29 +11,29 @@ use super::pacing::ReplacedTables;
 use super::{DROP_OLD_VERSIONS, EngineError, Slice, TableSpan, Tree, table};
 use crate::sync::lock;
 
-/// `lsm-tree` merges tables with at most this many tables of the next level.
+/// The most tables of the next level that `lsm-tree` includes in a merge.
 pub const MERGED_TABLES_MAX: u64 = 50;
-/// A division makes about this many tables.
+/// The approximate number of tables that a division produces.
 pub const PARTS: u8 = 64;
-/// A part of a division can overlap this many tables of the last level, however large they are.
+/// How many tables of the last level one part of a division may overlap, regardless of their size.
 const OVERLAPPED_TABLES: u64 = 4;
-/// This many keys of this length fill a block.
+/// The number of keys of `FILLING_KEY_BYTES` bytes that fill a block.
 const FILLING_KEYS: u8 = 16;
 const FILLING_KEY_BYTES: usize = 256;
 
 #[derive(Clone, Copy)]
 pub enum Merge {
-    /// The library chooses the merge. It lets the tables of `flushes` flushes collect first.
+    /// The library picks the merge, once the tables of `flushes` flushes have accumulated.
     Usual { table_bytes: u64, flushes: u8 },
-    /// The library chooses a merge as long as there is more than one table above the last level.
+    /// The library picks a merge as long as there is more than one table above the last level.
     Downward { table_bytes: u64 },
-    /// The library chooses a merge as long as there is any table above the last level.
+    /// The library picks a merge as long as there is any table above the last level.
     Drain { table_bytes: u64 },
-    /// All tables go into the last level at once.
-    Whole { table_bytes: u64 },
-    /// All tables of two levels go into the lower one.
+    /// Merges all tables into the last level in one step.
+    Full { table_bytes: u64 },
+    /// Merges all tables of two levels into the lower one.
     Join { upper: u8, lower: u8 },
-    /// The new tables go into the next level with tables, whose `bytes` are divided. [`Tree::prepare_division`] returns this.
+    /// Merges the new tables into the next non-empty level, and splits its `bytes` into many tables. Returned by [`Tree::prepare_division`].
     Division { bytes: u64 },
 }
 
@@ -46,7 +45,7 @@ impl Merge {
             Self::Usual { table_bytes, flushes } => leveled(table_bytes, flushes),
             Self::Downward { table_bytes } => leveled(table_bytes, 1).with_level_ratio_policy(vec![0.0]),
             Self::Drain { table_bytes } => leveled(table_bytes, 0),
-            Self::Whole { table_bytes } => return tree.major_compact(table_bytes, DROP_OLD_VERSIONS),
+            Self::Full { table_bytes } => return tree.major_compact(table_bytes, DROP_OLD_VERSIONS),
             Self::Join { upper, lower } => {
                 return tree.compact(Arc::new(PullDown(upper, lower)), DROP_OLD_VERSIONS);
             }
@@ -59,7 +58,7 @@ impl Merge {
 }
 
 impl Tree {
-    /// Returns `None` if there was nothing to merge.
+    /// Runs one merge. Returns `None` if there was nothing to merge.
     pub fn merge(&self, merge: Merge) -> Result<Option<ReplacedTables>, EngineError> {
         let before = self.inner.current_version();
         let first = self.next_table_number();
@@ -74,20 +73,17 @@ impl Tree {
             .then(|| ReplacedTables::open(replaced.map(|table| table.path.as_path()))))
     }
 
-    /// Returns the size of the entries in each level, by which `lsm-tree` chooses its merges. The first level has the tables of the
-    /// flushes that are not merged yet.
+    /// Returns the size of the entries in each level, which is what `lsm-tree` bases its merges on. The first level holds the tables of unmerged flushes.
     pub fn level_bytes(&self) -> Vec<u64> {
         self.inner.current_version().iter_levels().map(|level| level.size()).collect()
     }
 
-    /// Returns the space that the tables above the last level take on the disk.
+    /// Returns the disk space used by the tables above the last level.
     pub fn upper_bytes(&self) -> u64 {
         self.table_sizes().iter().rev().skip(1).flatten().map(|table| table.disk_bytes).sum()
     }
 
-    /// Returns the maximum number of bytes that the next merge writes. This merge combines either all new
-    /// tables with the whole first level below them, or a few tables of one level with the overlapping tables of the
-    /// next one. The latter have at most the entries of [`MERGED_TABLES_MAX`] tables.
+    /// Returns an upper bound on the bytes that the next merge writes. That merge either combines all new tables with the entire first level below them, or combines a few tables of one level with the tables they overlap in the next. In the second case, it covers at most [`MERGED_TABLES_MAX`] tables' worth of entries.
     pub fn merge_bytes(&self, table_bytes: u64, flushes: u8) -> u64 {
         let levels = self.table_sizes();
         let new: u64 = levels[0].iter().map(|table| table.disk_bytes).sum();
@@ -97,13 +93,12 @@ impl Tree {
         of_new_tables.max(self.level_merge_bytes(table_bytes))
     }
 
-    /// Returns the maximum number of bytes that a merge of one level with the next one writes.
+    /// Returns an upper bound on the bytes written by merging one level into the next.
     pub fn level_merge_bytes(&self, table_bytes: u64) -> u64 {
         disk_bytes_max(self.table_sizes().concat(), MERGED_TABLES_MAX * self.drain_table_bytes(table_bytes))
     }
 
-    /// Returns the size of tables for [`Merge::Drain`]. A table has at least one value, so it can be far larger than `table_bytes`,
-    /// and the library would refuse to merge a few such tables.
+    /// Returns the table size to use for [`Merge::Drain`]. A table holds at least one value, so it can be far larger than `table_bytes`, and the library would refuse to merge even a few such tables.
     pub fn drain_table_bytes(&self, table_bytes: u64) -> u64 {
         let last_level = self.table_sizes().pop().unwrap_or_default();
         let largest = last_level.iter().map(|table| table.entry_bytes).max().unwrap_or(0);
@@ -116,15 +111,13 @@ impl Tree {
         levels.map(|level| level.iter().flat_map(|run| run.iter()).map(TableSize::of).collect()).collect()
     }
 
-    /// `lsm-tree` only divides a level again if it merges new tables into it. So this adds a table for each part, with the
-    /// delete of a key that never exists, because all keys are longer.
+    /// Prepares a division. `lsm-tree` only re-splits a level when it merges new tables into it, so this adds one table per part. Each deletes a key that cannot exist, because all real keys are longer.
     pub fn prepare_division(&self, bytes: u64) -> Result<Merge, EngineError> {
         self.add_deletes((0..PARTS).map(|part| vec![part << 2 | 2]))?;
         Ok(Merge::Division { bytes })
     }
 
-    /// Prepares a division that also separates a few small entries. A table can only end with a block, so the deletes of each part fill
-    /// one. Their keys never exist, because all keys of that length contain a zero.
+    /// Prepares a division that separates even a few small entries. A table can only end at a block boundary, so each part gets a full block of deletes. Their keys cannot exist, because every real key of that length contains a zero byte.
     pub fn prepare_fine_division(&self, bytes: u64) -> Result<Merge, EngineError> {
         let key = |part: u8, number: u8| {
             [&[part << 2 | 2], &[u8::MAX; FILLING_KEY_BYTES - 2][..], &[number]].concat()
@@ -158,7 +151,7 @@ impl TableSize {
     }
 }
 
-/// Returns the most space that any of `tables` take together, if their entries have at most `entry_bytes`.
+/// Returns the most disk space that a subset of `tables` can use, if its entries total at most `entry_bytes`.
 fn disk_bytes_max(mut tables: Vec<TableSize>, mut entry_bytes: u64) -> u64 {
     tables.sort_by_cached_key(|table| Reverse(table.disk_bytes_of(1 << 20)));
     let mut disk_bytes = 0;

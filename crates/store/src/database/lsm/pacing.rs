@@ -1,7 +1,6 @@
-//! Divides the disk work of flushes and merges into small steps, so that the syncs of the journal get their turn in between.
+//! Pacing of flushes and merges. Their disk I/O is split into small steps, so that journal syncs can run in between.
 //!
-//! `lsm-tree` syncs a table once, at its end, and deletes replaced tables all at once. A sync of the journal would then wait
-//! until the disk has written or discarded dozens of megabytes, which takes hundreds of milliseconds.
+//! `lsm-tree` syncs a table only once it is complete, and deletes replaced tables all at once. A journal sync would then have to wait for the disk to write or discard dozens of megabytes, which takes hundreds of milliseconds.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -19,20 +18,19 @@ use super::table;
 use crate::yielding::Turns;
 
 const SYNC_STEP_BYTES: usize = 512 << 10;
-/// A request waits for the disk several times. Without a pause after each step, it would wait for another step each time.
+/// The length of a pause relative to the step before it. A request waits for the disk several times, and without pauses it would queue behind another step each time.
 const PAUSE_FACTOR: u32 = 3;
-/// After a stall of the disk, a longer pause would only delay the work.
+/// After a disk stall, a longer pause would only delay the work.
 const PAUSE_MAX: Duration = Duration::from_millis(50);
-/// A flush and a merge take the numbers of their tables from one counter, so an unfinished table is among the newest few.
+/// Flushes and merges number their tables from the same counter, so an unfinished table is always among the newest few.
 const NEWEST_TABLES: u64 = 8;
 const FREE_STEP_BYTES: u64 = 4 << 20;
-/// Each of these tables takes a file descriptor.
+/// The most replaced tables to keep open, since each uses a file descriptor.
 const REPLACED_TABLES_MAX: usize = 64;
-/// The maximum time that a merge waits until readers have released the tables that it has replaced.
+/// How long a merge waits for readers to release the tables that it replaced.
 const READERS_WAIT: Duration = Duration::from_millis(100);
 
-/// Tells whether flushes and merges have time to pause, and space to go on. The trees are opened before their database, which
-/// therefore sets the checks afterwards. Until then, nothing pauses or stops.
+/// Checks that tell flushes and merges whether they have time to pause and space to continue. The trees are opened before their database, which installs the checks later. Until then, nothing pauses or stops.
 #[derive(Clone, Default)]
 pub struct Slack(Arc<AssertUnwindSafe<SlackChecks>>);
 
@@ -62,7 +60,7 @@ impl Slack {
     }
 }
 
-/// Paces one flush or merge: it syncs the unfinished tables in small steps, pauses after each, and offers the core to other threads.
+/// Paces one flush or merge: syncs the unfinished tables in small steps, pauses after each step, and yields the CPU to other threads.
 #[derive(Clone)]
 pub struct Pacer {
     folder: PathBuf,
@@ -70,7 +68,7 @@ pub struct Pacer {
     /// The length of each of the newest tables at its last sync.
     synced: BTreeMap<u64, u64>,
     unsynced_bytes: usize,
-    /// `None`: the work has not begun.
+    /// When the current step started, or `None` if it has not.
     step_began: Option<Instant>,
     slack: Slack,
     turns: Turns,
@@ -89,7 +87,7 @@ impl Pacer {
         }
     }
 
-    /// The flush or merge must fail after an error: the sync at the end of the table may not report it again.
+    /// Accounts for an entry, and syncs and pauses if a step is complete. An error must fail the flush or merge, because the final sync of the table may not report it again.
     pub fn before_entry(&mut self, bytes: usize) -> io::Result<()> {
         self.turns.yield_if_due();
         let began = *self.step_began.get_or_insert_with(Instant::now);
@@ -127,7 +125,7 @@ impl Pacer {
     }
 }
 
-/// `lsm-tree` shows each entry of a merge to a filter. This filter keeps all of them.
+/// `lsm-tree` passes every entry of a merge to a filter. This one keeps them all.
 impl CompactionFilter for Pacer {
     fn filter_item(&mut self, item: ItemAccessor<'_>, _: &Context) -> lsm_tree::Result<Verdict> {
         self.before_entry(item.key().len() + item.value()?.len())?;
@@ -135,7 +133,7 @@ impl CompactionFilter for Pacer {
     }
 }
 
-/// Gives each merge of one tree a [`Pacer`]. A tree needs this to be opened, so the pacer is set afterwards.
+/// Gives each merge of a tree a [`Pacer`]. The factory is needed to open the tree, so the pacer is set afterwards.
 #[derive(Default)]
 pub struct PacedMerges(pub OnceLock<Pacer>);
 
@@ -149,7 +147,7 @@ impl Factory for PacedMerges {
     }
 }
 
-/// Keeps replaced tables open. When `lsm-tree` deletes them, they therefore lose only their names, and keep their space.
+/// Open handles to replaced tables, so that when `lsm-tree` deletes them, they are unlinked but their space is not freed yet.
 pub struct ReplacedTables(Vec<File>);
 
 impl ReplacedTables {
@@ -159,7 +157,7 @@ impl ReplacedTables {
         Self(large.take(REPLACED_TABLES_MAX).collect())
     }
 
-    /// Frees the space in small steps. After an error, the rest of that table is freed at once, when its file is closed.
+    /// Frees the space in small steps. After an error, the rest of that table is freed all at once when its file is closed.
     pub fn free(self) {
         let deadline = Instant::now() + READERS_WAIT;
         for file in self.0 {
@@ -168,7 +166,7 @@ impl ReplacedTables {
     }
 }
 
-/// A file that still has a name at `deadline` stays whole, because a reader needs it, or another directory shares it.
+/// Gradually truncates a deleted file. A file that is still linked at `deadline` is left intact, because a reader needs it or another directory shares it.
 fn shrink_if_deleted(file: &File, deadline: Instant) -> io::Result<()> {
     while file.metadata()?.nlink() > 0 {
         if Instant::now() >= deadline {
@@ -187,11 +185,11 @@ fn shrink_if_deleted(file: &File, deadline: Instant) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::database::lsm::tests::{WHOLE, new_tree};
+    use crate::database::lsm::tests::{FULL, new_tree};
     use crate::database::lsm::{Caches, EngineError, Slice, TableSpan};
 
     #[test]
-    fn only_tables_without_a_name_are_shrunk() {
+    fn only_unlinked_tables_are_shrunk() {
         let dir = tempfile::tempdir().expect("a directory");
         let bytes = 2 * FREE_STEP_BYTES + 1;
         let paths = ["deleted", "read", "shared"].map(|name| dir.path().join(name));
@@ -205,7 +203,7 @@ mod tests {
         assert_eq!(files.map(|file| file.metadata().expect("a length").len()), [0, bytes, bytes]);
     }
 
-    /// Adds a table that is being written. It is `/dev/null`, which refuses syncs, so each sync shows as an error.
+    /// Adds a table that appears to be still being written. It links to `/dev/null`, which cannot be synced, so every sync shows up as an error.
     fn add_unfinished_table(tree: &Tree) {
         let path = table::path(&tree.config.path, tree.table_id_counter.next());
         std::os::unix::fs::symlink("/dev/null", path).expect("a link");
@@ -236,7 +234,7 @@ mod tests {
             tree.add(TableSpan::Any, entries).expect("flushed");
             assert_eq!(questions.try_iter().count(), 3);
         }
-        tree.merge(WHOLE).expect("merged");
+        tree.merge(FULL).expect("merged");
         assert_eq!(questions.try_iter().count(), 3);
     }
 
@@ -253,7 +251,7 @@ mod tests {
         caches.slack.set_space_check(|| false);
 
         assert!(matches!(flush(3), Err(EngineError::NoRoom)));
-        assert!(matches!(tree.merge(WHOLE), Err(EngineError::NoRoom)));
+        assert!(matches!(tree.merge(FULL), Err(EngineError::NoRoom)));
         assert_eq!(tree.last_sequence(), Some(2));
     }
 
@@ -268,6 +266,6 @@ mod tests {
         add_unfinished_table(&tree.inner);
 
         assert!(flush(3).is_err());
-        assert!(tree.merge(WHOLE).is_err());
+        assert!(tree.merge(FULL).is_err());
     }
 }

@@ -1,5 +1,4 @@
-//! Opens the tables of a tree without changing any file. `lsm-tree` cannot do that: when it opens a tree, it deletes the files
-//! that the list does not name.
+//! Read-only access to the tables of a tree. `lsm-tree` does not offer this: opening a tree deletes any files that are not in its list.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,7 +13,7 @@ use super::{Caches, EngineError, Entry, Slice, from_internal, table, to_internal
 use crate::database::ALL_TOKENS;
 use crate::sync::lock;
 
-/// All files of this tree have the right checksums.
+/// A tree whose files all have valid checksums.
 pub struct CheckedTree(Vec<Table>);
 
 impl CheckedTree {
@@ -34,7 +33,7 @@ impl CheckedTree {
         self.0.iter().map(Table::get_highest_seqno).max()
     }
 
-    /// Returns the last value of each key in the tables and in `recent`, which must be in the order of its keys.
+    /// Returns the latest value of each key across the tables and `recent`, which must be sorted by key.
     pub fn values(
         &self,
         recent: Vec<Entry>,
@@ -43,9 +42,9 @@ impl CheckedTree {
     }
 }
 
-/// This tree may be damaged in any way.
+/// A tree that may be damaged in any way.
 pub struct DamagedTree {
-    /// Without a list of tables, these are all files, even obsolete ones.
+    /// If the table list is unreadable, this has every table file, including obsolete ones.
     tables: Vec<PathBuf>,
     gaps: FoundGaps,
 }
@@ -63,12 +62,12 @@ impl DamagedTree {
         Self { tables, gaps: Arc::new(Mutex::new(gaps)) }
     }
 
-    /// Returns the number of places that could not be read so far.
+    /// Returns the number of unreadable ranges found so far.
     pub fn gaps(&self) -> u64 {
         lock(&self.gaps).len() as u64
     }
 
-    /// Unlike [`CheckedTree::values`], this goes on behind damage.
+    /// Like [`CheckedTree::values`], but skips past damage.
     pub fn values(
         &self,
         recent: Vec<Entry>,

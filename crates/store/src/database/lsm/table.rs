@@ -1,4 +1,4 @@
-//! Describes and checks the file of one table.
+//! A single table file, and verification of its checksum.
 
 use std::fs::{DirEntry, File};
 use std::io::{self, Read};
@@ -13,12 +13,12 @@ use super::{EngineError, Entry, from_internal};
 use crate::file_system::{DIRECT_IO, is_unreadable};
 
 pub const FOLDER: &str = "tables";
-/// The size at which `lsm-tree` ends a block of entries, and the unit in which file systems allocate space.
+/// The size at which `lsm-tree` ends a data block, and also the allocation unit of file systems.
 const BLOCK_BYTES: u64 = 4 << 10;
-/// The list of sections at the end of a table is smaller than this.
+/// An upper bound on the section index at the end of a table.
 const TRAILER_BYTES: u64 = 512;
 
-/// The file stays on the disk as long as this value exists.
+/// A table. Its file stays on disk as long as this value exists.
 pub struct Table(pub(super) lsm_tree::Table);
 
 impl Table {
@@ -38,7 +38,7 @@ impl Table {
         self.0.tombstone_count()
     }
 
-    /// Reads all entries without the index and the cache.
+    /// Reads all entries, bypassing the index and the cache.
     pub fn scan(&self) -> impl Iterator<Item = Result<Entry, EngineError>> + use<> {
         let entries: Versions = match self.0.scan() {
             Ok(entries) => Box::new(entries),
@@ -47,23 +47,21 @@ impl Table {
         entries.map(|entry| Ok(from_internal(entry?)))
     }
 
-    /// Compares a table with its checksum. `goes_on` gets the number of bytes of each step, and can end the check early.
+    /// Verifies the table's checksum. `keep_going` is called with the number of bytes in each step, and can stop the check early.
     ///
-    /// The page cache is bypassed if possible: it may hide damage, and holds what clients need.
-    pub fn check(&self, goes_on: impl FnMut(u64) -> bool) -> Result<(), EngineError> {
-        check_file(self.path(), self.0.checksum(), goes_on)
+    /// Bypasses the page cache if possible, because the cache may hide damage and holds data that clients need.
+    pub fn check(&self, keep_going: impl FnMut(u64) -> bool) -> Result<(), EngineError> {
+        check_file(self.path(), self.0.checksum(), keep_going)
     }
 }
 
-/// Returns the space that `table` takes on the disk. The size that `lsm-tree` reports covers only the blocks of entries. With long
-/// keys, the indexes are twice as large as these, and far larger if the keys compress well.
+/// Returns the disk space used by `table`. The size that `lsm-tree` reports covers only the data blocks. With long keys, the indexes are twice that size, and far more if the keys compress well.
 pub fn disk_bytes(table: &lsm_tree::Table) -> u64 {
     let last_section = table.regions.metadata;
     (*last_section.offset() + u64::from(last_section.size()) + TRAILER_BYTES).next_multiple_of(BLOCK_BYTES)
 }
 
-/// Estimates the space that an entry takes in a table, beyond its key and value. The last key of a block is repeated in up to two
-/// levels of the index, and the first and last keys of a table at its end.
+/// Estimates an entry's overhead in a table, beyond its key and value. The last key of each block is repeated in up to two index levels, and the first and last keys of a table are repeated at its end.
 pub fn index_bytes(key_bytes: usize, value_bytes: usize) -> usize {
     let block_bytes = BLOCK_BYTES as usize;
     3 * key_bytes * (key_bytes + value_bytes).min(block_bytes) / block_bytes
@@ -73,7 +71,7 @@ pub fn path(tree: &Path, number: u64) -> PathBuf {
     tree.join(FOLDER).join(number.to_string())
 }
 
-/// Returns `None` for a file or directory that is no table.
+/// Returns a table's number, or `None` if `entry` is not a table.
 pub fn number(entry: &DirEntry) -> Option<u64> {
     let name = entry.file_name().into_string().ok()?;
     name.parse().ok().filter(|number: &u64| number.to_string() == name && !entry.path().is_dir())
@@ -82,13 +80,13 @@ pub fn number(entry: &DirEntry) -> Option<u64> {
 pub fn check_file(
     path: &Path,
     checksum: Checksum,
-    mut goes_on: impl FnMut(u64) -> bool,
+    mut keep_going: impl FnMut(u64) -> bool,
 ) -> Result<(), EngineError> {
     const STEP_BYTES: usize = 256 << 10;
     const ALIGNMENT: usize = 4_096;
     let direct = File::options().read(true).custom_flags(DIRECT_IO).open(path);
     let mut file = direct.or_else(|_| File::open(path)).map_err(|error| match error.kind() {
-        io::ErrorKind::NotFound => EngineError::damaged(path, "it is gone"),
+        io::ErrorKind::NotFound => EngineError::damaged(path, "it is missing"),
         _ => error.into(),
     })?;
     let mut hash = Xxh3Default::new();
@@ -104,13 +102,13 @@ pub fn check_file(
         };
         hash.update(&buffer[..read]);
         left = left.saturating_sub(read as u64);
-        if !goes_on(read as u64) {
+        if !keep_going(read as u64) {
             return Ok(());
         }
     }
     if hash.digest128() == checksum.into_u128() {
         Ok(())
     } else {
-        Err(EngineError::damaged(path, "it is not what was written"))
+        Err(EngineError::damaged(path, "it fails its checksum"))
     }
 }

@@ -1,4 +1,4 @@
-//! Reads the tables of a tree, without the locks of `lsm-tree`.
+//! Reads from the tables of a tree that avoid `lsm-tree`'s locks.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ type Lookup = dyn Fn(&[u8]) -> lsm_tree::Result<Option<InternalValue>> + Send + 
 
 /// The tables of a keyspace at one point in time. Their files stay on the disk as long as this value exists.
 pub struct Tables {
-    // The type of a version is private to `lsm-tree`, so only a closure can hold it.
+    // The version type is private to `lsm-tree`, so only a closure can hold it.
     get: Box<Lookup>,
     range: Box<dyn Fn(KeyRange) -> Scan + Send + Sync>,
     /// The number of flushes whose tables are not merged yet.
@@ -40,7 +40,7 @@ impl Tree {
             }
             Ok(None)
         };
-        // The ranges of `lsm-tree` hide removed keys, and step over any number of them in one call.
+        // `lsm-tree`'s own range scans hide removed keys, and may skip any number of them in one call.
         let range = move |(from, to): KeyRange| -> Scan {
             let range = (from.map(Slice::from), to.map(Slice::from));
             let readers = runs.iter().filter_map(|run| {
@@ -59,8 +59,7 @@ impl Tree {
         }
     }
 
-    /// Returns a check whether one of the present tables has a value of a key from before a batch. A table that cannot be read
-    /// may have one.
+    /// Returns a predicate for whether any current table has a value for a key from before a given batch. An unreadable table is assumed to have one.
     pub fn earlier_values(&self) -> impl Fn(&[u8], u64) -> bool {
         let version = self.inner.current_version();
         move |key, sequence| {
@@ -68,7 +67,7 @@ impl Tree {
             let runs = version.iter_levels().flat_map(|level| level.iter());
             let mut earlier =
                 runs.filter_map(|run| run.get_for_key(key)).map(|table| table.get(key, sequence, hash));
-            earlier.any(|found| !found.is_ok_and(|it| it.is_none_or(|it| it.key.is_tombstone())))
+            earlier.any(|found| !found.is_ok_and(|found| found.is_none_or(|version| version.key.is_tombstone())))
         }
     }
 }
@@ -83,7 +82,7 @@ impl Tables {
         Ok(found.map(from_internal))
     }
 
-    /// Returns the last write of each key in `range`, even if it has removed the key.
+    /// Returns the last write to each key in `range`, including removals.
     pub fn range(&self, range: KeyRange) -> Scan {
         match within_key_limit(range) {
             range if is_empty(&range) => Box::new(std::iter::empty()),
@@ -92,7 +91,7 @@ impl Tables {
     }
 }
 
-/// Returns a range with the same keys, whose bounds are not longer than a key can be. `lsm-tree` panics otherwise.
+/// Returns an equivalent range whose bounds are no longer than the longest possible key. `lsm-tree` panics otherwise.
 fn within_key_limit((from, to): KeyRange) -> KeyRange {
     let cut = |bound: Bound<Vec<u8>>, at_limit: fn(Vec<u8>) -> Bound<Vec<u8>>| match bound {
         Bound::Included(key) | Bound::Excluded(key) if key.len() > KEY_BYTES_MAX => {
@@ -103,7 +102,7 @@ fn within_key_limit((from, to): KeyRange) -> KeyRange {
     (cut(from, Bound::Excluded), cut(to, Bound::Included))
 }
 
-/// `BTreeMap::range` would panic for some empty ranges, and for ends in the wrong order.
+/// Returns whether `range` is empty. `BTreeMap::range` panics on some empty ranges, and on reversed bounds.
 pub fn is_empty(range: &KeyRange) -> bool {
     match range {
         (Bound::Included(from), Bound::Included(to)) => from > to,

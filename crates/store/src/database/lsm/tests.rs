@@ -1,4 +1,4 @@
-//! Tests what this module adds to the library.
+//! Tests of what this module adds to the library.
 
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use super::*;
 use crate::testing::memory_directory;
 
-pub const WHOLE: Merge = Merge::Whole { table_bytes: u64::MAX };
+pub const FULL: Merge = Merge::Full { table_bytes: u64::MAX };
 const KEYS_PER_TABLE: usize = 200;
 
 pub fn new_tree() -> (TempDir, Tree) {
@@ -36,7 +36,7 @@ fn bounds_may_be_longer_than_a_key() {
     add(&tree, [vec![1], vec![2; KEY_BYTES_MAX], vec![3]], 1, Some(b""));
     let tables = tree.snapshot();
     let long = || Bound::Included(vec![2; KEY_BYTES_MAX + 1]);
-    let first_bytes = |range| tables.range(range).map(|it| it.expect("readable").0[0]).collect::<Vec<_>>();
+    let first_bytes = |range| tables.range(range).map(|entry| entry.expect("readable").0[0]).collect::<Vec<_>>();
     assert_eq!(first_bytes((long(), Bound::Unbounded)), [3]);
     assert_eq!(first_bytes((Bound::Unbounded, long())), [1, 2]);
     assert_eq!(first_bytes((long(), long())), [0; 0]);
@@ -44,7 +44,7 @@ fn bounds_may_be_longer_than_a_key() {
 }
 
 #[test]
-fn files_of_other_programs_are_no_damage() {
+fn files_of_other_programs_are_not_damage() {
     let (dir, tree) = new_tree();
     add(&tree, [[1]], 1, Some(b""));
     let folder = dir.path().join("tables");
@@ -58,7 +58,7 @@ fn files_of_other_programs_are_no_damage() {
 }
 
 #[test]
-fn a_change_that_fails_after_it_has_named_its_list_leaves_the_old_one_in_force() {
+fn a_change_that_fails_after_updating_current_restores_the_old_list() {
     let (dir, tree) = new_tree();
     add(&tree, [[1]], 1, Some(b""));
     let (name, used) = list::current(dir.path()).expect("readable");
@@ -91,7 +91,7 @@ fn files(path: &Path) -> Vec<(PathBuf, Vec<u8>)> {
 }
 
 #[test]
-fn a_read_only_opening_changes_no_byte() {
+fn opening_read_only_changes_nothing() {
     for damaged in ["v77", "tables/0", "current"] {
         let (dir, tree) = new_tree();
         add(&tree, ["a", "b"], 1, Some(b""));
@@ -108,7 +108,7 @@ fn a_read_only_opening_changes_no_byte() {
     }
 }
 
-/// Writes two tables whose keys alternate, and damages one. It returns the numbers of readable keys and of gaps.
+/// Writes two tables with interleaved keys and damages one. Returns the number of readable keys and the number of gaps.
 fn read_after(damage: impl Fn(&mut [u8])) -> (usize, u64) {
     let (dir, tree) = new_tree();
     for table in 0..2 {
@@ -122,14 +122,14 @@ fn read_after(damage: impl Fn(&mut [u8])) -> (usize, u64) {
 }
 
 #[test]
-fn damaged_blocks_cost_only_their_own_keys() {
+fn damaged_blocks_lose_only_their_own_keys() {
     let damage = |bytes: &mut [u8]| [10_000, 200_000, 700_000].into_iter().for_each(|at| bytes[at] ^= 1);
     assert_eq!(read_after(damage), (2 * KEYS_PER_TABLE - 3, 3));
 }
 
 #[test]
-fn a_damaged_index_costs_no_key() {
-    let last_value = |bytes: &[u8]| bytes.windows(64).rposition(|it| it == [7; 64]).expect("a value");
+fn a_damaged_index_loses_no_key() {
+    let last_value = |bytes: &[u8]| bytes.windows(64).rposition(|window| window == [7; 64]).expect("a value");
     assert_eq!(read_after(|bytes| bytes[last_value(bytes) + 300] ^= 1), (2 * KEYS_PER_TABLE, 0));
 }
 
@@ -139,7 +139,7 @@ fn a_table_that_cannot_be_opened_is_a_gap() {
 }
 
 #[test]
-fn a_table_without_its_end_keeps_its_first_blocks() {
+fn a_truncated_table_keeps_its_first_blocks() {
     assert_eq!(read_after(|bytes| bytes[45_000..].fill(0)), (KEYS_PER_TABLE + 10, 1));
 }
 
@@ -157,7 +157,7 @@ fn the_size_of_a_tree_and_of_its_next_merge_covers_the_files_for_keys_of_any_len
         assert!(bytes_of_files(&tree) <= estimate, "keys of {key_bytes} bytes");
         add(&tree, keys, 2, Some(b"w"));
         let expected = tree.merge_bytes(1 << 20, 4);
-        tree.merge(WHOLE).expect("merged");
+        tree.merge(FULL).expect("merged");
         let files = bytes_of_files(&tree);
         assert!(files <= expected, "keys of {key_bytes} bytes");
         assert!((files..files + 8_192).contains(&tree.bytes()), "keys of {key_bytes} bytes");
@@ -169,7 +169,7 @@ fn the_size_of_a_tree_and_of_its_next_merge_covers_the_files_for_keys_of_any_len
 fn a_merge_does_not_undo_the_compression_of_older_tables() {
     let (_dir, tree) = new_tree();
     add(&tree, (0..100).map(|key| [key]), 1, Some(&[0; 100_000]));
-    tree.merge(WHOLE).expect("merged");
+    tree.merge(FULL).expect("merged");
     (2..6).for_each(|batch| add(&tree, [[0], [99]], batch, Some(b"v")));
     let expected = tree.merge_bytes(1 << 20, 4);
     assert!(tree.merge(Merge::Usual { table_bytes: 1 << 20, flushes: 4 }).expect("no error").is_some());

@@ -1,4 +1,4 @@
-//! Opens a tree, and adds tables to it.
+//! Opening a tree, and adding tables to it.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -23,7 +23,7 @@ use crate::sync::lock;
 /// The size of the block cache for all keyspaces.
 const CACHE_BYTES: u64 = 32 << 20;
 const FILES_MAX: usize = 256;
-/// `lsm-tree` ignores files among its tables whose names begin with this.
+/// `lsm-tree` ignores files in its table directory whose names start with this.
 const IGNORED_PREFIX: &str = "._";
 
 /// The caches that the trees of all keyspaces share.
@@ -44,21 +44,20 @@ impl Default for Caches {
 }
 
 impl Caches {
-    /// Returns an error if a part of the tree is missing, so that it is not treated as an empty tree.
+    /// Opens a tree. Fails if any part of it is missing, so that it is not mistaken for an empty tree.
     pub fn open(&self, path: &Path) -> Result<Tree, EngineError> {
         let mut files = list::read(path)?.into_iter().map(|listed| table::path(path, listed.number));
         if let Some(file) = files.find(|file| file.try_exists().is_ok_and(|exists| !exists)) {
-            return Err(EngineError::damaged(&file, "it is gone"));
+            return Err(EngineError::damaged(&file, "it is missing"));
         }
-        // The previous process may have been killed before it has made this list durable. From now on, the journal and the tables that
-        // the list replaces are deleted.
+        // The previous process may have been killed before making this list durable, and the journal segments and tables that it supersedes are about to be deleted.
         sync_directory(path)
             .map_err(|error| EngineError::Journal(format!("cannot sync {}: {error}", path.display())))?;
         hide_stray_files(&path.join(table::FOLDER))?;
         self.create(path)
     }
 
-    /// Creates an empty tree, or opens an existing one without a check.
+    /// Creates an empty tree, or opens an existing one without checking it.
     pub fn create(&self, path: &Path) -> Result<Tree, EngineError> {
         let merges = Arc::new(PacedMerges::default());
         let config = config(path)
@@ -68,18 +67,18 @@ impl Caches {
         let opened = config.open().map_err(|error| match error {
             lsm_tree::Error::Io(error) if !EngineError::is_io_damage(&error) => error.into(),
             error => {
-                EngineError::damaged(path, format!("a table is cut short, or its end is damaged ({error:?})"))
+                EngineError::damaged(path, format!("a table is truncated, or its end is damaged ({error:?})"))
             }
         });
         let AnyTree::Standard(inner) = opened? else {
-            return Err(EngineError::damaged(path, "it has values in files of their own"));
+            return Err(EngineError::damaged(path, "it stores values in separate blob files"));
         };
         merges.0.get_or_init(|| Pacer::new(&inner, &self.slack));
         Ok(Tree { inner, slack: self.slack.clone(), leftovers: Mutex::default() })
     }
 }
 
-/// Renames what other programs have left among the tables. `lsm-tree` would refuse to open them, or panic.
+/// Renames files that other programs have left among the tables. `lsm-tree` would fail to open them, or panic.
 fn hide_stray_files(folder: &Path) -> Result<(), EngineError> {
     for entry in fs::read_dir(folder).into_iter().flatten() {
         let entry = entry?;
@@ -92,18 +91,16 @@ fn hide_stray_files(folder: &Path) -> Result<(), EngineError> {
         let path = entry.path();
         fs::rename(&path, &hidden).map_err(|error| {
             io::Error::other(format!(
-                "{} is no table, and cannot be renamed ({error}); remove it",
+                "{} is not a table, and cannot be renamed ({error}); remove it",
                 path.display()
             ))
         })?;
-        tracing::warn!(path = %path.display(), now = %hidden.display(), "a file among the tables is none; it can be deleted");
+        tracing::warn!(path = %path.display(), now = %hidden.display(), "renamed a stray file among the tables; it can be deleted");
     }
     Ok(())
 }
 
-/// Returns the settings that fjall uses, because the tables can come from fjall. But indexes and filters are always divided into
-/// small blocks. The cache refuses large ones, so each lookup would read them again. And every merge compresses: one that
-/// wrote compressed tables again without compression could need hundreds of times their space.
+/// Returns fjall's settings, since the tables may come from fjall, with two exceptions. Indexes and filters are always partitioned into small blocks, because the cache rejects large ones and every lookup would reread them. And every merge compresses, because rewriting compressed tables uncompressed could take hundreds of times their space.
 fn config(path: &Path) -> Config {
     let rate = BloomConstructionPolicy::FalsePositiveRate(0.0001);
     let per_key = BloomConstructionPolicy::BitsPerKey(10.0);
@@ -119,9 +116,7 @@ fn config(path: &Path) -> Config {
 pub enum TableSpan {
     /// A table ends when it is full.
     Any,
-    /// A table also ends when the first six bits of the key change. With such tables, a few deletes that are spread
-    /// over all keys can be merged with one part of the older tables after the other. Otherwise, they could only be
-    /// merged with all older tables at once, for which a full disk has no space.
+    /// A table also ends when the first six bits of the key change. This lets a few deletes that are spread over all keys be merged with the older tables one part at a time. Otherwise they could only be merged with all older tables at once, which a full disk has no room for.
     Narrow,
 }
 
@@ -134,12 +129,11 @@ impl TableSpan {
     }
 }
 
-/// A tree has the tables of one keyspace.
+/// The tables of one keyspace.
 pub struct Tree {
     pub(super) inner: lsm_tree::Tree,
     slack: Slack,
-    /// Failed flushes and merges may have left files with these numbers behind. A flush holds this lock while it creates tables
-    /// that are in no list yet.
+    /// The numbers of files that failed flushes and merges may have left behind. A flush holds this lock while it creates tables that are not listed yet.
     pub(super) leftovers: Mutex<Vec<Range<u64>>>,
 }
 
@@ -156,12 +150,12 @@ impl Tree {
         self.inner.current_version().iter_tables().cloned().map(Table).collect()
     }
 
-    /// Returns the space that the tables take on the disk.
+    /// Returns the disk space used by the tables.
     pub fn bytes(&self) -> u64 {
         self.inner.current_version().iter_tables().map(table::disk_bytes).sum()
     }
 
-    /// Returns the last batch that the tables have.
+    /// Returns the sequence number of the last batch in the tables.
     pub fn last_sequence(&self) -> Option<u64> {
         self.inner.get_highest_persisted_seqno()
     }
@@ -170,7 +164,7 @@ impl Tree {
         self.inner.next_table_id()
     }
 
-    /// Writes `entries`, which must be in the order of their keys, to new tables. They are durable when this returns.
+    /// Durably writes `entries`, which must be sorted by key, to new tables.
     pub fn add(
         &self,
         span: TableSpan,
@@ -219,14 +213,12 @@ impl Tree {
         if tables.is_empty() { Ok(()) } else { self.register(&tables) }
     }
 
-    /// Deletes the table files that failed flushes and merges have left behind. The disk may be full, and needs the
-    /// space. No merge may be running, because its new tables are in no list either.
+    /// Deletes the table files left behind by failed flushes and merges, since the disk may be full. Must not run during a merge, whose new tables are not listed yet either.
     pub fn remove_leftovers(&self) {
         let mut leftovers = lock(&self.leftovers);
         let version = self.inner.current_version();
         for numbers in leftovers.drain(..) {
-            // The current list of tables may have been written although the write was reported as failed. Then its
-            // tables are still needed.
+            // The table list may have been written even though the write reported a failure, in which case its tables are still needed.
             if !list::current(self.path()).is_ok_and(|(_, number)| number == version.id()) {
                 continue;
             }

@@ -1,7 +1,6 @@
-//! Implements a map that sorts its keys only when somebody needs their order.
+//! A map that sorts its keys lazily.
 //!
-//! Writes and gets use a hash table. A search in a tree would miss the processor's caches several times for each key, because
-//! other work runs between two batches. Scans and flushes sort many keys at once, which is much cheaper.
+//! Writes and gets use a hash table. A tree lookup would take several CPU cache misses per key, because other work runs between batches. Scans and flushes sort many keys at once, which is much cheaper.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -15,21 +14,21 @@ use crate::database::{KeyRange, Slice, token_of};
 use crate::sync::lock;
 use crate::yielding::{Turns, yielding};
 
-/// A sort looks at the clock after this many comparisons, to offer its core to other threads.
+/// The number of comparisons after which a sort checks whether it should yield the CPU.
 const COMPARISONS_PER_STEP: usize = 1_024;
 
 pub struct Map<V> {
     entries: IndexMap<Slice, V>,
-    /// No key has a lower [`SortKey`] number.
+    /// A lower bound on the [`SortKey`] numbers of all keys.
     lowest: u64,
     order: Mutex<Order>,
 }
 
-/// Each of the first entries has its place in one of the two fields. No scan has met the later entries yet.
+/// The sort state of a prefix of the entries, each of which has its index in one of the two fields. No scan has seen the later entries yet.
 #[derive(Default)]
 struct Order {
     sorted: BTreeMap<SortKey<Slice>, usize>,
-    /// These keys lay behind the end of all scans so far. Each has its [`SortKey`] number.
+    /// Keys beyond the end of every scan so far, with their [`SortKey`] numbers.
     waiting: BinaryHeap<Reverse<(u64, usize)>>,
 }
 
@@ -77,7 +76,7 @@ impl<V> Map<V> {
         self.entries.values()
     }
 
-    /// Takes at most `steps` to sort those of the first `keys` keys that can lie in `range`. It returns whether they are sorted.
+    /// Spends at most `steps` sorting those of the first `keys` keys that may be in `range`. Returns `true` once they are sorted.
     pub fn sort(&self, keys: usize, (_, end): &KeyRange, steps: usize) -> bool {
         let last = match end {
             Bound::Included(end) | Bound::Excluded(end) => token_of(end),
@@ -90,9 +89,9 @@ impl<V> Map<V> {
         for _ in 0..steps {
             let next = sorted.len() + waiting.len();
             match waiting.peek() {
-                Some(&Reverse((number, place))) if number <= last => {
+                Some(&Reverse((number, index))) if number <= last => {
                     waiting.pop();
-                    sorted.insert((number, self.at(place).0.clone()), place);
+                    sorted.insert((number, self.at(index).0.clone()), index);
                 }
                 _ if next < keys => waiting.push(Reverse((token_of(self.at(next).0), next))),
                 _ => return true,
@@ -111,13 +110,13 @@ impl<V> Map<V> {
         let bound = |bound: &Bound<Vec<u8>>| bound.as_ref().map(|key| sort_key(Slice::from(key)));
         let order = lock(&self.order);
         let entries =
-            order.sorted.range((bound(&range.0), bound(&range.1))).map(|(_, place)| self.at(*place));
+            order.sorted.range((bound(&range.0), bound(&range.1))).map(|(_, index)| self.at(*index));
         entries.filter_map(|(key, value)| pick(key, value)).take(count).collect()
     }
 
-    /// Returns all entries in the order of their keys.
+    /// Returns all entries in key order.
     pub fn sorted(&self) -> impl Iterator<Item = (&Slice, &V)> {
-        // The keys of one index begin alike, so their first bytes would decide nothing.
+        // The keys of one index share a prefix, which is useless for comparing them.
         let shared = self.shared_prefix_bytes();
         let mut entries: Vec<_> =
             self.entries.iter().map(|(key, value)| ((first_bytes(&key[shared..]), key), value)).collect();
@@ -141,14 +140,14 @@ impl<V> Map<V> {
         self.entries.keys().fold(first.len(), shared_with)
     }
 
-    /// Returns the entries in the order in which they were added.
+    /// Returns the entries in insertion order.
     pub fn into_entries(self) -> impl Iterator<Item = (Slice, V)> {
         yielding(self.order.into_inner().unwrap_or_else(PoisonError::into_inner).sorted).for_each(drop);
         self.entries.into_iter()
     }
 
-    fn at(&self, place: usize) -> (&Slice, &V) {
-        self.entries.get_index(place).expect("no entry is removed")
+    fn at(&self, index: usize) -> (&Slice, &V) {
+        self.entries.get_index(index).expect("no entry is removed")
     }
 }
 

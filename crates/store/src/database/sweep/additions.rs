@@ -1,4 +1,4 @@
-//! Collects the keys that are set while a sweep runs. Its snapshot lacks them, so it could take their places for vacant.
+//! The keys that are set while a sweep runs. They are not in its snapshot, so it could otherwise record their positions as vacant.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -6,10 +6,10 @@ use std::ops::Bound;
 use super::vacancies::{BYTES_MAX, memory_of, successor};
 use crate::database::KeyRange;
 
-/// All keys that were set in a range. If they take too much memory, the range ends earlier.
+/// All keys that were set within a range. If they use too much memory, the range is shortened.
 pub struct Additions {
     start: Vec<u8>,
-    /// The first key behind the range. `None`: it has no end.
+    /// The exclusive end of the range, or `None` if it is unbounded.
     end: Option<Vec<u8>>,
     keys: BTreeSet<Vec<u8>>,
     bytes: usize,
@@ -47,7 +47,7 @@ impl Additions {
         self.end.as_ref().filter(|own| **own < end).cloned().unwrap_or(end)
     }
 
-    /// Returns the keys from `start` on that lie before `end`.
+    /// Returns the keys in `start..end`.
     pub fn within(&self, start: &[u8], end: &[u8]) -> impl Iterator<Item = &Vec<u8>> {
         self.keys.range::<[u8], _>((Bound::Included(start), Bound::Excluded(end)))
     }

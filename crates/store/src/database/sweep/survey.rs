@@ -1,7 +1,6 @@
-//! Finds the vacancies of the index in the background, so that not even the first listing has to read many removed entries.
+//! The survey: a background search for vacancies in the index, so that even the first listing does not have to read many removed entries.
 //!
-//! After a start, the survey reads the whole index. From then on, it looks only near a sample of the removed keys, so its work is
-//! proportional to the removals, and not to the size of the index.
+//! After a start, the survey reads the entire index. From then on, it only looks near a sample of the removed keys, so its work is proportional to the number of removals rather than to the size of the index.
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -15,11 +14,11 @@ use super::{Change, DatabaseState, EngineError, Filter, Keyspace, Layer};
 use crate::sync::lock;
 use crate::yielding::yielding;
 
-/// One of this many removals is a sample. The number is prime, so that the samples do not all hit the same index of their records.
+/// One in this many removals is sampled. The number is prime, so that the samples do not all land in the same secondary index.
 const PERIOD: u64 = 127;
-/// The survey takes a new snapshot after this many entries, and can end then.
+/// The number of entries after which the survey takes a new snapshot, and may stop.
 const STEPS_MAX: u64 = 1_024;
-/// The survey waits while more entries are set between two looks. It would have to sort them, which makes writes more expensive.
+/// The survey is skipped if more entries than this were set since the last check. It would have to sort them, which makes writes more expensive.
 const BUSY_ADDITIONS: u64 = 1_000;
 
 #[derive(Default)]
@@ -31,10 +30,10 @@ pub struct Survey {
 
 #[derive(Default)]
 struct Backlog {
-    /// `None`: the whole index is due, after a start or because the samples took too much memory.
+    /// `None` if the entire index is due: after a start, or because the samples used too much memory.
     samples: Option<Samples>,
     removals: u64,
-    /// The number of entries that were set since the last look.
+    /// The number of entries set since the last check.
     additions: u64,
 }
 
@@ -79,8 +78,7 @@ impl DatabaseState {
         let mut reached = Vec::new();
         for key in starts {
             if key > reached {
-                // Keys may be removed in any order. So the survey goes on behind the run of the sample, where earlier removals
-                // may have become runs by now.
+                // Keys may be removed in any order, so the survey continues past the sample's run, where earlier removals may have formed runs by now.
                 let Some(last) = self.survey_from(key, PERIOD)? else { break };
                 reached = last;
             }
@@ -88,8 +86,7 @@ impl DatabaseState {
         Ok(())
     }
 
-    /// Returns the keys from which to survey for a sample. Its run may begin earlier, and scans only go forward. So these include
-    /// the previous vacancy, and the beginnings of its index and its term, where listings start.
+    /// Returns the keys at which to start surveying for a sample. Its run may begin earlier and scans only go forward, so these include the previous vacancy and the start of the sample's index and term, which is where listings begin.
     fn starts_near(&self, sample: Vec<u8>) -> Vec<Vec<u8>> {
         let mut starts = Vec::new();
         if let Ok(parts) = decode_index_key(&sample) {
@@ -104,8 +101,7 @@ impl DatabaseState {
         starts
     }
 
-    /// Sweeps the index from the key `from` on, until it has passed `entries` that are not removed. Returns the last of them, or
-    /// `None` if the index has ended or the database is closing.
+    /// Sweeps the index from `from` until it has passed `entries` live entries. Returns the last of them, or `None` if the index has ended or the database is closing.
     fn survey_from(&self, mut from: Vec<u8>, mut entries: u64) -> Result<Option<Vec<u8>>, EngineError> {
         while !self.is_closing() {
             let mut sweep =
@@ -116,7 +112,7 @@ impl DatabaseState {
                 if entries == 0 {
                     return Ok(Some(key.to_vec()));
                 } else if step == STEPS_MAX {
-                    // The next sweep reads this key again, so that the two parts of a run overlap and are joined.
+                    // The next sweep rereads this key, so that the two parts of a run overlap and are joined.
                     from = key.to_vec();
                 }
             }

@@ -104,7 +104,7 @@ fn a_sweep_makes_progress_and_hides_nothing_when_more_is_added_than_it_can_note(
 }
 
 #[test]
-fn writes_elsewhere_do_not_cost_a_vacancy() {
+fn writes_elsewhere_do_not_evict_a_vacancy() {
     let (_dir, database) = new_database(memory_directory());
     remove(&database, 0..1_000);
     page(&database, ALL, 1);
@@ -119,7 +119,7 @@ fn range((one, other): Ends) -> Range<u32> {
     u32::from(one.min(other))..u32::from(one.max(other))
 }
 
-/// Takes the only byte of a value for its expiry. In the strict layer, values expire in half the time.
+/// Returns a filter that treats a value's single byte as its expiry. In the strict layer, values expire in half the time.
 fn filter(is_strict: bool, now: u8) -> Filter {
     let now = WallTime(now.into());
     if is_strict {
@@ -129,7 +129,7 @@ fn filter(is_strict: bool, now: u8) -> Filter {
     }
 }
 
-/// A step removes or sets a range of keys, and sweeps a range at some time. It also sets one key while the sweep runs.
+/// A step removes or sets a range of keys, then sweeps a range at a given time, and sets one key while the sweep runs.
 type Step = (Ends, Option<u8>, Ends, (bool, u8), u8);
 
 cartwheel_laws::laws! {

@@ -1,4 +1,4 @@
-//! Keeps a set of ranges of keys, within a limit of memory.
+//! A set of key ranges with bounded memory usage.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -11,11 +11,11 @@ pub const BYTES_MAX: usize = 4 << 20;
 
 /// A range of keys in which all entries are removed or have expired.
 pub struct Vacancy {
-    /// The first key behind the range.
+    /// The exclusive end of the range.
     pub end: Vec<u8>,
-    /// The time at which the last entry has expired. The vacancy is not valid earlier.
+    /// The latest expiry time among the entries. The vacancy is not valid before then.
     pub since: WallTime,
-    /// An estimate of the steps that a jump saves.
+    /// An estimate of the steps saved by skipping the range.
     pub weight: u64,
 }
 
@@ -32,12 +32,12 @@ impl Vacancies {
         self.last_until(key).map(|(_, last)| last).filter(|last| *key < *last.end)
     }
 
-    /// Returns the last vacancy that does not begin behind `key`, with its first key.
+    /// Returns the last vacancy that starts at or before `key`, with its first key.
     pub fn last_until(&self, key: &[u8]) -> Option<(&Vec<u8>, &Vacancy)> {
         self.by_start.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back()
     }
 
-    /// Joins `vacancy` with those that it overlaps. It replaces those that are not valid at `now`, because the clock has gone back.
+    /// Adds `vacancy`, joining it with those it overlaps. Any that are not valid at `now`, because the clock has gone backwards, are replaced.
     pub fn add(&mut self, mut start: Vec<u8>, mut vacancy: Vacancy, now: WallTime) {
         while let Some((other_start, other)) = self.take_overlap(&start, &vacancy.end) {
             if other.since <= now {
@@ -52,7 +52,7 @@ impl Vacancies {
         self.insert(start, vacancy);
     }
 
-    /// Takes `key` out of its vacancy.
+    /// Removes `key` from its vacancy, splitting the vacancy in two.
     pub fn divide(&mut self, key: &[u8]) {
         let mut earlier = self.by_start.range_mut::<[u8], _>((Bound::Unbounded, Bound::Included(key)));
         let Some((start, before)) = earlier.next_back().filter(|(_, last)| *key < *last.end) else { return };
@@ -92,12 +92,12 @@ impl Vacancies {
     }
 
     fn forget_lighter_half(&mut self) {
-        let mut ranks: Vec<(u64, usize)> = self.by_start.values().map(|it| it.weight).zip(0..).collect();
+        let mut ranks: Vec<(u64, usize)> = self.by_start.values().map(|vacancy| vacancy.weight).zip(0..).collect();
         let (_, &mut median, _) = ranks.select_nth_unstable((self.by_start.len() - 1) / 2);
-        let mut place = 0;
+        let mut index = 0;
         self.by_start.retain(|start, vacancy| {
-            let is_kept = (vacancy.weight, place) > median;
-            place += 1;
+            let is_kept = (vacancy.weight, index) > median;
+            index += 1;
             if !is_kept {
                 self.bytes -= vacancy.bytes(start);
             }
@@ -117,7 +117,7 @@ pub fn successor(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
 }
 
-/// Estimates the bytes that a collection needs for `key`.
+/// Estimates the memory that `key` uses in a collection.
 pub fn memory_of(key: &[u8]) -> usize {
     size_of::<Vec<u8>>() + key.len()
 }
@@ -142,7 +142,7 @@ mod tests {
             assert!(vacancies.around(&key).is_none());
             assert!(vacancies.bytes <= BYTES_MAX);
         }
-        assert_eq!(vacancies.bytes, vacancies.by_start.iter().map(|(start, it)| it.bytes(start)).sum());
+        assert_eq!(vacancies.bytes, vacancies.by_start.iter().map(|(start, vacancy)| vacancy.bytes(start)).sum());
         assert!(vacancies.around(&[1, 5]).is_some());
     }
 }

@@ -1,4 +1,4 @@
-//! Counts the entries that listings read. `tests/store/index.rs` checks their results.
+//! Tests of how many entries listings read. `tests/store/index.rs` checks their results.
 
 use std::ops::Range;
 use std::path::Path;
@@ -15,7 +15,7 @@ use crate::{OpenedStore, Store};
 
 const NOW: WallTime = WallTime(1_000);
 const PAGE: u64 = 10;
-/// A page may read this many entries.
+/// The most entries that a page may read.
 const STEPS_MAX: u64 = 64;
 const FEW: u64 = 2_000;
 
@@ -83,7 +83,7 @@ fn assert_is_cheap(engine: &Engine, scan: &Scan, expected: &[Bytes]) {
     assert!(steps <= STEPS_MAX, "{steps} steps for {scan:?}");
 }
 
-/// Fills the bucket `queue`, and replaces its first [`FEW`] records by those of `end`. Only one page may read their entries.
+/// Fills the bucket `queue`, and replaces its first [`FEW`] records with the results of `end`. Only the first page may read their entries.
 fn check_pages_behind(one_value: &OneValueBuckets, end: impl Fn(u64) -> Option<Record>) {
     let dir = directory();
     let opened = open(dir.path());
@@ -123,7 +123,7 @@ fn pages_jump_over_the_values_that_a_one_value_bucket_hides() {
 }
 
 #[test]
-fn a_page_finds_expired_keys_again_when_the_clock_has_gone_back() {
+fn a_page_finds_expired_keys_again_when_the_clock_has_gone_backwards() {
     let dir = directory();
     let opened = open(dir.path());
     let engine = &opened.engine;
@@ -196,7 +196,7 @@ fn the_first_pages_after_a_start_are_cheap() {
     assert_is_cheap(engine, &scan(buckets()), &["other".into(), "queue".into()]);
 }
 
-/// Deletes `count` keys behind `kept` others, in the given order. The survey runs after each `burst` of deletes.
+/// Deletes `count` keys that follow `kept` others, in the given order. The survey runs after each `burst` of deletes.
 fn check_first_pages_after_deletes(kept: u64, count: u64, burst: u64, order: impl Fn(u64) -> u64) {
     let dir = directory();
     let opened = open(dir.path());

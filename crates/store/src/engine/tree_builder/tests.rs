@@ -10,8 +10,7 @@ use crate::testing::{memory_directory, new_store, open};
 
 const PARTITIONS: u32 = 4;
 
-/// The number of a key, the record to store under it (`None` removes the record), and the number of builder steps
-/// before that.
+/// A key's number, the record to store under it (`None` to remove it), and the number of builder steps to run first.
 type Commit = (u8, Option<u8>, u8);
 
 fn commit_all(engine: &Engine, commits: &[Commit], mut before_each: impl FnMut(usize)) {
@@ -24,12 +23,11 @@ fn commit_all(engine: &Engine, commits: &[Commit], mut before_each: impl FnMut(u
 /// Returns the hashes of the upper two levels of all trees.
 fn hashes(engine: &Engine) -> Vec<Vec<TreeHash>> {
     let nodes: Vec<TreeNode> = [TreeNode::ROOT].into_iter().chain(TreeNode::ROOT.children()).collect();
-    (0..PARTITIONS).map(|it| engine.tree_hashes(Partition(it), &nodes).expect("built")).collect()
+    (0..PARTITIONS).map(|partition| engine.tree_hashes(Partition(partition), &nodes).expect("built")).collect()
 }
 
 cartwheel_laws::laws! {
-    /// The result must not depend on the commits between two steps, nor on the trees that are discarded in the
-    /// meantime.
+    /// The result must not depend on commits between steps, or on trees being discarded along the way.
     fn trees_built_in_the_background_equal_trees_built_at_once(earlier: Vec<Commit>, later: Vec<Commit>, discarded: Vec<u8>) -> bool {
         let (_dir, opened) = new_store(memory_directory());
         let engine = &opened.engine;
@@ -70,7 +68,7 @@ let commits = &commits[..commits.len().min(8)];
     }
 }
 
-/// The commit becomes visible after the snapshot was taken, and before the builder goes on.
+/// The commit becomes visible after the snapshot is taken and before the builder continues.
 #[test]
 fn a_commit_right_after_the_snapshot_is_in_the_tree() {
     let (_dir, opened) = new_store(memory_directory());
@@ -86,7 +84,7 @@ fn a_commit_right_after_the_snapshot_is_in_the_tree() {
             while engine.commits() == commits {
                 thread::yield_now();
             }
-            // If the commit did not have to wait for the new tree, it would be done by now.
+            // If the commit did not have to wait for the new tree, it would have finished by now.
             thread::sleep(Duration::from_millis(50));
             Ok::<_, EngineError>((snapshot, commits))
         };
@@ -101,7 +99,7 @@ fn a_commit_right_after_the_snapshot_is_in_the_tree() {
 }
 
 #[test]
-fn the_records_of_an_earlier_start_are_found_while_the_filter_of_tokens_is_filled_and_afterwards() {
+fn existing_records_are_found_during_and_after_filling_the_token_filter() {
     let (dir, opened) = new_store(memory_directory());
     (0..10).for_each(|n| commit(&opened.engine, &key(n), Some(&record(n))));
     opened.engine.db.flush();

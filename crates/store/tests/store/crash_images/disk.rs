@@ -1,10 +1,10 @@
-//! Simulates a directory in the state after a power cut: all synced changes, and a random part of the others.
+//! A simulated directory after a power cut: all synced changes, plus a random subset of the rest.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
-/// The smallest unit that a disk writes as a whole.
+/// The smallest unit that a disk writes atomically.
 const SECTOR: usize = 512;
 /// The smallest unit that a file system can lose.
 const PAGE: usize = 4096;
@@ -35,13 +35,13 @@ pub enum Change {
         file: Node,
         bytes: usize,
     },
-    /// The directory `of` gets the entry `name` for `node`. `None`: the entry is removed.
+    /// Sets the entry `name` in the directory `of` to `node`, or removes it if `node` is `None`.
     Name {
         of: Node,
         name: String,
         node: Option<Node>,
     },
-    /// This change is atomic.
+    /// An atomic rename.
     Rename {
         from: (Node, String),
         to: (Node, String),
@@ -92,7 +92,7 @@ impl Disk {
         Node { number: self.nodes, is_folder }
     }
 
-    /// `path` is relative to the root.
+    /// Looks up `path`, which is relative to the root.
     pub fn find(&self, path: &Path) -> Option<Node> {
         path.components().try_fold(ROOT, |folder, name| match name {
             Component::Normal(name) => {
@@ -148,7 +148,7 @@ impl Disk {
         self.contents.get(&file).map_or(&[], Vec::as_slice)
     }
 
-    /// `path` must be an empty directory.
+    /// Writes the contents to `path`, which must be an empty directory.
     pub fn write(&self, path: &Path) {
         self.write_folder(path, ROOT);
     }
@@ -166,7 +166,7 @@ impl Disk {
     }
 }
 
-/// Returns a random part of `changes`, which were not synced. `draw` returns a random number below its argument.
+/// Returns a random subset of the unsynced `changes`. `draw` must return a random number below its argument.
 pub fn surviving_changes(mut changes: Vec<Change>, mut draw: impl FnMut(usize) -> usize) -> Vec<Change> {
     let kind = draw(10);
     let place = draw(changes.len().max(1));
@@ -202,7 +202,7 @@ fn zero(bytes: &mut [u8], from: usize, count: usize) {
     bytes[from..to].fill(0);
 }
 
-/// Returns the whole change, nothing, or some of its sectors.
+/// Returns all of the change, none of it, or some of its sectors.
 fn surviving_sectors(change: Change, draw: &mut impl FnMut(usize) -> usize) -> Vec<Change> {
     match (draw(3), change) {
         (0, change) => vec![change],

@@ -1,5 +1,4 @@
-//! Records the changes that a program makes to a directory, and its output, in one sequence. The source is the list of
-//! system calls from strace.
+//! A recording of a program's changes to a directory, interleaved with its output, built from strace's list of system calls.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -18,9 +17,9 @@ const CALLS: &str = "trace=openat,open,creat,lseek,write,writev,pwrite64,pwritev
 
 enum Event {
     Changed(Change),
-    /// A sync of this file or directory. It makes all its changes before the event with this index durable.
+    /// A sync of this file or directory, which makes all its changes before the given event index durable.
     Synced(Node, usize),
-    /// A sync of this file has failed. If a later one succeeds, it does not write the earlier changes again.
+    /// A failed sync of this file. A later successful sync does not write the earlier changes.
     SyncFailed(Node, usize),
     Printed(String),
 }
@@ -32,14 +31,14 @@ enum Fate {
     Unsynced,
     /// The change may survive, although a sync of it has failed.
     Abandoned,
-    /// A later sync has succeeded without writing the change.
+    /// A later sync succeeded without writing the change.
     Lost,
 }
 
 /// The initial state of a directory, and the sequence of a program's changes, syncs and reports.
 pub struct Recording {
     before: Disk,
-    /// The content that running programs see.
+    /// What running programs see.
     now: Disk,
     events: Vec<Event>,
     promises: Promises,
@@ -52,8 +51,7 @@ pub struct Image {
 }
 
 impl Recording {
-    /// Runs the writer program on the directory `dir` until `last` tickets are synced, and records it. `promises`
-    /// contains the earlier reports about the directory. `faults` lets system calls fail, in the syntax of strace.
+    /// Records the writer program running in `dir` until `last` tickets are synced. `promises` holds what was reported about the directory earlier. `faults` makes system calls fail, in strace syntax.
     pub fn of(dir: &Path, promises: Promises, last: u64, faults: Option<&str>) -> Self {
         let before = Disk::read(dir);
         let mut recording = Self { now: before.clone(), before, events: Vec::new(), promises };
@@ -61,9 +59,7 @@ impl Recording {
         recording
     }
 
-    /// Runs the program once more on the same directory. The end of the first run was like `kill -9`: the next run
-    /// finds all its changes, but a power cut can still undo those that were not synced. The function returns false if
-    /// some changes were not recorded, because the end has interrupted a system call.
+    /// Runs the program again in the same directory. The previous run ended as if by `kill -9`: this run sees all its changes, but a power cut can still undo the unsynced ones. Returns `false` if some changes went unrecorded because the exit interrupted a system call.
     pub fn run_again(&mut self, dir: &Path, last: u64, faults: Option<&str>) -> bool {
         let is_complete = self.now.files() == Disk::read(dir).files();
         if is_complete {
@@ -77,7 +73,7 @@ impl Recording {
         let tracer = ["strace", "-f", "-y", "-xx", "-s", "100000000", "-e", CALLS, "-o"].map(AsRef::as_ref);
         let faults = faults.map(|faults| ["-e".as_ref(), faults.as_ref()]);
         let tracer =
-            [&tracer[..], &[log.path().as_os_str()], faults.as_ref().map_or(&[][..], |it| &it[..])].concat();
+            [&tracer[..], &[log.path().as_os_str()], faults.as_ref().map_or(&[][..], |args| &args[..])].concat();
         let ended = program(dir, &tracer, last).stdout(Stdio::null()).stderr(Stdio::null()).status();
         assert!(ended.expect("strace").success(), "the program does not exit early");
         let text = fs::read_to_string(log.path()).expect("text");
@@ -100,30 +96,30 @@ impl Recording {
         self.events.iter().filter(is_removal).count()
     }
 
-    /// Returns the directory after a random power cut. `draw` returns a random number below its argument.
+    /// Returns the directory after a random power cut. `draw` must return a random number below its argument.
     pub fn image(&self, mut draw: impl FnMut(usize) -> usize) -> Image {
         let until = draw(self.events.len() + 1);
         let events = &self.events[..until];
         let mut promises = self.promises.clone();
         let mut fates = vec![Fate::Unsynced; until];
         let mut unsynced = Vec::new();
-        for (at, event) in events.iter().enumerate() {
+        for (index, event) in events.iter().enumerate() {
             match event {
                 Event::Printed(line) => promises.read_line(line),
-                Event::Synced(node, before) => unsynced.retain(|(at, change): &(usize, &Change)| {
-                    let is_covered = at < before && change.is_synced_by(*node);
+                Event::Synced(node, before) => unsynced.retain(|(index, change): &(usize, &Change)| {
+                    let is_covered = index < before && change.is_synced_by(*node);
                     if is_covered {
-                        let is_abandoned = fates[*at] == Fate::Abandoned;
-                        fates[*at] = if is_abandoned { Fate::Lost } else { Fate::Durable };
+                        let is_abandoned = fates[*index] == Fate::Abandoned;
+                        fates[*index] = if is_abandoned { Fate::Lost } else { Fate::Durable };
                     }
                     !is_covered
                 }),
                 Event::SyncFailed(node, before) => {
                     let covered =
-                        unsynced.iter().filter(|(at, change)| at < before && change.is_synced_by(*node));
-                    covered.for_each(|(at, _)| fates[*at] = Fate::Abandoned);
+                        unsynced.iter().filter(|(index, change)| index < before && change.is_synced_by(*node));
+                    covered.for_each(|(index, _)| fates[*index] = Fate::Abandoned);
                 }
-                Event::Changed(change) => unsynced.push((at, change)),
+                Event::Changed(change) => unsynced.push((index, change)),
             }
         }
         let changes = || {
@@ -146,7 +142,7 @@ struct Reader {
     now: Disk,
     events: Vec<Event>,
     positions: BTreeMap<String, usize>,
-    /// The beginnings of calls by thread, with the number of events before them.
+    /// Each thread's unfinished call, with the number of events before it.
     unfinished: BTreeMap<String, (String, usize)>,
 }
 
@@ -165,7 +161,7 @@ impl Reader {
         }
     }
 
-    /// Processes a call in the form `name(arguments) = result`. Failed calls have changed nothing.
+    /// Processes a call of the form `name(arguments) = result`. Failed calls change nothing.
     fn call(&mut self, call: &str, before: usize) {
         let Some((name, rest)) = call.split_once('(') else {
             return;
@@ -223,11 +219,11 @@ impl Reader {
             }
             "ftruncate" => self.change(Change::Resize { file: node, bytes: number(arguments[1]) }),
             "fsync" | "fdatasync" => self.events.push(Event::Synced(node, before)),
-            _ => panic!("{name} of {} is not understood", path.display()),
+            _ => panic!("{name} of {} is not supported", path.display()),
         }
     }
 
-    /// A failed sync of a directory is only repeated, because its changes are in the journal of the file system.
+    /// Records a failed sync of a file. A failed directory sync can simply be retried, because its changes are in the file system's journal.
     fn sync_failed(&mut self, arguments: &str, before: usize) {
         let Some((file, _)) = arguments.split_once(')') else { return };
         let path = parse_open_file(file).and_then(|(_, path)| self.relative_path(&path));
@@ -254,7 +250,7 @@ impl Reader {
         let Some(place) = self.parent_and_name(arguments[1]) else { return };
         let flags = arguments[2];
         let (descriptor, _) = parse_open_file(result).expect("an open file");
-        assert!(!flags.contains("O_APPEND"), "where it writes is not known");
+        assert!(!flags.contains("O_APPEND"), "the offset of an append is unknown");
         self.positions.insert(descriptor, 0);
         match self.now.names.get(&place) {
             Some(&file) if flags.contains("O_TRUNC") => self.change(Change::Resize { file, bytes: 0 }),
@@ -313,7 +309,7 @@ fn text(quoted: &str) -> String {
 /// Decodes a string in the form `"\x61\x62"`.
 fn bytes(quoted: &str) -> Vec<u8> {
     let digit =
-        |digit: u8| (digit as char).to_digit(16).and_then(|it| u8::try_from(it).ok()).expect("a digit");
+        |digit: u8| (digit as char).to_digit(16).and_then(|value| u8::try_from(value).ok()).expect("a digit");
     let quoted = quoted.trim_matches('"').as_bytes();
-    quoted.chunks_exact(4).map(|it| digit(it[2]) * 16 + digit(it[3])).collect()
+    quoted.chunks_exact(4).map(|escape| digit(escape[2]) * 16 + digit(escape[3])).collect()
 }

@@ -38,7 +38,7 @@ pub fn encode_props((bucket, register): (&Bucket, &Register<Props>)) -> WrittenP
         ttl: _,
         others: _,
     } = *props;
-    // The time to live is encoded as one of the unknown properties, so that earlier releases pass it on.
+    // The TTL is encoded as an unknown property, so that earlier releases pass it on.
     let others = props.encoded_others();
     let other = |(name, value)| proto::UnknownProp { name: copy(name), value: copy(value) };
     WrittenProps {
@@ -64,7 +64,7 @@ pub fn encode_props((bucket, register): (&Bucket, &Register<Props>)) -> WrittenP
     }
 }
 
-/// Decodes the properties in an operator's request. They may be invalid: the core checks them.
+/// Decodes the properties in an operator's request. They may be invalid, and the core validates them.
 pub fn decode_unchecked(written: WrittenProps) -> Result<(Bucket, Register<Props>)> {
     let WrittenProps {
         bucket_type,
@@ -111,8 +111,7 @@ pub fn decode_unchecked(written: WrittenProps) -> Result<(Bucket, Register<Props
     Ok((Bucket { bucket_type, name: bucket.into() }, Register { count, by: NodeId(by), value: props }))
 }
 
-/// Decodes the properties of a bucket, in a cluster with N = `n`. It refuses properties that no request could meet,
-/// because no node would have accepted them.
+/// Decodes a bucket's properties in a cluster with N = `n`. Rejects properties that no request could satisfy, because no node would have accepted them.
 pub fn decode_checked(written: WrittenProps, n: u8) -> Result<(Bucket, Register<Props>)> {
     let (bucket, register) = decode_unchecked(written)?;
     let props = &register.value;
@@ -122,8 +121,7 @@ pub fn decode_checked(written: WrittenProps, n: u8) -> Result<(Bucket, Register<
     Ok((bucket, register))
 }
 
-/// Returns the bucket under which the properties of a bucket type are encoded: it has the name of the type, and is in the
-/// default type.
+/// Returns the bucket under which a bucket type's properties are encoded: one in the default type that is named after the type.
 pub fn type_as_bucket(name: &[u8]) -> Bucket {
     Bucket { bucket_type: Key::DEFAULT_TYPE.to_vec(), name: name.to_vec() }
 }

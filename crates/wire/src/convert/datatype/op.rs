@@ -1,4 +1,4 @@
-//! Converts operations on data types, and the reasons for refusing them.
+//! Conversions for data type operations, and for the reasons they can be rejected.
 
 use bytes::Bytes;
 use cartwheel_core::datatype::{DEPTH_MAX, FieldOp, FlagOp, MapOp, Mutation, Op, Refusal, SetOp};
@@ -42,8 +42,7 @@ impl TryFrom<proto::Mutation> for Mutation {
     }
 }
 
-/// This is one more than the core allows. An operation that is slightly too deep can therefore be decoded, and the core refuses
-/// it with a specific error.
+/// One more than the core allows, so that an operation that is slightly too deep can be decoded, and the core rejects it with a specific error.
 const OP_DEPTH_MAX: usize = DEPTH_MAX + 1;
 
 fn check_depth(op: &proto::MapOp, depth: usize) -> Result<()> {

@@ -69,7 +69,7 @@ impl TryFrom<proto::AdminRequest> for AdminRequest {
             }
             Op::ActivateType(name) => AdminOp::ActivateType { name: name.into() },
             Op::SetMetadata(proto::MetadataChanges { changes }) => {
-                // A name may be too long: the core checks it.
+                // A name may be too long. The core validates it.
                 let change = |proto::MetadataEntry { name, value, count: _, by: _ }| {
                     (name.into(), value.map(|value| MetadataValue(value.into())))
                 };
@@ -80,8 +80,7 @@ impl TryFrom<proto::AdminRequest> for AdminRequest {
     }
 }
 
-/// Wraps the value of an operator's request in a register. The count and the node are zero, because no node has written the
-/// value yet.
+/// Wraps a value from an operator's request in a register. The count and node are zero, because no node has written the value yet.
 fn to_register<T>(value: T) -> Register<T> {
     Register { count: 0, by: NodeId(0), value }
 }

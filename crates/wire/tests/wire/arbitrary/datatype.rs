@@ -1,4 +1,4 @@
-//! Generates random data types. The clock of each value covers all its dots.
+//! Generators for random data types. Each value's clock covers all its dots.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -78,8 +78,8 @@ fn hll(g: &mut Gen) -> Hll {
     let mut registers = vec![0; 1 << (4 + below(g, 13))];
     let len = registers.len() as u64;
     for rank in many(g, |g| below(g, 40)) {
-        let at = below(g, len);
-        registers[usize::try_from(at).expect("a place")] = u8::try_from(rank).expect("below 40");
+        let index = below(g, len);
+        registers[usize::try_from(index).expect("the index fits")] = u8::try_from(rank).expect("below 40");
     }
     if any(g) {
         registers.fill(3);
