@@ -3,6 +3,7 @@
 mod checks;
 pub(crate) mod endpoint;
 mod environment;
+mod error;
 mod first_ring;
 mod quorum;
 pub(crate) mod reload;
@@ -23,13 +24,16 @@ use cartwheel_core::ring::Ring;
 use cartwheel_core::version::Policy;
 use cartwheel_core::{Config, NodeConfig};
 use cartwheel_riak::limits::{BODY_BYTES_MAX, HEADER_BYTES_MAX};
-use cartwheel_toml::{Mistake, find_line};
+use cartwheel_toml::Mistake;
+pub use error::ConfigError;
+pub(crate) use error::TomlError;
 pub use quorum::QuorumSetting;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 pub use tls::{ClientTls, PeerTls, is_provable};
 
 use self::endpoint::Endpoint;
+use crate::error::FileError;
 use crate::health::Health;
 use crate::peers::contact::Addresses;
 use crate::planted_bugs::PlantedBug;
@@ -204,12 +208,7 @@ pub struct Settings {
     pub planted_bug: Option<PlantedBug>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{}: {what}", file.display())]
-pub struct SettingsError {
-    pub file: PathBuf,
-    pub what: String,
-}
+pub type SettingsError = FileError<ConfigError>;
 
 impl Settings {
     /// Reads and validates a configuration file. The error describes the first problem in one line.
@@ -222,18 +221,19 @@ impl Settings {
         path: &Path,
         environment: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, SettingsError> {
-        let fail = |what| SettingsError { file: path.to_owned(), what };
-        let text = std::fs::read_to_string(path).map_err(|error| fail(format!("cannot be read: {error}")))?;
+        let fail = |error| FileError::invalid(path, error);
+        let text = std::fs::read_to_string(path)
+            .map_err(|error| FileError::Unreadable { path: path.to_owned(), error })?;
         let file = environment::parse_with(&text, environment).map_err(fail)?;
         Self::new(file.resolve(path.parent().unwrap_or(Path::new("")))).map_err(fail)
     }
 
     /// Validates `file`. Errors give the key, the problem and the allowed values.
-    pub fn new(file: ConfigFile) -> Result<Self, String> {
+    pub fn new(file: ConfigFile) -> Result<Self, ConfigError> {
         file.check()?;
         let ring = file.first_ring()?;
         let core = file.core(ring)?;
-        core.validate().map_err(|error| error.to_string())?;
+        core.validate()?;
         Ok(Self {
             file,
             core,
@@ -311,12 +311,12 @@ impl ConfigFile {
     }
 
     /// Returns the addresses at which other nodes and clients reach this node.
-    pub(crate) fn addresses(&self) -> Result<Addresses, String> {
+    pub(crate) fn addresses(&self) -> Result<Addresses, ConfigError> {
         let own_entry = self.members.iter().find(|member| member.name == self.node);
         let peer = self.advertise.clone().or(own_entry.map(|member| member.peer.clone()));
         let peer = peer.unwrap_or_else(|| self.peer.into());
         if peer.ip().is_some_and(|ip| ip.is_unspecified()) {
-            return Err(format!("peer: {peer} is not an address that other nodes can reach; set advertise"));
+            return Err(ConfigError::Unreachable { peer });
         }
         let public_address = |address: SocketAddr| {
             if address.ip().is_unspecified() { peer.with_port(address.port()) } else { address.into() }
@@ -333,7 +333,7 @@ impl ConfigFile {
         (2 * u64::from(self.body_bytes_max)).clamp(MIN, MAX)
     }
 
-    fn core(&self, ring: Ring) -> Result<NodeConfig, String> {
+    fn core(&self, ring: Ring) -> Result<NodeConfig, ConfigError> {
         let mut core = Config::new(NodeId::from_name(&self.node), ring);
         core.founders = self.members.iter().map(Member::id).collect();
         core.shares =
@@ -396,26 +396,26 @@ impl ConfigFile {
     }
 }
 
-fn parse(text: &str) -> Result<ConfigFile, String> {
+fn parse(text: &str) -> Result<ConfigFile, ConfigError> {
     cartwheel_toml::parse(text).map_err(|mistake| match mistake {
-        Mistake::Syntax { line, message } => syntax_error(text, line, &message),
-        Mistake::Value { path, message } => with_line(text, &path, &message),
+        Mistake::Syntax { line, message } => syntax_error(text, line, message),
+        Mistake::Value { path, message } => TomlError::at_key(text, path, message).into(),
     })
 }
 
-/// Formats a syntax error such as `line 3: http: invalid float`. The parser does not report the key, so it is extracted from the line.
-fn syntax_error(text: &str, line: usize, message: &str) -> String {
+/// Creates a syntax error such as `line 3: http: invalid float`. The parser does not report the key, so it is extracted from the line.
+fn syntax_error(text: &str, line: usize, message: String) -> ConfigError {
     let (key, value) = text.lines().nth(line - 1).unwrap_or_default().split_once('=').unwrap_or_default();
     let key = key.trim();
     let value = value.split('#').next().unwrap_or_default().trim();
     let is_bare_text = !value.is_empty() && !value.contains(['"', '\'', '[', ']', '{', '}', '=']);
     let quoted = format!("{key} = {}", toml::Value::from(value));
-    let hint = if is_bare_text && is_fixed_by(text, line, &quoted) {
-        format!("; strings need quotes: {quoted}")
+    let error = TomlError { line: Some(line), key: key.to_owned(), message };
+    if is_bare_text && is_fixed_by(text, line, &quoted) {
+        ConfigError::Unquoted { error, value: value.to_owned() }
     } else {
-        String::new()
-    };
-    format!("line {line}: {}{hint}", with_key(key, message))
+        error.into()
+    }
 }
 
 /// Returns whether replacing line `number` with `replacement` would fix the error on that line.
@@ -429,17 +429,6 @@ fn is_fixed_by(text: &str, number: usize, replacement: &str) -> bool {
         // Another syntax error, possibly on the same line, kept the parser from checking types.
         Err(Mistake::Syntax { line, .. }) => line != number,
     }
-}
-
-/// Formats an error such as `line 3: n: invalid value ..`. An error about the file as a whole has no path or line.
-pub(crate) fn with_line(text: &str, path: &str, message: &str) -> String {
-    let line = find_line(text, path).map(|line| format!("line {line}: ")).unwrap_or_default();
-    format!("{line}{}", with_key(path, message))
-}
-
-/// Formats an error such as `n: invalid value ..`.
-pub(crate) fn with_key(path: &str, message: &str) -> String {
-    if path.is_empty() { message.to_owned() } else { format!("{path}: {message}") }
 }
 
 #[cfg(test)]
@@ -465,7 +454,7 @@ mod tests {
     fn error_of(text: &str) -> String {
         match parse(text).and_then(Settings::new) {
             Ok(settings) => panic!("accepted: {settings:?}"),
-            Err(why) => why,
+            Err(error) => error.to_string(),
         }
     }
 

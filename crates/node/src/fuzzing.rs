@@ -183,7 +183,8 @@ pub fn cluster(bytes: &[u8]) {
 
 pub fn security_file(bytes: &[u8]) {
     let file = FileContent { path: "security.toml".into(), bytes: bytes.to_vec() };
-    if let Err(why) = crate::security::read(&[file]) {
+    if let Err(error) = crate::security::read(&file) {
+        let why = error.to_string();
         assert_eq!(why.lines().count().max(1), 1, "one line: {why:?}");
     }
 }

@@ -12,6 +12,7 @@ mod admin;
 mod clients;
 mod config;
 mod connection_limiter;
+mod error;
 #[doc(hidden)]
 pub mod fuzzing;
 mod health;
@@ -43,12 +44,15 @@ pub use admin::types::{TypeReport, TypeRequest};
 pub use cartwheel_store::{LOG_FILTER, Novelty, VerifiedBackup, create_private_directory};
 pub use config::endpoint::Endpoint;
 pub use config::{
-    ClientTls, ConfigFile, FlightValues, LogFormat, Member, PeerTls, QuorumSetting, ReadPolicySetting,
-    Settings, SettingsError, is_provable,
+    ClientTls, ConfigError, ConfigFile, FlightValues, LogFormat, Member, PeerTls, QuorumSetting,
+    ReadPolicySetting, Settings, SettingsError, is_provable,
 };
+pub use error::FileError;
 pub use health::{CheckReport, CheckState, HealthReport};
 pub use lifecycle::degraded;
-pub use lifecycle::restore::{RestoreTarget, preview_read_back, read_back, restore, verify_backup};
+pub use lifecycle::restore::{
+    RestoreError, RestoreTarget, preview_read_back, read_back, restore, verify_backup,
+};
 pub use lifecycle::start::{RunError, RunningNode, StartError, check_files, rebuild, set_aside, start};
 pub use metrics::MemoryReport;
 pub use metrics::counters::Counters;
@@ -58,8 +62,8 @@ pub use peers::clocks::ClockReport;
 #[doc(hidden)]
 pub use planted_bugs::PlantedBug;
 pub use security::{
-    Grant, GrantReport, PasswordHash, Role, RoleReport, SecurityReport, SecurityRequest, SourceReport,
-    hash_password,
+    Grant, GrantReport, PasswordHash, Role, RoleReport, SecurityFileError, SecurityReport, SecurityRequest,
+    SourceReport, hash_password,
 };
 pub use server::flight::FlightReport;
-pub use tls::{ByteStream, CallerTls, CertificateReport, Stream};
+pub use tls::{ByteStream, CallerTls, CertificateReport, Stream, TlsFileError};

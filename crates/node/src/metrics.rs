@@ -121,11 +121,7 @@ impl Metrics {
             successes: Default::default(),
         };
         let registry = &mut metrics.registry;
-        registry.register(
-            "requests",
-            "Client requests, by operation and outcome",
-            metrics.requests.clone(),
-        );
+        registry.register("requests", "Client requests, by operation and outcome", metrics.requests.clone());
         registry.register_with_unit(
             "request_duration",
             "Duration of successful requests",

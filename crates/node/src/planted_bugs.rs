@@ -37,12 +37,17 @@ impl fmt::Display for PlantedBug {
     }
 }
 
-impl FromStr for PlantedBug {
-    type Err = String;
+#[derive(Debug, thiserror::Error)]
+#[error("{name:?} is not a planted bug; allowed: {}", PlantedBug::ALL.map(PlantedBug::name).join(", "))]
+pub struct UnknownPlantedBug {
+    name: String,
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let names = Self::ALL.map(Self::name).join(", ");
+impl FromStr for PlantedBug {
+    type Err = UnknownPlantedBug;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
         let found = Self::ALL.into_iter().find(|planted_bug| planted_bug.name() == text);
-        found.ok_or_else(|| format!("{text:?} is not a planted bug; allowed: {names}"))
+        found.ok_or_else(|| UnknownPlantedBug { name: text.to_owned() })
     }
 }

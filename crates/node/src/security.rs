@@ -27,12 +27,13 @@ pub(crate) mod in_process;
 #[cfg(test)]
 mod laws;
 
+pub use file::SecurityFileError;
 pub use operators::{Grant, GrantReport, Role, RoleReport, SecurityReport, SecurityRequest, SourceReport};
 pub use password::{PasswordHash, hash_password};
 
 pub(crate) use access::Access;
 pub(crate) use file::read;
-pub(crate) use gate::{Denial, Gate, Login, LoginError, Origin, Principal, TOO_MANY_CHECKS};
+pub(crate) use gate::{Denial, DenialReason, Gate, Login, Origin, Principal};
 pub(crate) use operators::changes;
 pub(crate) use policy::{Scope, means_any_type};
 pub(crate) use reauthorization::Reauthorization;

@@ -207,7 +207,8 @@ impl Server {
             take_queued(&mut client_calls, || inputs.client_calls.try_recv().ok());
             was_busy = client_calls.len() + peer_inputs.len() + completions.len() > QUIET_ROUND_MAX
                 || self.calls.len() > 1;
-            let failed = completions.iter().flatten().any(|completion| *completion == StorageCompletion::SyncFailed);
+            let failed =
+                completions.iter().flatten().any(|completion| *completion == StorageCompletion::SyncFailed);
             completions.drain(..).flatten().for_each(|completion| self.input(Input::Storage(completion)));
             if failed {
                 return Err(RunError::StoreFailed);
@@ -292,8 +293,7 @@ impl Server {
             return;
         }
         // The node may have been paused since the round started.
-        let Some(step) = self.pauses.admit(step, &socket, received_at, tokio::time::Instant::now())
-        else {
+        let Some(step) = self.pauses.admit(step, &socket, received_at, tokio::time::Instant::now()) else {
             return drop(answer.send(Err(ClientError::Overloaded { limit: 0 })));
         };
         let Step { request, key, op, timeout, is_get_for_write } = step;
@@ -439,7 +439,9 @@ impl Server {
                 self.peers.name(peer)
             ),
             NotReadyReason::Starting if self.lists_only_itself && self.may_rejoin => {
-                format!("{why}, and is listening for former peers before it bootstraps a cluster (founding_wait_ms)")
+                format!(
+                    "{why}, and is listening for former peers before it bootstraps a cluster (founding_wait_ms)"
+                )
             }
             NotReadyReason::Starting => format!("{why}, and {}", self.awaited_peers()),
             other @ NotReadyReason::OldCopy { .. } => other.to_string(),

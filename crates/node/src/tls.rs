@@ -15,10 +15,11 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 pub use caller::CallerTls;
 pub use expiry::CertificateReport;
+pub use files::TlsFileError;
 
 pub(crate) use error_text::describe_io_error;
 pub(crate) use proof::Proof;
-pub(crate) use transport::Transport;
+pub(crate) use transport::{TlsError, Transport};
 
 pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 

@@ -7,6 +7,7 @@ mod survey;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{Cluster, Plan};
@@ -128,13 +129,12 @@ impl SpaceReport {
     }
 
     /// Records the node's disk report, or the reason it is missing.
-    pub fn set_disk(&mut self, report: Result<Option<DiskReport>, String>) {
-        let disk = report.and_then(|report| {
-            let disk = report.as_ref().and_then(DiskSpace::of);
-            disk.ok_or_else(|| "it runs an earlier release, or its disk hangs".to_owned())
-        });
-        self.disk = disk.as_ref().ok().copied();
-        self.unknown = disk.err();
+    pub fn set_disk(&mut self, report: Result<Option<DiskReport>, impl Display>) {
+        self.disk = report.as_ref().ok().and_then(|report| DiskSpace::of(report.as_ref()?));
+        self.unknown = match report {
+            Ok(_) => self.disk.is_none().then(|| "it runs an earlier release, or its disk hangs".to_owned()),
+            Err(error) => Some(error.to_string()),
+        };
     }
 
     pub fn fit(&self) -> Fit {

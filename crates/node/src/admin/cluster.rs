@@ -528,7 +528,11 @@ impl PlanReport {
         Self {
             plan: fingerprint(plan),
             changes: changes(cluster, &plan.changes),
-            moves: moves.moves.iter().map(|moved| move_report(moved.partition, moved.from, moved.to)).collect(),
+            moves: moves
+                .moves
+                .iter()
+                .map(|moved| move_report(moved.partition, moved.from, moved.to))
+                .collect(),
             balance,
             copies: fetches.values().sum(),
             abandoned: cluster.abandoned_partitions(plan),
@@ -565,9 +569,9 @@ mod tests {
         cluster
     }
 
-    fn change(json: &str) -> Result<(NodeId, Change), String> {
-        let report: ChangeReport = serde_json::from_str(json).map_err(|error| error.to_string())?;
-        report.to_change(&cluster()).map_err(|refused| refused.message)
+    fn change(json: &str) -> Result<(NodeId, Change), AdminError> {
+        let invalid = |error: serde_json::Error| AdminError::new("invalid", error.to_string());
+        serde_json::from_str::<ChangeReport>(json).map_err(invalid)?.to_change(&cluster())
     }
 
     #[test]
@@ -595,7 +599,7 @@ mod tests {
             (r#"{"node":"n2","change":"set"}"#, "set: a weight or a zone is required"),
             (r#"{"node":"n2","change":"replace"}"#, "replace: with, the name of the new node, is required"),
         ] {
-            let refused = change(json).expect_err(json);
+            let refused = change(json).expect_err(json).message;
             assert!(refused.contains(why), "{refused:?} should say {why:?}");
         }
     }

@@ -8,10 +8,10 @@ use cartwheel_core::Key;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::internal::Record;
 use cartwheel_core::version::{Siblings, Value};
-use cartwheel_riak::content::Content;
+use cartwheel_riak::content::{Content, ContentError};
 use cartwheel_riak::index::find_too_long;
 use cartwheel_wire::limits::{KEY_BYTES_MAX, MESSAGE_BYTES_MAX};
-use cartwheel_wire::{decode_record, encode_record, key_fits};
+use cartwheel_wire::{DecodeError, EncodeError, decode_record, encode_record, key_fits};
 use serde::{Deserialize, Serialize};
 use serde_json::Map;
 
@@ -156,10 +156,33 @@ pub struct KeyLine {
     pub crc32c: u32,
 }
 
+/// Why a key cannot be exported or imported.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum KeyLineError {
+    #[error("{key}: {error}")]
+    Encode { key: Key, error: EncodeError },
+    #[error("bucket and key must not be empty, and are limited to {KEY_BYTES_MAX} bytes")]
+    InvalidKey,
+    #[error("the versions of {key} are not valid base64: {error}")]
+    Base64 { key: Key, error: base64::DecodeError },
+    #[error("the versions of {key} do not match their checksum")]
+    Checksum { key: Key },
+    #[error("the versions of {key} cannot be decoded: {error}")]
+    Record { key: Key, error: DecodeError },
+    #[error("the versions of {key} cannot be decoded: {error}")]
+    Content { key: Key, error: ContentError },
+    #[error("the versions of {key} have fields that this release would lose; upgrade it")]
+    UnknownFields { key: Key },
+    #[error("{key} has no value")]
+    NoValue { key: Key },
+    #[error("an index entry of {key} is too long")]
+    IndexTooLong { key: Key },
+}
+
 impl KeyLine {
-    pub(crate) fn encode(key: &Key, siblings: Siblings) -> Result<Self, String> {
+    pub(crate) fn encode(key: &Key, siblings: Siblings) -> Result<Self, KeyLineError> {
         let bytes = encode_record(&Record { siblings, ..Record::default() });
-        let bytes = bytes.map_err(|error| format!("{key}: {error}"))?;
+        let bytes = bytes.map_err(|error| KeyLineError::Encode { key: key.clone(), error })?;
         Ok(Self {
             bucket_type: key.bucket_type().into(),
             bucket: key.bucket().into(),
@@ -170,33 +193,32 @@ impl KeyLine {
     }
 
     /// Decodes the line, rejecting anything that no client could have written.
-    pub(crate) fn decode(&self) -> Result<(Key, Siblings), String> {
+    pub(crate) fn decode(&self) -> Result<(Key, Siblings), KeyLineError> {
         let key = Key::typed(&self.bucket_type.0, &self.bucket.0, &self.key.0);
         if key.bucket().is_empty() || key.key().is_empty() || !key_fits(&key) {
-            return Err(format!("bucket and key must not be empty, and are limited to {KEY_BYTES_MAX} bytes"));
+            return Err(KeyLineError::InvalidKey);
         }
         let bytes = BASE64_STANDARD.decode(&self.versions);
-        let bytes = bytes.map_err(|error| format!("the versions of {key} are not valid base64: {error}"))?;
+        let bytes = bytes.map_err(|error| KeyLineError::Base64 { key: key.clone(), error })?;
         if crc32c::crc32c(&bytes) != self.crc32c {
-            return Err(format!("the versions of {key} do not match their checksum"));
+            return Err(KeyLineError::Checksum { key });
         }
         let length = bytes.len();
-        let undecodable = |why| format!("the versions of {key} cannot be decoded: {why}");
-        let record = decode_record(bytes.into()).map_err(|error| undecodable(error.to_string()))?;
+        let record =
+            decode_record(bytes.into()).map_err(|error| KeyLineError::Record { key: key.clone(), error })?;
         // The decoder skips unknown fields.
         if encode_record(&record).is_ok_and(|known| known.len() < length) {
-            return Err(format!(
-                "the versions of {key} have fields that this release would lose; upgrade it"
-            ));
+            return Err(KeyLineError::UnknownFields { key });
         }
         if !record.siblings.is_found() {
-            return Err(format!("{key} has no value"));
+            return Err(KeyLineError::NoValue { key });
         }
         for version in record.siblings.versions() {
             let Value::Data(data) = &version.value else { continue };
-            let content = Content::from_data(data).map_err(|error| undecodable(error.to_string()))?;
+            let content = Content::from_data(data)
+                .map_err(|error| KeyLineError::Content { key: key.clone(), error })?;
             if find_too_long(&content, &key).is_some() {
-                return Err(format!("an index entry of {key} is too long"));
+                return Err(KeyLineError::IndexTooLong { key });
             }
         }
         Ok((key, record.siblings))

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::admin::cluster::AdminError;
 use crate::clients::api::ClientApi;
 use crate::health::HealthReport;
-use crate::peers::inquiry::{Content, Question};
+use crate::peers::inquiry::{Content, InquiryError, Question};
 use crate::server::NodeRequest;
 
 /// The health that a member reported.
@@ -30,10 +30,10 @@ impl MemberHealth {
             health: Option<HealthReport>,
         }
         let health = summary.and_then(|json| {
-            let summary: Summary = serde_json::from_slice(&json).map_err(|error| error.to_string())?;
-            summary.status.health.ok_or_else(|| "its release does not report health".to_owned())
+            let summary: Summary = serde_json::from_slice(&json)?;
+            summary.status.health.ok_or(InquiryError::NoHealth)
         });
-        health.map_or_else(|error| Self::Unknown { error }, Self::Known)
+        health.map_or_else(|error| Self::Unknown { error: error.to_string() }, Self::Known)
     }
 }
 

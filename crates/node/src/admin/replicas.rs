@@ -17,7 +17,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::admin::cluster::AdminError;
 use crate::admin::printable::{printable, printable_key};
 use crate::clients::api::ClientApi;
-use crate::peers::inquiry::{Directory, Question};
+use crate::peers::inquiry::{Directory, InquiryError, Question};
 use crate::server::NodeRequest;
 
 const PREVIEW_CHARS_MAX: usize = 60;
@@ -123,7 +123,7 @@ impl ClientApi {
             if content.is_empty() {
                 Ok(Record::default())
             } else {
-                cartwheel_wire::decode_record(content).map_err(|error| error.to_string())
+                cartwheel_wire::decode_record(content).map_err(InquiryError::Decode)
             }
         };
         let contents = self.survey(&directory, Question::record(key)).await;
@@ -135,11 +135,11 @@ impl ClientApi {
 fn compare(
     key: &Key,
     place: &KeyPlace,
-    mut records: BTreeMap<NodeId, Result<Record, String>>,
+    mut records: BTreeMap<NodeId, Result<Record, InquiryError>>,
     names: &Directory,
 ) -> ObjectReport {
     for home in &place.homes {
-        records.entry(*home).or_insert_with(|| Err("it is no longer a member".to_owned()));
+        records.entry(*home).or_insert(Err(InquiryError::NotAMember));
     }
     let states = || records.values().flatten().map(|record| &record.siblings);
     let merged = states().fold(Siblings::default(), |merged, state| merged.merge(state, place.policy));
@@ -147,8 +147,9 @@ fn compare(
         states().flat_map(Siblings::versions).map(|version| (version.dot, version)).collect();
     let mut versions: Vec<&Version> = versions.into_values().collect();
     versions.sort_by_key(|version| version.written_at);
-    let is_of_interest =
-        |node: &&NodeId| !place.homes.contains(node) && records[*node] != Ok(Record::default());
+    let is_of_interest = |node: &&NodeId| {
+        !place.homes.contains(node) && records[*node].as_ref().ok() != Some(&Record::default())
+    };
     let mut others: Vec<&NodeId> = records.keys().filter(is_of_interest).collect();
     others.sort_by_key(|node| names.name(**node));
     let report = |node: &NodeId| ReplicaReport {
@@ -190,7 +191,7 @@ fn verdict(replicas: &[ReplicaReport]) -> (bool, String) {
 }
 
 impl ReplicaReport {
-    fn of(node: NodeId, record: &Result<Record, String>, merged: &Siblings, names: &Directory) -> Self {
+    fn of(node: NodeId, record: &Result<Record, InquiryError>, merged: &Siblings, names: &Directory) -> Self {
         let nothing = Record::default();
         let Record { siblings, hints, .. } = record.as_ref().unwrap_or(&nothing);
         let state = match record {
@@ -205,7 +206,7 @@ impl ReplicaReport {
             node: names.name(node),
             is_home: false,
             state,
-            error: record.as_ref().err().map(|error| printable(error.as_bytes(), 500)),
+            error: record.as_ref().err().map(|error| printable(error.to_string().as_bytes(), 500)),
             versions: siblings.versions().iter().map(|version| dot_text(version.dot, names)).collect(),
             lacks: lacks.map(|version| dot_text(version.dot, names)).collect(),
             vector_clock: clock_text(&siblings.context().0, names),

@@ -96,9 +96,7 @@ impl Report {
         self.held_back.unwrap_or_else(|| match self.member.as_str() {
             "left" => "it has left its cluster".to_owned(),
             "removed" => "it was removed from its cluster".to_owned(),
-            _ => format!(
-                "it is not a member yet; add it with `cartwheel cluster join {node}` and `commit`"
-            ),
+            _ => format!("it is not a member yet; add it with `cartwheel cluster join {node}` and `commit`"),
         })
     }
 

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::admin::cluster::AdminError;
 use crate::clients::api::ClientApi;
-use crate::peers::inquiry::Question;
+use crate::peers::inquiry::{Content, Question};
 use crate::server::NodeRequest;
 
 const STYLE: &str = include_str!("status_page/style.css");
@@ -52,18 +52,17 @@ pub(crate) static PAGE: LazyLock<StatusPage> = LazyLock::new(|| {
 
 impl ClientApi {
     /// Returns this node's part of the page.
-    pub async fn summary(&self) -> Result<Value, String> {
-        let status = self.full_report().await.map_err(|refused| refused.message)?;
+    pub async fn summary(&self) -> Result<Value, AdminError> {
+        let status = self.full_report().await?;
         Ok(json!({ "status": status, "latencies": self.metrics.latencies() }))
     }
 
     /// Collects every member's summary. Summaries are passed through unchanged, because members may run different releases.
     pub async fn status_of_all(&self) -> Result<Value, AdminError> {
         let directory = self.send_request(NodeRequest::Directory).await?;
-        let entry = |(node, content): (_, Result<bytes::Bytes, String>)| {
-            let summary =
-                content.and_then(|json| serde_json::from_slice(&json).map_err(|error| error.to_string()));
-            (directory.name(node), summary.unwrap_or_else(|error| json!({ "error": error })))
+        let entry = |(node, content): (_, Content)| {
+            let summary = content.and_then(|json| Ok(serde_json::from_slice(&json)?));
+            (directory.name(node), summary.unwrap_or_else(|error| json!({ "error": error.to_string() })))
         };
         let nodes = self.survey(&directory, Question::summary()).await.into_iter().map(entry);
         let nodes: serde_json::Map<String, Value> = nodes.collect();

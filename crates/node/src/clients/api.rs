@@ -25,7 +25,7 @@ use crate::health::Health;
 use crate::metrics::rejections::Rejections;
 use crate::metrics::{MemoryReport, Metrics, Operation};
 use crate::runtime;
-use crate::security::{Gate, Origin};
+use crate::security::{DenialReason, Gate, Origin};
 use crate::server::{ClientCall, NodeRequest, OperatorOp};
 use crate::tls::Certificates;
 
@@ -100,9 +100,9 @@ impl ClientApi {
     }
 
     /// Counts a rejected request and logs the reason, subject to a rate limit.
-    pub fn log_refusal(&self, origin: &Origin, reason: &str) {
+    pub fn log_refusal(&self, origin: &Origin, reason: &DenialReason) {
         if let Some(unsaid) = self.rejections.clients.count() {
-            tracing::warn!(from = %origin.address, reason, unsaid, "request refused");
+            tracing::warn!(from = %origin.address, reason = reason.to_string(), unsaid, "request refused");
         }
     }
 

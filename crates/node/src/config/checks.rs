@@ -6,15 +6,17 @@ use cartwheel_wire::limits::NAME_BYTES_MAX;
 use crate::config::endpoint::Endpoint;
 use crate::config::web_origin::WebOrigin;
 
-use super::{ConfigFile, Member, QuorumSetting};
+use super::{ConfigError, ConfigFile, Member, QuorumSetting};
 
 /// The upper limit for durations in milliseconds. Anything over an hour was probably meant in another unit.
 const TIME_LIMIT_MS: u64 = 3_600_000;
 const RETENTION_LIMIT_MS: u64 = 3_650 * 86_400_000;
-const REAP_LIMIT_MS: u64 = 31 * 24 * 3_600_000;
+pub(super) const REAP_LIMIT_MS: u64 = 31 * 24 * 3_600_000;
+pub(super) const FLIGHT_BYTES_MIN: u64 = 1 << 20;
+pub(super) const FLIGHT_BYTES_MAX: u64 = u64::MAX >> 1;
 
 impl ConfigFile {
-    pub(super) fn check(&self) -> Result<(), String> {
+    pub(super) fn check(&self) -> Result<(), ConfigError> {
         self.check_names()?;
         self.check_addresses()?;
         self.members.iter().try_for_each(Member::check)?;
@@ -26,86 +28,81 @@ impl ConfigFile {
         self.check_reaping()
     }
 
-    fn check_names(&self) -> Result<(), String> {
+    fn check_names(&self) -> Result<(), ConfigError> {
         check_name("cluster", &self.cluster)?;
         check_name("node", &self.node)?;
         if self.members.is_empty() {
-            return Err(
-                "member: none is listed; list the founding members or, for a joining node, a running member".into()
-            );
+            return Err(ConfigError::NoMembers);
         }
         let mut names: Vec<&str> = self.members.iter().map(|member| member.name.as_str()).collect();
         names.sort_unstable();
         match names.windows(2).find(|pair| pair[0] == pair[1]) {
-            Some(pair) => Err(format!("member.name: {:?} is listed twice; names must be unique", pair[0])),
+            Some(pair) => Err(ConfigError::DuplicateName { name: pair[0].to_owned() }),
             None => Ok(()),
         }
     }
 
-    fn check_listeners(&self) -> Result<(), String> {
+    fn check_listeners(&self) -> Result<(), ConfigError> {
         let listeners =
             [("http", Some(self.http)), ("peer", Some(self.peer)), ("pb", self.pb), ("https", self.https)];
-        for (index, (key, address)) in listeners.iter().enumerate() {
+        for (index, &(key, address)) in listeners.iter().enumerate() {
             // With port 0, the operating system chooses a free port.
             let Some(address) = address.filter(|address| address.port() != 0) else { continue };
-            if let Some((other, _)) = listeners[..index].iter().find(|(_, other)| *other == Some(address)) {
-                return Err(format!("{key}: {address} is already used by {other}; choose another address"));
+            if let Some(&(other, _)) = listeners[..index].iter().find(|(_, other)| *other == Some(address)) {
+                return Err(ConfigError::ListenerConflict { key, address, other });
             }
         }
         Ok(())
     }
 
-    fn check_addresses(&self) -> Result<(), String> {
+    fn check_addresses(&self) -> Result<(), ConfigError> {
         self.check_listeners()?;
         let mut addresses: Vec<&Endpoint> = self.members.iter().map(|member| &member.peer).collect();
         addresses.sort_unstable();
         if let Some(pair) = addresses.windows(2).find(|pair| pair[0] == pair[1]) {
-            return Err(format!("member.peer: {} is listed twice; each node needs its own address", pair[0]));
+            return Err(ConfigError::DuplicateAddress { address: pair[0].clone() });
         }
         let own = self.members.iter().find(|member| member.name == self.node);
         match (own.map(|own| &own.peer), &self.advertise) {
-            (Some(own), Some(advertise)) if advertise != own => Err(format!(
-                "advertise: {advertise} is not the address that members use for this node; use {own} (its member.peer)"
-            )),
-            (Some(own), None) if own.port() != self.peer.port() => Err(format!(
-                "peer: {} is not the address that members use for this node; use port {}, or set advertise",
-                self.peer,
-                own.port()
-            )),
+            (Some(own), Some(advertise)) if advertise != own => {
+                Err(ConfigError::WrongAdvertise { advertise: advertise.clone(), listed: own.clone() })
+            }
+            (Some(own), None) if own.port() != self.peer.port() => {
+                Err(ConfigError::WrongPeerPort { peer: self.peer, listed_port: own.port() })
+            }
             (None, _) => self.check_new_node(),
             _ => Ok(()),
         }
     }
 
     /// Catches two common errors: a copied file in which only the name was changed, and a misspelled name.
-    fn check_new_node(&self) -> Result<(), String> {
+    fn check_new_node(&self) -> Result<(), ConfigError> {
         let own = self.advertise.clone().unwrap_or_else(|| self.peer.into());
         let Some(member) = self.members.iter().find(|member| member.peer == own) else { return Ok(()) };
-        let node = &self.node;
-        let name = &member.name;
-        Err(format!("peer: {own} belongs to member {name:?}; {node:?} is not a member and needs its own"))
+        Err(ConfigError::AddressOfMember {
+            address: own,
+            member: member.name.clone(),
+            node: self.node.clone(),
+        })
     }
 
-    fn check_web_origins(&self) -> Result<(), String> {
+    fn check_web_origins(&self) -> Result<(), ConfigError> {
         let check = |origin: &String| origin.parse::<WebOrigin>().map(drop);
-        self.web_origins.iter().try_for_each(check).map_err(|why| format!("web_origins: {why}"))
+        self.web_origins.iter().try_for_each(check).map_err(ConfigError::WebOrigin)
     }
 
-    fn check_quorums(&self) -> Result<(), String> {
+    fn check_quorums(&self) -> Result<(), ConfigError> {
         for (key, QuorumSetting(quorum)) in [("r", self.r), ("w", self.w)] {
             if let Quorum::Count(count) = quorum
                 && !(1..=self.n).contains(&count)
             {
-                let n = self.n;
-                return Err(format!(
-                    "{key}: {count} is not allowed; expected 1..={n} (n), one, quorum, all"
-                ));
+                return Err(ConfigError::Quorum { key, count, n: self.n });
             }
         }
         Ok(())
     }
 
-    fn check_limits(&self) -> Result<(), String> {
+    fn check_limits(&self) -> Result<(), ConfigError> {
         // A peer message carrying a value and all its siblings must fit into one frame, and the store rejects larger records.
         const BODY_BYTES_LIMIT: u64 = 32 << 20;
         // Far below what records and contexts can hold.
@@ -157,60 +154,55 @@ impl ConfigFile {
         ] {
             if let Some(value) = value.filter(|value| !allowed.contains(value)) {
                 let (min, max) = allowed.into_inner();
-                return Err(format!("{key}: {value} is not allowed; expected {min}..={max}"));
+                return Err(ConfigError::OutOfRange { key, value, min, max });
             }
         }
         if self.bodies_bytes_max < self.body_bytes_max {
-            let all = self.bodies_bytes_max;
-            let each = self.body_bytes_max;
-            return Err(format!(
-                "bodies_bytes_max: {all} is not allowed; expected {each} (body_bytes_max)..=2147483648"
-            ));
+            return Err(ConfigError::BodiesBytes { value: self.bodies_bytes_max, min: self.body_bytes_max });
         }
         Ok(())
     }
 
-    fn check_flight(&self) -> Result<(), String> {
-        const ALLOWED: RangeInclusive<u64> = 1 << 20..=u64::MAX >> 1;
+    fn check_flight(&self) -> Result<(), ConfigError> {
         match self.flight_bytes_max {
-            Some(max) if max != 0 && !ALLOWED.contains(&max) => Err(format!(
-                "flight_bytes_max: {max} is not allowed; expected 0 (no flight recorder) and {}..={}",
-                ALLOWED.start(),
-                ALLOWED.end()
-            )),
+            Some(value) if value != 0 && !(FLIGHT_BYTES_MIN..=FLIGHT_BYTES_MAX).contains(&value) => {
+                Err(ConfigError::FlightBytes { value })
+            }
             _ => Ok(()),
         }
     }
 
-    fn check_reaping(&self) -> Result<(), String> {
+    fn check_reaping(&self) -> Result<(), ConfigError> {
         // All in-flight requests must finish before a tombstone is reaped, so the delay must be at least the request timeout.
-        let longest = self.request_timeout_ms.unwrap_or(5_000);
+        let min = self.request_timeout_ms.unwrap_or(5_000);
         match self.reap_after_ms {
-            Some(after) if after != 0 && !(longest..=REAP_LIMIT_MS).contains(&after) => Err(format!(
-                "reap_after_ms: {after} is not allowed; expected 0 (never) and {longest} \
-                 (request_timeout_ms)..={REAP_LIMIT_MS}"
-            )),
+            Some(value) if value != 0 && !(min..=REAP_LIMIT_MS).contains(&value) => {
+                Err(ConfigError::ReapAfter { value, min })
+            }
             _ => Ok(()),
         }
     }
 }
 
 impl Member {
-    fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<(), ConfigError> {
         check_name("member.name", &self.name)?;
         if self.weight == Some(0) {
-            return Err("member.weight: 0 is not allowed; expected 1..=65535".into());
+            return Err(ConfigError::OutOfRange {
+                key: "member.weight",
+                value: 0,
+                min: 1,
+                max: u16::MAX.into(),
+            });
         }
         self.zone.iter().try_for_each(|zone| check_name("member.zone", zone))
     }
 }
 
-fn check_name(key: &str, name: &str) -> Result<(), String> {
+fn check_name(key: &'static str, name: &str) -> Result<(), ConfigError> {
     match name {
-        "" => Err(format!("{key}: must not be empty")),
-        _ if name.len() > NAME_BYTES_MAX => {
-            Err(format!("{key}: {} bytes is too long; the limit is {NAME_BYTES_MAX}", name.len()))
-        }
+        "" => Err(ConfigError::EmptyName { key }),
+        _ if name.len() > NAME_BYTES_MAX => Err(ConfigError::NameTooLong { key, bytes: name.len() }),
         _ => Ok(()),
     }
 }

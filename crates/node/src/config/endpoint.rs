@@ -55,16 +55,20 @@ impl From<SocketAddr> for Endpoint {
     }
 }
 
-impl FromStr for Endpoint {
-    type Err = String;
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text:?} is not an address; use HOST:PORT, such as 10.0.0.1:8099 or n1.example.org:8099")]
+pub struct InvalidEndpoint {
+    text: String,
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromStr for Endpoint {
+    type Err = InvalidEndpoint;
+
+    fn from_str(text: &str) -> Result<Self, InvalidEndpoint> {
         if let Ok(address) = text.parse::<SocketAddr>() {
             return Ok(address.into());
         }
-        let invalid = || {
-            format!("{text:?} is not an address; use HOST:PORT, such as 10.0.0.1:8099 or n1.example.org:8099")
-        };
+        let invalid = || InvalidEndpoint { text: text.to_owned() };
         let (name, port) = text.rsplit_once(':').ok_or_else(invalid)?;
         let port = port.parse().ok().filter(|port| *port != 0).ok_or_else(invalid)?;
         let is_label = |label: &str| {
@@ -84,9 +88,9 @@ impl FromStr for Endpoint {
 }
 
 impl TryFrom<String> for Endpoint {
-    type Error = String;
+    type Error = InvalidEndpoint;
 
-    fn try_from(text: String) -> Result<Self, String> {
+    fn try_from(text: String) -> Result<Self, InvalidEndpoint> {
         text.parse()
     }
 }

@@ -5,7 +5,7 @@
 use cartwheel_toml::Mistake;
 use toml::{Table, Value};
 
-use super::{ConfigFile, parse, with_key};
+use super::{ConfigError, ConfigFile, TomlError, parse};
 
 pub(super) const PREFIX: &str = "CARTWHEEL_SET_";
 
@@ -13,7 +13,7 @@ pub(super) const PREFIX: &str = "CARTWHEEL_SET_";
 pub(super) fn parse_with(
     text: &str,
     environment: impl IntoIterator<Item = (String, String)>,
-) -> Result<ConfigFile, String> {
+) -> Result<ConfigFile, ConfigError> {
     let mut variables: Vec<Variable> = environment
         .into_iter()
         .filter_map(|(name, value)| Some((name.strip_prefix(PREFIX)?.to_owned(), value)))
@@ -29,8 +29,8 @@ pub(super) fn parse_with(
         match (0..variables.len()).find(has_same_error).unwrap_or(variables.len()).checked_sub(1) {
             None => parse(text).err().unwrap_or(why),
             Some(culprit) => {
-                let (name, value) = &variables[culprit];
-                format!("{PREFIX}{name}={value:?} (environment): {why}")
+                let (name, value) = variables[culprit].clone();
+                ConfigError::Variable { name, value, error: Box::new(why) }
             }
         }
     })
@@ -40,7 +40,7 @@ pub(super) fn parse_with(
 type Variable = (String, String);
 
 /// Applies `variables` to the file's table.
-fn merge(file: &Table, variables: &[Variable]) -> Result<ConfigFile, String> {
+fn merge(file: &Table, variables: &[Variable]) -> Result<ConfigFile, ConfigError> {
     let text = |value: &String| Value::String(value.clone());
     let mut values: Vec<Value> =
         variables.iter().map(|(_, value)| parse_value(value).unwrap_or_else(|| text(value))).collect();
@@ -55,7 +55,7 @@ fn merge(file: &Table, variables: &[Variable]) -> Result<ConfigFile, String> {
             Err(Mistake::Value { path, message }) => (path, message),
             Err(Mistake::Syntax { message, .. }) => (String::new(), message),
         };
-        let why = with_key(&path, &message);
+        let why = ConfigError::Toml(TomlError { line: None, key: path.clone(), message });
         // A value such as `7` may have been meant as a string.
         match variables.iter().rposition(|(name, _)| is_within(&path, name)) {
             Some(index) if errors[index].is_none() && !values[index].is_str() => {
@@ -80,14 +80,14 @@ fn is_within(path: &str, name: &str) -> bool {
 }
 
 /// `name` is the variable's name without the prefix.
-fn override_setting(table: &mut Table, name: &str, value: Value) -> Result<(), String> {
+fn override_setting(table: &mut Table, name: &str, value: Value) -> Result<(), ConfigError> {
     let name = name.to_ascii_lowercase();
     let mut tables: Vec<&str> = name.split("__").collect();
     let key = tables.pop().unwrap_or_default();
     let mut inner = table;
     for name in tables {
         let entry = inner.entry(name).or_insert_with(|| Value::Table(Table::new()));
-        inner = entry.as_table_mut().ok_or_else(|| format!("{name} is not a table"))?;
+        inner = entry.as_table_mut().ok_or_else(|| ConfigError::NotATable { key: name.to_owned() })?;
     }
     inner.insert(key.to_owned(), value);
     Ok(())
@@ -109,7 +109,7 @@ mod tests {
         peer = "127.0.0.1:8099"
     "#;
 
-    fn override_with(pairs: &[(&str, &str)]) -> Result<ConfigFile, String> {
+    fn override_with(pairs: &[(&str, &str)]) -> Result<ConfigFile, ConfigError> {
         parse_with(FILE, pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())))
     }
 
@@ -150,12 +150,13 @@ mod tests {
             parse_with(&partial_file, pairs.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())))
         };
         assert!(with_ca(&[]).expect("valid").tls.is_some());
-        let why = with_ca(&[("CARTWHEEL_SET_W", "some")]).expect_err("refused");
+        let why = with_ca(&[("CARTWHEEL_SET_W", "some")]).expect_err("refused").to_string();
         assert!(why.starts_with("CARTWHEEL_SET_W=\"some\" (environment): w: "), "{why}");
-        let why = override_with(&variables[..2]).expect_err("refused");
+        let why = override_with(&variables[..2]).expect_err("refused").to_string();
         assert!(why.ends_with(" (environment): tls: missing field `key`"), "{why}");
-        let why =
-            parse_with(&partial_file, [("CARTWHEEL_SET_N".to_owned(), "1".to_owned())]).expect_err("refused");
+        let why = parse_with(&partial_file, [("CARTWHEEL_SET_N".to_owned(), "1".to_owned())])
+            .expect_err("refused")
+            .to_string();
         assert!(why.contains("missing field `ca`") && !why.contains("environment"), "{why}");
     }
 
@@ -166,7 +167,7 @@ mod tests {
             ("CARTWHEEL_SET_PARTITIONS", "many", "partitions: invalid type: string \"many\""),
             ("CARTWHEEL_SET_HTTP__PORT", "1", "http is not a table"),
         ] {
-            let why = override_with(&[(name, value)]).expect_err("refused");
+            let why = override_with(&[(name, value)]).expect_err("refused").to_string();
             assert!(
                 why.starts_with(&format!("{name}={value:?} (environment): ")) && why.contains(words),
                 "{why}"

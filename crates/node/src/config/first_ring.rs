@@ -3,24 +3,36 @@
 use std::collections::BTreeSet;
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::ring::{Claimant, HOMES_MAX, PREFERENCE_LIST_MAX, Ring, RingEpoch};
+use cartwheel_core::ring::{Claimant, HOMES_MAX, PREFERENCE_LIST_MAX, Ring, RingEpoch, RingError};
 
-use super::{ConfigFile, Member};
+use super::{ConfigError, ConfigFile, Member};
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum FirstHomesError {
+    #[error("{list:?} is not allowed; expected {length} different members")]
+    InvalidList { list: Vec<String>, length: usize },
+    #[error("{lists} lists are too many; the limit is {partitions} (partitions)")]
+    TooManyLists { lists: usize, partitions: usize },
+    #[error("{length} names in a list are too many; the limit is {length_max}")]
+    ListTooLong { length: usize, length_max: usize },
+    #[error(transparent)]
+    Ring(#[from] RingError),
+}
 
 impl ConfigFile {
-    pub(super) fn first_ring(&self) -> Result<Ring, String> {
+    pub(super) fn first_ring(&self) -> Result<Ring, ConfigError> {
         let members: Vec<NodeId> = self.members.iter().map(Member::id).collect();
-        Ring::new(&members, self.partitions, self.n).map_err(|error| format!("partitions: {error}"))?;
+        Ring::new(&members, self.partitions, self.n).map_err(ConfigError::Partitions)?;
         // A joining node may list only some of the members, and learns the ring from them.
         if !self.first_homes.is_empty() && self.is_founder() {
-            return self.listed_ring().map_err(|why| format!("first_homes: {why}"));
+            return self.listed_ring().map_err(ConfigError::FirstHomes);
         }
         let claimants: Vec<Claimant> =
             self.members.iter().map(|member| member.share().claimant(member.id())).collect();
         Ok(Ring::founded(&claimants, self.partitions, self.n))
     }
 
-    fn listed_ring(&self) -> Result<Ring, String> {
+    fn listed_ring(&self) -> Result<Ring, FirstHomesError> {
         let lists = &self.first_homes;
         let partitions = self.partitions as usize;
         let founders: BTreeSet<&String> = self.members.iter().map(|member| &member.name).collect();
@@ -29,18 +41,17 @@ impl ConfigFile {
             list.len() == length && founders.iter().filter(|name| list.contains(name)).count() == length
         };
         if let Some(list) = lists.iter().find(|list| !is_valid(list)) {
-            return Err(format!("{list:?} is not allowed; expected {length} different members"));
+            return Err(FirstHomesError::InvalidList { list: list.clone(), length });
         }
         if lists.len() > partitions {
-            return Err(format!("{} lists are too many; the limit is {partitions} (partitions)", lists.len()));
+            return Err(FirstHomesError::TooManyLists { lists: lists.len(), partitions });
         }
         let length_max = PREFERENCE_LIST_MAX.min(HOMES_MAX / partitions);
         if length > length_max {
-            return Err(format!("{length} names in a list are too many; the limit is {length_max}"));
+            return Err(FirstHomesError::ListTooLong { length, length_max });
         }
         let homes = lists.iter().cycle().take(partitions).flatten().map(|name| NodeId::from_name(name));
-        Ring::from_homes(RingEpoch::FIRST, self.partitions, homes.collect(), None)
-            .map_err(|error| error.to_string())
+        Ok(Ring::from_homes(RingEpoch::FIRST, self.partitions, homes.collect(), None)?)
     }
 }
 
@@ -52,7 +63,7 @@ mod tests {
 
     use super::*;
 
-    fn ring(lists: &[&str]) -> Result<Ring, String> {
+    fn ring(lists: &[&str]) -> Result<Ring, ConfigError> {
         let address = |port| SocketAddr::from(([127, 0, 0, 1], port));
         let members = (1..).zip(["a", "b", "c"]).map(|(port, name)| Member::new(name.into(), address(port)));
         let file = ConfigFile::new("shop".into(), "a".into(), address(9), address(1), members.collect());
@@ -76,7 +87,7 @@ mod tests {
             (&["abc"], "2 different members"),
             (&["ab", "bc", "ca"].repeat(3), "9 lists are too many"),
         ] {
-            assert!(ring(lists).is_err_and(|error| error.contains(why)), "{lists:?}");
+            assert!(ring(lists).is_err_and(|error| error.to_string().contains(why)), "{lists:?}");
         }
     }
 }

@@ -2,12 +2,14 @@
 //!
 //! Valid new content replaces the old. If it is invalid, the node keeps the old content and logs the error once. An operator may replace several files one by one, so invalid content is only logged if it is unchanged at the next check.
 
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::error::FileError;
 use crate::sync::lock;
 
 pub(crate) const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
@@ -19,20 +21,25 @@ pub(crate) struct FileContent {
 }
 
 impl FileContent {
-    pub fn read(path: &Path) -> Result<Self, String> {
+    pub fn read<E>(path: &Path) -> Result<Self, FileError<E>> {
         let bytes =
-            std::fs::read(path).map_err(|error| format!("{}: cannot be read: {error}", path.display()))?;
+            std::fs::read(path).map_err(|error| FileError::Unreadable { path: path.to_owned(), error })?;
         Ok(Self { path: path.to_owned(), bytes })
+    }
+
+    /// Attributes `error` to this file.
+    pub fn invalid<E>(&self, error: E) -> FileError<E> {
+        FileError::invalid(&self.path, error)
     }
 }
 
-type Parser<T> = Box<dyn Fn(&[FileContent], Option<&T>) -> Result<T, String> + Send + Sync>;
+type Parser<T, E> = Box<dyn Fn(&[FileContent], Option<&T>) -> Result<T, FileError<E>> + Send + Sync>;
 
-pub(crate) struct ReloadedFiles<T> {
+pub(crate) struct ReloadedFiles<T, E> {
     /// What the files contain, for the log, such as `certificates`.
     subject: &'static str,
     paths: Vec<PathBuf>,
-    parse: Parser<T>,
+    parse: Parser<T, E>,
     present: RwLock<Arc<T>>,
     hashes: Mutex<ContentHashes>,
 }
@@ -43,7 +50,7 @@ struct ContentHashes {
     invalid: Option<(u64, bool)>,
 }
 
-impl<T> std::fmt::Debug for ReloadedFiles<T> {
+impl<T, E> std::fmt::Debug for ReloadedFiles<T, E> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         // Omit the content, which may include private keys or password hashes.
         f.debug_struct("ReloadedFiles")
@@ -53,13 +60,13 @@ impl<T> std::fmt::Debug for ReloadedFiles<T> {
     }
 }
 
-impl<T: Send + Sync + 'static> ReloadedFiles<T> {
+impl<T: Send + Sync + 'static, E: Display + 'static> ReloadedFiles<T, E> {
     /// Loads the files for the first time. `parse` receives their contents in the order of `paths` and, on a reload, the value being replaced. Errors give the file and the problem.
     pub fn open(
         subject: &'static str,
         paths: Vec<PathBuf>,
-        parse: impl Fn(&[FileContent], Option<&T>) -> Result<T, String> + Send + Sync + 'static,
-    ) -> Result<Arc<Self>, String> {
+        parse: impl Fn(&[FileContent], Option<&T>) -> Result<T, FileError<E>> + Send + Sync + 'static,
+    ) -> Result<Arc<Self>, FileError<E>> {
         let files = read(&paths)?;
         let present = RwLock::new(Arc::new(parse(&files, None)?));
         let hashes = Mutex::new(ContentHashes { valid: fingerprint(&files), invalid: None });
@@ -73,9 +80,10 @@ impl<T: Send + Sync + 'static> ReloadedFiles<T> {
     /// Re-reads the files, and adopts their content if it has changed and is valid. Blocks the thread.
     pub fn reload(&self) {
         let mut hashes = lock(&self.hashes);
-        let files = read(&self.paths);
+        let files = read::<E>(&self.paths);
         // Treat a read error like any other invalid content.
-        let hash = files.as_ref().map_or_else(|why| xxh3_64(why.as_bytes()), |files| fingerprint(files));
+        let hash =
+            files.as_ref().map_or_else(|why| xxh3_64(why.to_string().as_bytes()), |files| fingerprint(files));
         if hash == hashes.valid {
             hashes.invalid = None;
             return;
@@ -91,7 +99,7 @@ impl<T: Send + Sync + 'static> ReloadedFiles<T> {
                 Some((last_hash, false)) if last_hash == hash => {
                     tracing::error!(
                         what = self.subject,
-                        error = why,
+                        error = why.to_string(),
                         "files have changed and are invalid; their previous content is still used"
                     );
                     hashes.invalid = Some((hash, true));
@@ -116,7 +124,7 @@ impl<T: Send + Sync + 'static> ReloadedFiles<T> {
     }
 }
 
-fn read(paths: &[PathBuf]) -> Result<Vec<FileContent>, String> {
+fn read<E>(paths: &[PathBuf]) -> Result<Vec<FileContent>, FileError<E>> {
     paths.iter().map(|path| FileContent::read(path)).collect()
 }
 
@@ -129,9 +137,9 @@ fn fingerprint(files: &[FileContent]) -> u64 {
 mod tests {
     use super::*;
 
-    fn number(files: &[FileContent], _: Option<&u32>) -> Result<u32, String> {
+    fn number(files: &[FileContent], _: Option<&u32>) -> Result<u32, FileError<std::num::ParseIntError>> {
         let text = String::from_utf8_lossy(&files[0].bytes).into_owned();
-        text.parse().map_err(|error| format!("{}: {error}", files[0].path.display()))
+        text.parse().map_err(|error| files[0].invalid(error))
     }
 
     #[test]
@@ -156,6 +164,6 @@ mod tests {
     fn an_error_on_the_first_read_includes_the_path() {
         let why =
             ReloadedFiles::open("number", vec!["/nowhere/number".into()], number).expect_err("no such file");
-        assert!(why.starts_with("/nowhere/number: cannot be read: "), "{why}");
+        assert!(why.to_string().starts_with("/nowhere/number: cannot be read: "), "{why}");
     }
 }

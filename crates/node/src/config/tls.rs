@@ -3,7 +3,7 @@ use std::path::{Path, PathBuf};
 use rustls::pki_types::DnsName;
 use serde::{Deserialize, Serialize};
 
-use super::ConfigFile;
+use super::{ConfigError, ConfigFile};
 
 /// The PEM files for peer connections. Paths are relative to the configuration file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,14 +59,10 @@ impl ConfigFile {
     }
 
     /// Checks that `https` and `client_tls` are consistent and, with peer TLS, that every node name can appear in a certificate.
-    pub(super) fn check_tls(&self) -> Result<(), String> {
+    pub(super) fn check_tls(&self) -> Result<(), ConfigError> {
         match (&self.https, &self.client_tls) {
-            (Some(_), None) => {
-                return Err("https: needs a [client_tls] with certificate and key".to_owned());
-            }
-            (None, Some(_)) if self.pb.is_none() => {
-                return Err("client_tls: no listener uses it; set https or pb".to_owned());
-            }
+            (Some(_), None) => return Err(ConfigError::HttpsWithoutTls),
+            (None, Some(_)) if self.pb.is_none() => return Err(ConfigError::UnusedClientTls),
             _ => {}
         }
         if self.tls.is_none() {
@@ -75,9 +71,7 @@ impl ConfigFile {
         let named = self.members.iter().map(|member| ("member.name", &member.name));
         for (key, name) in named.chain([("node", &self.node)]) {
             if !is_provable(name) {
-                return Err(format!(
-                    "{key}: a certificate cannot name {name:?}; [tls] requires DNS names: letters, digits, - and ."
-                ));
+                return Err(ConfigError::NotADnsName { key, name: name.clone() });
             }
         }
         Ok(())

@@ -12,12 +12,18 @@ pub(crate) struct WebOrigin {
     port: u16,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text:?} is not an origin, such as \"https://shop.example:8443\"")]
+pub struct InvalidOrigin {
+    text: String,
+}
+
 impl FromStr for WebOrigin {
-    type Err = String;
+    type Err = InvalidOrigin;
 
     /// Parses an origin such as `https://shop.example` or `http://10.0.0.1:8098`, or a page's URL.
-    fn from_str(text: &str) -> Result<Self, String> {
-        let invalid = || format!("{text:?} is not an origin, such as \"https://shop.example:8443\"");
+    fn from_str(text: &str) -> Result<Self, InvalidOrigin> {
+        let invalid = || InvalidOrigin { text: text.to_owned() };
         let uri: Uri = text.parse().map_err(|_| invalid())?;
         let is_tls = match uri.scheme_str() {
             Some("http") => false,

@@ -223,10 +223,7 @@ fn difference(peer: &str, clock: ClockReport) -> String {
 
 fn catching_up(node: &NodeFacts) -> Outcome {
     if node.partitions_recovering > 0 {
-        Outcome::Failed(format!(
-            "it is missing data; partitions to recover: {}",
-            node.partitions_recovering
-        ))
+        Outcome::Failed(format!("it is missing data; partitions to recover: {}", node.partitions_recovering))
     } else if node.fetches > 0 {
         Outcome::Failed(format!("it is fetching data from other homes; exchanges left: {}", node.fetches))
     } else {

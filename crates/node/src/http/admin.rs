@@ -154,9 +154,8 @@ impl ClientApi {
     ) -> Result<Response, AdminError> {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
         if name.is_empty() || name.len() > 128 || name.starts_with('.') || !name.bytes().all(is_plain) {
-            let message = format!(
-                "name {name:?}; expected 1 to 128 letters, digits, -, _ and ., not starting with ."
-            );
+            let message =
+                format!("name {name:?}; expected 1 to 128 letters, digits, -, _ and ., not starting with .");
             return Err(AdminError::new("invalid", message));
         }
         let permit = self.inspect()?;

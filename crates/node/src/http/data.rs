@@ -91,8 +91,9 @@ impl ClientConnection {
         let Page { found, next } = self.read_page(&bucket, names).await?;
         if path == "export" {
             let lines = found.into_iter().map(|(key, answer)| KeyLine::encode(&key, answer.siblings));
-            let lines: Result<Vec<KeyLine>, String> = lines.collect();
-            return Ok(json(&Page { found: lines.map_err(|why| AdminError::new("invalid", why))?, next })?);
+            let lines: Result<Vec<KeyLine>, _> = lines.collect();
+            let found = lines.map_err(|error| AdminError::new("invalid", error.to_string()))?;
+            return Ok(json(&Page { found, next })?);
         }
         if action == Action::DeleteKeys {
             self.delete_all(&found).await?;

@@ -54,7 +54,10 @@ impl ChunkSender {
             match result {
                 Ok(()) => _ = self.0.send(None).await,
                 Err(Denial { reason, .. }) => {
-                    tracing::warn!(reason, "a listing was cut off, because its user has lost the permission");
+                    tracing::warn!(
+                        reason = reason.to_string(),
+                        "a listing was cut off, because its user has lost the permission"
+                    );
                 }
             }
         });
@@ -142,6 +145,7 @@ mod tests {
 
     use super::*;
     use crate::connection_limiter::ConnectionLimiter;
+    use crate::security::DenialReason;
 
     async fn streamed_body() -> (ChunkSender, StreamedBody) {
         let permit = Arc::new(ConnectionLimiter::new(1, 1).acquire().await);
@@ -167,7 +171,7 @@ mod tests {
         let chunks = sender.clone();
         sender.finish_after(async move {
             chunks.send("one".into()).await;
-            Err(Denial { refusal: Refusal::Unauthenticated, reason: String::new() })
+            Err(Denial { refusal: Refusal::Unauthenticated, reason: DenialReason::SecurityTurnedOn })
         });
         assert!(body.collect().await.is_err(), "a client must not mistake a partial list for a complete one");
     }

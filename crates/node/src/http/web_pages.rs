@@ -10,7 +10,7 @@ use http::header::{HOST, ORIGIN, REFERER};
 use http::request::Parts;
 
 use crate::config::web_origin::WebOrigin;
-use crate::security::Denial;
+use crate::security::{Denial, DenialReason};
 use crate::tls::Proof;
 
 /// Accepts a request if it is read-only, does not come from a web page, or comes from a page of this node or an allowed origin.
@@ -26,7 +26,7 @@ pub(super) fn check(head: &Parts, proof: &Proof, allowed_origins: &[WebOrigin]) 
         if !page.parse().is_ok_and(is_allowed) {
             let text = "Web pages from other origins may not change data, unless they are listed in web_origins in \
                         the node's configuration.\n";
-            let reason = format!("the request's origin is not in web_origins: {page:?}");
+            let reason = DenialReason::WebOrigin { page: page.into_owned() };
             return Err(Denial { refusal: Refusal::Forbidden(text.to_owned()), reason });
         }
     }

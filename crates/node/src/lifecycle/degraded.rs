@@ -154,7 +154,9 @@ fn respond(path: &str, pages: &Pages) -> Response<Full<Bytes>> {
             let mut response = ok(pages.why.clone());
             *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
             let error = HeaderValue::try_from(ClientError::StorageFailed.to_string());
-            response.headers_mut().extend(error.map(|value| (HeaderName::from_static("x-cartwheel-error"), value)));
+            response
+                .headers_mut()
+                .extend(error.map(|value| (HeaderName::from_static("x-cartwheel-error"), value)));
             pages.code.add_to(response)
         }
     }

@@ -1,13 +1,13 @@
 //! Restoring data to a stopped node, from a backup or a quarantined data directory.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::membership::base_name;
 use cartwheel_core::version::Policy;
-use cartwheel_store::{Identity, Novelty, OpenError, Store, VerifiedBackup};
+use cartwheel_store::{Identity, Novelty, OpenError, ReadBackError, Store, VerifiedBackup};
 
 use crate::config::Settings;
 use crate::lifecycle::start::open_store;
@@ -19,23 +19,68 @@ pub enum RestoreTarget<'a> {
     Another(&'a str),
 }
 
+/// Why data could not be restored or read back.
+#[derive(Debug, thiserror::Error)]
+pub enum RestoreError {
+    #[error(
+        "{} is not a backup: it does not exist; this node writes its backups to {}",
+        backup.display(),
+        backups.display()
+    )]
+    Missing { backup: PathBuf, backups: PathBuf },
+    #[error("{} is not a backup: it has no identity", backup.display())]
+    NoIdentity { backup: PathBuf },
+    #[error("{}: {mismatch}", backup.display())]
+    Names { backup: PathBuf, mismatch: Box<NameMismatch> },
+    #[error("{} has no cluster state; run the node for a few seconds, then stop it", data.display())]
+    NeverStarted { data: PathBuf },
+    #[error("{0}; stop the node first")]
+    Running(OpenError),
+    #[error(transparent)]
+    Open(#[from] OpenError),
+    #[error(transparent)]
+    Restore(#[from] cartwheel_store::RestoreError),
+    #[error(transparent)]
+    ReadBack(#[from] ReadBackError),
+}
+
+/// A conflict between the names in a backup, in the configuration, and in `--as`.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NameMismatch {
+    #[error("the backup is from cluster {name:?}; --as needs a different name")]
+    SameCluster { name: String },
+    #[error(
+        "--as is {name:?}, but the configuration is for cluster {cluster:?}; set cluster = {name:?} in it"
+    )]
+    NotConfigured { name: String, cluster: String },
+    #[error(
+        "the backup is from node {:?} of cluster {:?}; the configuration is for {node:?} of {cluster:?}{}",
+        owner.node,
+        owner.cluster,
+        if owner.node == *node { format!("; --as {cluster} restores it as a new cluster") } else { String::new() }
+    )]
+    OtherOwner { owner: Identity, cluster: String, node: String },
+}
+
 /// Copies a backup into the node's data directory. The node must be stopped and have no data. On error, nothing is changed.
-pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Result<(), String> {
-    let path = backup.display();
+pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Result<(), RestoreError> {
     if !backup.exists() {
-        let backups = settings.file.backups.display();
-        return Err(format!(
-            "{path} is not a backup: it does not exist; this node writes its backups to {backups}"
-        ));
+        return Err(RestoreError::Missing {
+            backup: backup.to_owned(),
+            backups: settings.file.backups.clone(),
+        });
     }
-    let owner = Store::owner(backup).map_err(|error| error.to_string())?;
-    let owner = owner.ok_or_else(|| format!("{path} is not a backup: it has no identity"))?;
+    let owner =
+        Store::owner(backup)?.ok_or_else(|| RestoreError::NoIdentity { backup: backup.to_owned() })?;
     let mut settings = settings.clone();
     if base_name(&owner.node) == settings.file.node {
         settings.rename(&owner.node);
     }
     let file = &settings.file;
-    check_names(&owner, &file.cluster, &file.node, target).map_err(|why| format!("{path}: {why}"))?;
+    check_names(&owner, &file.cluster, &file.node, target).map_err(|mismatch| RestoreError::Names {
+        backup: backup.to_owned(),
+        mismatch: Box::new(mismatch),
+    })?;
     let configured: Vec<NodeId> = file.members.iter().map(crate::config::Member::id).collect();
     let own = settings.core.node;
     let change = |before: Cluster| {
@@ -50,12 +95,12 @@ pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Res
         cluster
     };
     let identity = Identity { cluster: file.cluster.clone(), node: file.node.clone() };
-    Store::restore(backup, &file.data, &identity, change).map_err(|error| error.to_string())
+    Ok(Store::restore(backup, &file.data, &identity, change)?)
 }
 
 /// Verifies `backup` by reading all of it, calling `progress` with the number of records read so far. The error describes what is missing or damaged.
-pub fn verify_backup(backup: &Path, progress: impl Fn(u64)) -> Result<VerifiedBackup, String> {
-    Store::verify(backup, progress).map_err(|error| error.to_string())
+pub fn verify_backup(backup: &Path, progress: impl Fn(u64)) -> Result<VerifiedBackup, OpenError> {
+    Store::verify(backup, progress)
 }
 
 /// Merges those records from the directory `old` that `takes` accepts into the node's data. The node must be stopped. Returns the number of unreadable regions.
@@ -63,10 +108,10 @@ pub fn read_back(
     settings: &Settings,
     old: &Path,
     takes: impl FnMut(&Key, Novelty) -> bool,
-) -> Result<u64, String> {
+) -> Result<u64, RestoreError> {
     let (_, policy) = stopped_node(settings)?;
-    let store = open_store(&settings.clone().of_data()).map_err(|error| error.to_string())?;
-    store.read_back(old, policy, takes).map_err(|error| error.to_string())
+    let store = open_store(&settings.clone().of_data())?;
+    Ok(store.read_back(old, policy, takes)?)
 }
 
 /// Reports what [`read_back`] would find, without changing any files.
@@ -74,51 +119,44 @@ pub fn preview_read_back(
     settings: &Settings,
     old: &Path,
     report: impl FnMut(&Key, Novelty),
-) -> Result<u64, String> {
+) -> Result<u64, RestoreError> {
     let (owner, policy) = stopped_node(settings)?;
-    Store::compare((&settings.file.data, &owner), old, policy, report).map_err(|error| error.to_string())
+    Ok(Store::compare((&settings.file.data, &owner), old, policy, report)?)
 }
 
 /// Returns the owner of the node's data, and a function that gives each key's policy.
-fn stopped_node(settings: &Settings) -> Result<(Identity, impl Fn(&Key) -> Policy), String> {
+fn stopped_node(settings: &Settings) -> Result<(Identity, impl Fn(&Key) -> Policy), RestoreError> {
     let data = &settings.file.data;
-    let unstarted = || {
-        format!("{} has no cluster state; run the node for a few seconds, then stop it", data.display())
-    };
-    let owner = Store::owner(data).map_err(|error| error.to_string())?.ok_or_else(unstarted)?;
+    let unstarted = || RestoreError::NeverStarted { data: data.clone() };
+    let owner = Store::owner(data)?.ok_or_else(unstarted)?;
     let cluster = Store::saved_cluster(data).map_err(|error| match error {
-        OpenError::InUse { .. } => format!("{error}; stop the node first"),
-        error => error.to_string(),
+        OpenError::InUse { .. } => RestoreError::Running(error),
+        error => error.into(),
     })?;
     let cluster = cluster.ok_or_else(unstarted)?;
     let defaults = settings.core.effective_props();
     Ok((owner, move |key: &Key| cluster.effective_props(key, &defaults).policy))
 }
 
-fn check_names(owner: &Identity, cluster: &str, node: &str, target: RestoreTarget) -> Result<(), String> {
+fn check_names(
+    owner: &Identity,
+    cluster: &str,
+    node: &str,
+    target: RestoreTarget,
+) -> Result<(), NameMismatch> {
     if let RestoreTarget::Another(name) = target {
         if name == owner.cluster {
-            return Err(format!("the backup is from cluster {name:?}; --as needs a different name"));
+            return Err(NameMismatch::SameCluster { name: name.to_owned() });
         }
         if name != cluster {
-            return Err(format!(
-                "--as is {name:?}, but the configuration is for cluster {cluster:?}; set cluster = {name:?} in it"
-            ));
+            return Err(NameMismatch::NotConfigured { name: name.to_owned(), cluster: cluster.to_owned() });
         }
     }
     let is_right_cluster = owner.cluster == cluster || target != RestoreTarget::Itself;
     if is_right_cluster && owner.node == node {
         return Ok(());
     }
-    let Identity { cluster: of_cluster, node: of_node } = owner;
-    let advice = if owner.node == node {
-        format!("; --as {cluster} restores it as a new cluster")
-    } else {
-        String::new()
-    };
-    Err(format!(
-        "the backup is from node {of_node:?} of cluster {of_cluster:?}; the configuration is for {node:?} of {cluster:?}{advice}"
-    ))
+    Err(NameMismatch::OtherOwner { owner: owner.clone(), cluster: cluster.to_owned(), node: node.to_owned() })
 }
 
 #[cfg(test)]
@@ -138,7 +176,7 @@ mod tests {
             ("shop", "n1", RestoreTarget::Another("test"), r#"set cluster = "test" in it"#),
             ("shop", "n1", RestoreTarget::Another("shop"), "--as needs a different name"),
         ] {
-            let refused = check(cluster, node, target).expect_err(why);
+            let refused = check(cluster, node, target).expect_err(why).to_string();
             assert!(refused.contains(why), "{refused}");
         }
     }

@@ -12,7 +12,7 @@ use cartwheel_core::internal::{Node, Outbox, StorageCompletion};
 use cartwheel_core::membership::{BootId, Cluster, MemberStatus, base_name};
 use cartwheel_riak::index;
 use cartwheel_store::{
-    Identity, Indexing, OpenError, OpenedStore, RebuildReport, ScrubSettings, Store, StoreHandle,
+    CloseError, Identity, Indexing, OpenError, OpenedStore, RebuildReport, ScrubSettings, Store, StoreHandle,
 };
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -25,6 +25,7 @@ use crate::clients::current_defaults::CurrentDefaults;
 use crate::clients::port::{ClientPort, Protocol};
 use crate::config::{Member, Settings};
 use crate::connection_limiter::ConnectionLimiter;
+use crate::error::FileError;
 use crate::health::monitor;
 use crate::lifecycle::degraded;
 use crate::lifecycle::stop::StopSignal;
@@ -39,11 +40,11 @@ use crate::peers::listener::{self, Inbox};
 use crate::peers::saved_cluster::SavedCluster;
 use crate::planted_bugs::PlantedBug;
 use crate::runtime::{self, JoinSet};
-use crate::security::{Gate, SharedPolicy};
+use crate::security::{Gate, SecurityFileError, SharedPolicy};
 use crate::server::events::EventLog;
 use crate::server::flight::Flight;
-use crate::server::{ClientCall, Inputs, MESSAGES_MAX, Server, PauseDetector};
-use crate::tls::{Certificates, Transport};
+use crate::server::{ClientCall, Inputs, MESSAGES_MAX, PauseDetector, Server};
+use crate::tls::{Certificates, TlsFileError, Transport};
 
 const NODE_REQUESTS_MAX: usize = 16;
 /// How long a stopping node waits for in-flight requests to finish and client connections to close.
@@ -65,11 +66,11 @@ pub enum StartError {
     )]
     Shape { key: &'static str, asked: u32, kept: u32 },
     #[error("tls: {0}")]
-    Tls(String),
+    Tls(FileError<TlsFileError>),
     #[error("client_tls: {0}")]
-    ClientTls(String),
+    ClientTls(FileError<TlsFileError>),
     #[error("security: {0}")]
-    Security(String),
+    Security(FileError<SecurityFileError>),
     #[error("cannot start the store's threads: {0}")]
     Threads(io::Error),
 }
@@ -101,10 +102,15 @@ pub enum RunError {
     Gone { name: String, members: Vec<Member> },
     /// The node hit a bug or a contract violation. Had it continued, it might have acknowledged writes that are not durable.
     #[error("the node crashed: {0}")]
-    Broken(String),
+    Crashed(JoinError),
+    #[error("the node crashed: it stopped without being told to")]
+    Exited,
     /// No acknowledged write is lost.
     #[error("the store was not closed cleanly: {0}")]
-    Close(String),
+    Close(CloseError),
+    /// No acknowledged write is lost.
+    #[error("the store was not closed cleanly: {0}")]
+    ClosePanicked(JoinError),
 }
 
 pub struct RunningNode {
@@ -150,7 +156,8 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     let (server_stop, server_signal) = StopSignal::channel();
     let file = &settings.file;
     let body_timeout = Duration::from_millis(file.body_timeout_ms);
-    let defaults = CurrentDefaults::new(boot.cluster.as_ref().map_or(file.n, |cluster| cluster.homes_per_key()));
+    let defaults =
+        CurrentDefaults::new(boot.cluster.as_ref().map_or(file.n, |cluster| cluster.homes_per_key()));
     let api = Arc::new(ClientApi {
         client_calls,
         node_requests,
@@ -177,7 +184,8 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     let inbox = Inbox { credentials, roster, rejections, peer_inputs, api: weak_api };
     let inputs = Inputs { client_calls: calls, peer: messages, completions, requests, stop: server_signal };
     let server = server(&settings, boot, store, peers, api.gate.shared.clone(), defaults, pauses);
-    let address_of = |listener: &Option<TcpListener>| listener.as_ref().and_then(|bound| bound.local_addr().ok());
+    let address_of =
+        |listener: &Option<TcpListener>| listener.as_ref().and_then(|bound| bound.local_addr().ok());
     let https_address = address_of(&https);
     let pb_address = address_of(&pb);
     let http_address = http.local_addr().unwrap_or(file.http);
@@ -342,7 +350,8 @@ fn open(
     completion_sender: mpsc::UnboundedSender<Vec<StorageCompletion>>,
 ) -> Result<(Boot, StoreHandle), StartError> {
     let mut opened = open_store(settings)?;
-    let interval = Some(Duration::from_millis(settings.file.scrub_interval_ms)).filter(|period| !period.is_zero());
+    let interval =
+        Some(Duration::from_millis(settings.file.scrub_interval_ms)).filter(|period| !period.is_zero());
     opened
         .scrub_regularly(ScrubSettings { interval, bytes_per_second: settings.file.scrub_bytes_per_second });
     opened.count_damage_in(Arc::clone(&settings.damaged_files));
@@ -463,15 +472,15 @@ impl RunningNode {
             result => return Err(run_error(result)),
         };
         self.listener.abort();
-        let closed = runtime::blocking(move || store.close().map_err(|error| error.to_string())).await;
-        closed.unwrap_or_else(|error| Err(error.to_string())).map_err(RunError::Close)
+        let closed = runtime::blocking(move || store.close()).await;
+        closed.map_err(RunError::ClosePanicked)?.map_err(RunError::Close)
     }
 }
 
 fn run_error(result: Result<Result<StoreHandle, RunError>, JoinError>) -> RunError {
     match result {
-        Ok(Ok(_)) => RunError::Broken("it stopped without being told to".to_owned()),
+        Ok(Ok(_)) => RunError::Exited,
         Ok(Err(error)) => error,
-        Err(error) => RunError::Broken(error.to_string()),
+        Err(error) => RunError::Crashed(error),
     }
 }

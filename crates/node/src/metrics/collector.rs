@@ -67,7 +67,11 @@ impl ReportCollector {
         )?;
         for (name, help, value) in [
             ("serves", SERVES_HELP, flag(report.serves)),
-            ("membership_idle", "Whether no membership or ring change is pending", flag(report.membership_idle)),
+            (
+                "membership_idle",
+                "Whether no membership or ring change is pending",
+                flag(report.membership_idle),
+            ),
             ("boot", "Times the data directory has been opened", report.about.boot as f64),
             ("requests_running", "Requests being coordinated or forwarded", report.requests_running as f64),
             ("storage_operations_running", "Storage operations in flight", report.storage_in_flight as f64),
@@ -76,7 +80,11 @@ impl ReportCollector {
         ] {
             out.gauge(name, help, value)?;
         }
-        out.counter("slow_requests", "Requests that took at least slow_request_ms", report.slow_requests.total)?;
+        out.counter(
+            "slow_requests",
+            "Requests that took at least slow_request_ms",
+            report.slow_requests.total,
+        )?;
         if let Some(background) = &report.background {
             out.gauge(
                 "background_rate_records_per_second",
@@ -100,12 +108,12 @@ impl ReportCollector {
         let bytes = report.hints.iter().map(|hint| (home(&hint.home), ConstGauge::new(hint.bytes as f64)));
         out.family("hints_bytes", "Size of the values with hints for another node", bytes)?;
         for (name, help, value) in [
-            ("handoff_partitions_open", "Partitions that may hold records for other nodes", report.handoff_open),
             (
-                "partitions_recovering",
-                "Partitions still to be fetched after a disk loss",
-                report.recovering,
+                "handoff_partitions_open",
+                "Partitions that may hold records for other nodes",
+                report.handoff_open,
             ),
+            ("partitions_recovering", "Partitions still to be fetched after a disk loss", report.recovering),
             (
                 "hash_trees_missing",
                 "Partitions whose Merkle trees are still being built after startup",

@@ -20,7 +20,7 @@ use crate::clients::connection::{ClientConnection, ConnectionEnd};
 use crate::clients::linger::discard_input;
 use crate::clients::write_timeout::WriteTimeoutStream;
 use crate::connection_limiter::{ConnectionState, EVICTED};
-use crate::security::{Denial, Login, LoginError, Principal, TOO_MANY_CHECKS};
+use crate::security::{Denial, DenialReason, Login, Principal};
 use crate::tls::{Proof, Stream, Transport};
 
 const FAILED_LOGINS_MAX: u8 = 3;
@@ -175,7 +175,7 @@ impl<'a> Session<'a> {
                 reason,
             }) => {
                 out.send(&self.error_message(&Refusal::Unauthenticated, true)).await?;
-                return Ok(NextAction::End(ConnectionEnd::Rejected(reason)));
+                return Ok(NextAction::End(ConnectionEnd::Rejected(reason.to_string())));
             }
             RequestFailure::Denied(Denial { refusal, reason }) => {
                 self.client.api.log_refusal(&self.client.origin, &reason);
@@ -270,12 +270,11 @@ impl<'a> Session<'a> {
                 out.send_bare(code::AUTH_RESP);
                 Ok(NextAction::Request)
             }
-            Err(LoginError::TooManyChecks) => {
-                self.client.api.log_refusal(&self.client.origin, TOO_MANY_CHECKS);
-                Err(Refusal::TooManyPasswordChecks.into())
-            }
-            Err(LoginError::Rejected(reason)) => {
+            Err(reason) => {
                 self.client.api.log_refusal(&self.client.origin, &reason);
+                if reason == DenialReason::TooManyChecks {
+                    return Err(Refusal::TooManyPasswordChecks.into());
+                }
                 self.failed_logins += 1;
                 Err(Refusal::AuthenticationFailed.into())
             }

@@ -16,7 +16,7 @@ use crate::connection_limiter::EVICTED;
 use crate::peers::callers::CallerTable;
 use crate::peers::frame::{self, FrameError, FrameReader};
 use crate::peers::saved_cluster::SavedCluster;
-use crate::tls::{Proof, Transport};
+use crate::tls::{Proof, TlsError, Transport};
 
 /// The first bytes of the protocol. HTTP and other protocols never start with them.
 const MAGIC: [u8; 8] = *b"\x89cwheel\n";
@@ -116,7 +116,7 @@ pub(crate) enum HandshakeError {
     #[error("speaks TLS; there is no [tls] in this node's configuration")]
     SpeaksTls,
     #[error("TLS: {0}")]
-    Tls(String),
+    Tls(TlsError),
     #[error("handshake cannot be decoded: {0}")]
     Decode(#[from] prost::DecodeError),
     #[error("handshake timed out")]
@@ -126,10 +126,10 @@ pub(crate) enum HandshakeError {
     #[error("too many unknown nodes are connected; the limit is {max}")]
     TooManyUnknown { max: usize },
     #[error("refused: {0}")]
-    Refused(String),
+    Refused(Rejection),
     /// This node has already accepted another process under the caller's name.
-    #[error("refused: {text}")]
-    CallerNameInUse { node: NodeId, text: String },
+    #[error("refused: {rejection}")]
+    CallerNameInUse { node: NodeId, rejection: Rejection },
     #[error("refused by the other side: {0}")]
     RefusedByPeer(String),
     /// The callee has already accepted another process under this node's name.
@@ -144,6 +144,31 @@ pub(crate) enum HandshakeError {
     Version(u32),
     #[error("it runs an older release, which does not support inquiries")]
     NoInquiries,
+}
+
+/// Why this node rejects a caller. The message is sent to the caller, so it appears in both logs.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Rejection {
+    #[error("cluster {theirs:?} called cluster {ours:?}")]
+    OtherCluster { theirs: String, ours: String },
+    #[error(
+        "two clusters are called {name:?}: a node of the one with identity {theirs} called one of {ours}"
+    )]
+    OtherIdentity { name: String, theirs: ClusterId, ours: ClusterId },
+    #[error("node {callee:?} was called here, but this is {node:?}")]
+    WrongCallee { callee: String, node: String },
+    #[error("a node that calls itself {caller:?} called {node:?}")]
+    InvalidName { caller: String, node: String },
+    #[error("the caller has no certificate for {caller:?}, but claims to be {caller:?}")]
+    UnprovenName { caller: String },
+    #[error(
+        "another process runs as {caller:?} and is connected here; a copy of its data must not run beside it"
+    )]
+    NameInUse { caller: String },
+    #[error("a node with {theirs} called one with {ours}")]
+    OtherShape { theirs: String, ours: String },
+    #[error("peer protocol {min}..={max} is not within {VERSIONS:?}")]
+    Version { min: u32, max: u32 },
 }
 
 impl HandshakeError {
@@ -217,22 +242,19 @@ impl Credentials {
         let hello: Hello = receive(reader).await?;
         let (version, callee) = match self.admit(&hello, proof) {
             Ok(admitted) => admitted,
-            Err(text) => {
-                send(writer, &Answer { refusal: text.clone(), ..Answer::default() }).await?;
-                return Err(HandshakeError::Refused(text));
+            Err(rejection) => {
+                send(writer, &Answer { refusal: rejection.to_string(), ..Answer::default() }).await?;
+                return Err(HandshakeError::Refused(rejection));
             }
         };
         // Reject the caller if another process has already been accepted under the same name. Older releases send no boot ID, so they are not checked. An inquiry must not affect which process is accepted.
         let node = NodeId::from_name(&hello.node);
         let boot = hello.boot().filter(|_| !hello.is_inquiry);
         if let Some(Err(BootConflict { by, is_proven })) = boot.map(|boot| self.callers.admit(node, boot)) {
-            let text = format!(
-                "another process runs as {:?} and is connected here; a copy of its data must not run beside it",
-                hello.node
-            );
+            let rejection = Rejection::NameInUse { caller: hello.node };
             let occupied = Some(ActiveBoot { store: by.store.0, life: by.life, is_proven });
-            send(writer, &Answer { refusal: text.clone(), occupied, ..Answer::default() }).await?;
-            return Err(HandshakeError::CallerNameInUse { node, text });
+            send(writer, &Answer { refusal: rejection.to_string(), occupied, ..Answer::default() }).await?;
+            return Err(HandshakeError::CallerNameInUse { node, rejection });
         }
         send(
             writer,
@@ -243,34 +265,29 @@ impl Credentials {
         Ok(Caller { name: hello.node, address: hello.address, boot, intent, callee })
     }
 
-    /// Returns the protocol version, and whether the caller has reached the generation it asked for. A rejection is logged on both sides.
-    fn admit(&self, hello: &Hello, proof: &Proof) -> Result<(u32, Callee), String> {
+    /// Returns the protocol version, and whether the caller has reached the generation it asked for.
+    fn admit(&self, hello: &Hello, proof: &Proof) -> Result<(u32, Callee), Rejection> {
         let Self { cluster, node, shape, .. } = self;
         if hello.cluster != *cluster {
-            return Err(format!("cluster {:?} called cluster {cluster:?}", hello.cluster));
+            return Err(Rejection::OtherCluster { theirs: hello.cluster.clone(), ours: cluster.clone() });
         }
         let is_asked = |callee: &Callee| *callee == Callee::Intended || !hello.is_inquiry;
         let Some(callee) = Callee::of(&hello.callee, node).filter(is_asked) else {
-            return Err(format!("node {:?} was called here, but this is {node:?}", hello.callee));
+            return Err(Rejection::WrongCallee { callee: hello.callee.clone(), node: node.clone() });
         };
         if hello.node == *node || hello.node.is_empty() || hello.node.len() > NAME_BYTES_MAX {
-            return Err(format!("a node that calls itself {:?} called {node:?}", hello.node));
+            return Err(Rejection::InvalidName { caller: hello.node.clone(), node: node.clone() });
         }
         if !proof.proves_name(&hello.node) {
-            return Err(format!(
-                "the caller has no certificate for {:?}, but claims to be {:?}",
-                hello.node, hello.node
-            ));
+            return Err(Rejection::UnprovenName { caller: hello.node.clone() });
         }
         if hello.shape != *shape {
-            return Err(format!("a node with {} called one with {shape}", hello.shape));
+            return Err(Rejection::OtherShape { theirs: hello.shape.clone(), ours: shape.clone() });
         }
         self.check_cluster_id(hello)?;
         let version = hello.version_max.min(*VERSIONS.end());
         if version < hello.version_min || !VERSIONS.contains(&version) {
-            let min = hello.version_min;
-            let max = hello.version_max;
-            return Err(format!("peer protocol {min}..={max} is not within {VERSIONS:?}"));
+            return Err(Rejection::Version { min: hello.version_min, max: hello.version_max });
         }
         Ok((version, callee))
     }
@@ -278,7 +295,7 @@ impl Credentials {
     /// Rejects a node from a different cluster with the same name.
     ///
     /// This only happens when both sides are certain: each must know its cluster's settled identity, and the caller's store must never have been part of this cluster.
-    fn check_cluster_id(&self, hello: &Hello) -> Result<(), String> {
+    fn check_cluster_id(&self, hello: &Hello) -> Result<(), Rejection> {
         let Some(ours) = self.saved_cluster.id() else {
             return Ok(());
         };
@@ -288,10 +305,7 @@ impl Credentials {
         if ours == theirs || self.saved_cluster.knows_store(&hello.node, hello.boot()) {
             return Ok(());
         }
-        let name = &self.cluster;
-        Err(format!(
-            "two clusters are called {name:?}: a node of the one with identity {theirs} called one of {ours}"
-        ))
+        Err(Rejection::OtherIdentity { name: self.cluster.clone(), theirs, ours })
     }
 }
 
@@ -338,7 +352,7 @@ mod tests {
         caller: &Credentials,
         name: &str,
         callee: &Credentials,
-    ) -> (Result<u32, String>, Result<Caller, String>) {
+    ) -> (Result<u32, HandshakeError>, Result<Caller, HandshakeError>) {
         handshake_with(&PLAIN, caller, name, callee).await
     }
 
@@ -347,24 +361,23 @@ mod tests {
         caller: &Credentials,
         name: &str,
         callee: &Credentials,
-    ) -> (Result<u32, String>, Result<Caller, String>) {
+    ) -> (Result<u32, HandshakeError>, Result<Caller, HandshakeError>) {
         let (here, there) = tokio::io::duplex(1024);
         let (here_in, mut here_out) = tokio::io::split(here);
         let (there_in, mut there_out) = tokio::io::split(there);
         let mut here_in = FrameReader::new(here_in, HELLO_BYTES_MAX);
         let mut there_in = FrameReader::new(there_in, HELLO_BYTES_MAX);
-        let (here, there) = tokio::join!(
+        tokio::join!(
             caller.call(name, Intent::Messages, &mut here_in, &mut here_out),
             callee.answer(proof, &mut there_in, &mut there_out)
-        );
-        (here.map_err(|error| error.to_string()), there.map_err(|error| error.to_string()))
+        )
     }
 
     #[tokio::test]
     async fn the_callee_learns_the_name_address_and_boot_of_the_caller() {
         for boot in [None, Some(BootId { store: StoreId(7), life: 0 })] {
             let caller = Credentials { boot, ..credentials("shop", "n1") };
-            let result = handshake(&caller, "n2", &credentials("shop", "n2")).await;
+            let (here, there) = handshake(&caller, "n2", &credentials("shop", "n2")).await;
             let caller = Caller {
                 name: "n1".to_owned(),
                 address: "peer=n1".to_owned(),
@@ -372,7 +385,7 @@ mod tests {
                 intent: Intent::Messages,
                 callee: Callee::Intended,
             };
-            assert_eq!(result, (Ok(cartwheel_link::CHUNKS_VERSION), Ok(caller)));
+            assert_eq!((here.ok(), there.ok()), (Some(cartwheel_link::CHUNKS_VERSION), Some(caller)));
         }
     }
 
@@ -403,8 +416,8 @@ mod tests {
             (other_shape, "n2", "a node with 128 partitions called one with 64 partitions"),
         ] {
             let (here, there) = handshake(&caller, name, &n2).await;
-            assert_eq!(here, Err(format!("refused by the other side: {why}")));
-            assert_eq!(there, Err(format!("refused: {why}")));
+            assert_eq!(here.expect_err(why).to_string(), format!("refused by the other side: {why}"));
+            assert_eq!(there.expect_err(why).to_string(), format!("refused: {why}"));
         }
     }
 
@@ -438,8 +451,12 @@ mod tests {
             assert!(here.is_ok() && there.is_ok(), "{there:?}");
         }
         let (here, there) = handshake(&node("n1", &one, 1), "n2", &node("n2", &other, 7)).await;
-        assert!(here.is_err_and(|why| why.starts_with("refused by the other side: two clusters are called")));
-        assert!(there.is_err_and(|why| why.starts_with("refused: two clusters are called \"shop\"")));
+        assert!(here.is_err_and(|why| {
+            why.to_string().starts_with("refused by the other side: two clusters are called")
+        }));
+        assert!(
+            there.is_err_and(|why| why.to_string().starts_with("refused: two clusters are called \"shop\""))
+        );
         // The caller used to be a member, with that store.
         let (_, there) = handshake(&node("n2", &one, 7), "n1", &node("n1", &other, 1)).await;
         assert!(there.is_ok(), "{there:?}");
@@ -454,12 +471,12 @@ mod tests {
             names: names.iter().copied().map(str::to_owned).collect(),
         };
         let (_, accepted) = handshake_with(&certificate(&["other", "n1"]), &n1, "n2", &n2).await;
-        assert_eq!(accepted.map(|caller| caller.name), Ok("n1".to_owned()));
+        assert_eq!(accepted.expect("accepted").name, "n1");
         for proof in [Proof::NoCertificate, certificate(&[]), certificate(&["n11", "*", "N1"])] {
             let (here, there) = handshake_with(&proof, &n1, "n2", &n2).await;
             let why = r#"the caller has no certificate for "n1", but claims to be "n1""#;
-            assert_eq!(here, Err(format!("refused by the other side: {why}")));
-            assert_eq!(there, Err(format!("refused: {why}")));
+            assert_eq!(here.expect_err(why).to_string(), format!("refused by the other side: {why}"));
+            assert_eq!(there.expect_err(why).to_string(), format!("refused: {why}"));
         }
     }
 

@@ -10,10 +10,12 @@ use bytes::{Bytes, BytesMut};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::storage::StorageError;
+use cartwheel_wire::{DecodeError, EncodeError};
 use prost::Message;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
+use crate::admin::cluster::AdminError;
 use crate::clients::api::ClientApi;
 use crate::peers::clocks::Measurement;
 use crate::peers::dial::{self, Connection};
@@ -61,8 +63,44 @@ struct Reply {
     error: Option<String>,
 }
 
+/// Why an inquiry has no usable result. Reports show the message next to the node that was asked.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum InquiryError {
+    #[error("its address is not known")]
+    UnknownAddress,
+    #[error("it is no longer a member")]
+    NotAMember,
+    #[error("no answer within {} s", INQUIRY_TIMEOUT.as_secs())]
+    TimedOut,
+    #[error(transparent)]
+    Connection(#[from] HandshakeError),
+    /// The message that the other node replied with.
+    #[error("{0}")]
+    Remote(String),
+    #[error("it is stopping")]
+    Stopping,
+    #[error("it does not know the requesting node")]
+    UnknownCaller,
+    #[error("{}", .0.message)]
+    Status(AdminError),
+    #[error("its release does not report health")]
+    NoHealth,
+    #[error("its record fails the checksum")]
+    CorruptRecord,
+    #[error("its store cannot be read")]
+    UnreadableStore,
+    #[error("its values have {bytes} bytes; at most {REPLY_BYTES_MAX} can be compared")]
+    TooLarge { bytes: u64 },
+    #[error(transparent)]
+    Decode(#[from] DecodeError),
+    #[error(transparent)]
+    Encode(#[from] EncodeError),
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+}
+
 /// The content of a reply, or why there is none. The content is a JSON summary or an encoded record, and is empty if the node has no record.
-pub(crate) type Content = Result<Bytes, String>;
+pub(crate) type Content = Result<Bytes, InquiryError>;
 
 /// The nodes that the cluster knows, and the links to its active members.
 #[derive(Debug)]
@@ -85,7 +123,7 @@ pub(crate) async fn ask(
     peer: &Peer,
     credentials: &Credentials,
     question: &Question,
-) -> Result<(Bytes, Measurement), String> {
+) -> Result<(Bytes, Measurement), InquiryError> {
     let exchange = async {
         let ((mut reader, mut writer), _) = dial::connect(peer, credentials, Intent::Inquiry).await?;
         reader.payload_max = REPLY_BYTES_MAX + QUESTION_BYTES_MAX;
@@ -93,11 +131,11 @@ pub(crate) async fn ask(
         let asked_at = tokio::time::Instant::now();
         send(&mut writer, question).await?;
         let reply = Reply::decode(reader.next().await?.ok_or(HandshakeError::Closed)?)?;
-        Ok((Measurement { asked_at, asked_us, answered_us: reply.clock_us }, reply))
+        Ok::<_, HandshakeError>((Measurement { asked_at, asked_us, answered_us: reply.clock_us }, reply))
     };
-    let result = timeout(INQUIRY_TIMEOUT, exchange).await.map_err(|_| no_answer())?;
-    let (clock, Reply { content, error, .. }) = result.map_err(|error: HandshakeError| error.to_string())?;
-    error.map_or(Ok((content, clock)), Err)
+    let (clock, Reply { content, error, .. }) =
+        timeout(INQUIRY_TIMEOUT, exchange).await.map_err(|_| InquiryError::TimedOut)??;
+    error.map_or(Ok((content, clock)), |message| Err(InquiryError::Remote(message)))
 }
 
 /// Reads a caller's question, and replies with the result of `respond`.
@@ -109,7 +147,7 @@ pub(crate) async fn answer<F: Future<Output = Content>>(
     let question = Question::decode(reader.next().await?.ok_or(HandshakeError::Closed)?)?;
     let (content, error) = match respond(question).await {
         Ok(content) => (content, None),
-        Err(error) => (Bytes::new(), Some(error)),
+        Err(error) => (Bytes::new(), Some(error.to_string())),
     };
     Ok(send(&mut writer, &Reply { clock_us: runtime::unix_micros(), content, error }).await?)
 }
@@ -121,10 +159,6 @@ async fn send(writer: &mut (impl AsyncWrite + Unpin), message: &impl Message) ->
     Ok(writer.flush().await?)
 }
 
-fn no_answer() -> String {
-    format!("no answer within {} s", INQUIRY_TIMEOUT.as_secs())
-}
-
 impl ClientApi {
     /// Asks all active members concurrently, including this node. The result has an entry for each.
     pub async fn survey(&self, directory: &Directory, question: Question) -> BTreeMap<NodeId, Content> {
@@ -132,14 +166,14 @@ impl ClientApi {
         let mut contents = BTreeMap::new();
         let mut inquiries = JoinSet::new();
         for (node, peer) in directory.members.iter().cloned() {
-            contents.insert(node, Err("its address is not known".to_owned()));
+            contents.insert(node, Err(InquiryError::UnknownAddress));
             let Some(peer) = peer else { continue };
             let credentials = Arc::clone(&directory.credentials);
             let question = question.clone();
             inquiries.spawn(async move { (node, ask(&peer, &credentials, &question).await) });
         }
         let own = timeout(INQUIRY_TIMEOUT, self.reply_to(question)).await;
-        contents.insert(directory.me, own.unwrap_or_else(|_| Err(no_answer())));
+        contents.insert(directory.me, own.unwrap_or(Err(InquiryError::TimedOut)));
         while let Some(joined) = inquiries.join_next().await {
             contents.extend(joined.map(|(node, result)| (node, result.map(|(content, _)| content))));
         }
@@ -149,24 +183,26 @@ impl ClientApi {
     pub async fn reply_to(&self, question: Question) -> Content {
         match question.key {
             Some(key) => self.own_record(&key).await,
-            None if question.wants_summary => Ok(self.summary().await?.to_string().into()),
+            None if question.wants_summary => {
+                Ok(self.summary().await.map_err(InquiryError::Status)?.to_string().into())
+            }
             None => Ok(Bytes::new()),
         }
     }
 
     async fn own_record(&self, key: &[u8]) -> Content {
-        let key = cartwheel_wire::decode_key(key).map_err(|error| error.to_string())?;
+        let key = cartwheel_wire::decode_key(key)?;
         let inspector = self.inspector.clone();
         let record = match runtime::blocking(move || inspector.record(&key)).await {
             Ok(Ok(Some(record))) => record,
             Ok(Ok(None)) => return Ok(Bytes::new()),
-            Ok(Err(StorageError::Corrupt)) => return Err("its record fails the checksum".to_owned()),
-            _ => return Err("its store cannot be read".to_owned()),
+            Ok(Err(StorageError::Corrupt)) => return Err(InquiryError::CorruptRecord),
+            _ => return Err(InquiryError::UnreadableStore),
         };
         let bytes = record.siblings.value_bytes();
         if bytes > REPLY_BYTES_MAX as u64 {
-            return Err(format!("its values have {bytes} bytes; at most {REPLY_BYTES_MAX} can be compared"));
+            return Err(InquiryError::TooLarge { bytes });
         }
-        cartwheel_wire::encode_record(&record).map(Bytes::from).map_err(|error| error.to_string())
+        Ok(cartwheel_wire::encode_record(&record)?.into())
     }
 }

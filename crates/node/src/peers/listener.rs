@@ -21,7 +21,7 @@ use crate::peers::callers::CallerConnection;
 use crate::peers::dial::Connection;
 use crate::peers::frame::{FrameError, FrameReader};
 use crate::peers::handshake::{Caller, Credentials, HELLO_BYTES_MAX, HandshakeError, Intent};
-use crate::peers::inquiry::{self, INQUIRY_TIMEOUT};
+use crate::peers::inquiry::{self, INQUIRY_TIMEOUT, InquiryError};
 use crate::peers::roster::{Roster, UNKNOWN_CALLERS_MAX};
 use crate::runtime::Clock;
 use crate::tls::Stream;
@@ -121,9 +121,9 @@ async fn serve_peer(
 /// Failures are not logged here, because the caller reports them to whoever asked.
 async fn answer_inquiry(caller: &Caller, connection: Connection, inbox: &Inbox) {
     let api = if inbox.roster.knows(NodeId::from_name(&caller.name)) {
-        inbox.api.upgrade().ok_or("it is stopping")
+        inbox.api.upgrade().ok_or(InquiryError::Stopping)
     } else {
-        Err("it does not know the requesting node")
+        Err(InquiryError::UnknownCaller)
     };
     let answer = inquiry::answer(connection, |question| async move { api?.reply_to(question).await });
     drop(timeout(INQUIRY_TIMEOUT, answer).await);
@@ -168,7 +168,11 @@ async fn read_messages(
             }
         }
         let report = receiver.report(clock.monotonic(tokio::time::Instant::now()));
-        inputs.extend(report.filter(|report| callee.accepts(report)).map(|report| PeerInput::on_behalf_of(from, report)));
+        inputs.extend(
+            report
+                .filter(|report| callee.accepts(report))
+                .map(|report| PeerInput::on_behalf_of(from, report)),
+        );
         receiver.acknowledge(&mut acknowledgement);
         if !acknowledgement.is_empty() {
             writer.write_all_buf(&mut acknowledgement).await?;

@@ -115,7 +115,9 @@ impl Access {
             Request::Preflist(req) => bucket(Action::ShowPreflist, req.bucket_type.as_deref(), &req.bucket),
             Request::GetBucket(req) => bucket(Action::ShowBucket, req.bucket_type.as_deref(), &req.bucket),
             Request::SetBucket(req) => bucket(Action::ChangeBucket, req.bucket_type.as_deref(), &req.bucket),
-            Request::ResetBucket(req) => bucket(Action::ChangeBucket, req.bucket_type.as_deref(), &req.bucket),
+            Request::ResetBucket(req) => {
+                bucket(Action::ChangeBucket, req.bucket_type.as_deref(), &req.bucket)
+            }
             Request::GetBucketType(req) => Self::to_type(Action::ShowBucketType, req.bucket_type.to_vec()),
             Request::SetBucketType(req) => Self::to_type(Action::ChangeBucketType, req.bucket_type.to_vec()),
         }

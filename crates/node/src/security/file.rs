@@ -6,10 +6,12 @@ use cartwheel_toml::Mistake;
 use ipnet::IpNet;
 use serde::Deserialize;
 
-use super::policy::{Grantee, Method, Policy, Scope, Source, User};
+use super::password::HashError;
+use super::policy::{Grantee, Method, MissingType, Policy, Scope, Source, UnknownPermission, User};
 use super::shared::ALL;
+use crate::config::TomlError;
 use crate::config::reload::FileContent;
-use crate::config::with_line;
+use crate::error::FileError;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -66,27 +68,58 @@ struct GrantEntry {
     bucket: Option<String>,
 }
 
-pub(crate) fn read(files: &[FileContent]) -> Result<Policy, String> {
-    let [file] = files else { return Err("one file is needed".to_owned()) };
-    let error_line = |what: String| format!("{}: {what}", file.path.display());
-    let text = std::str::from_utf8(&file.bytes).map_err(|_| error_line("is not UTF-8".to_owned()))?;
-    parse(text).map_err(error_line)
+/// An error in the file of users and grants.
+#[derive(Debug, thiserror::Error)]
+pub enum SecurityFileError {
+    #[error("is not UTF-8")]
+    NotUtf8,
+    #[error(transparent)]
+    Toml(#[from] TomlError),
+    #[error(transparent)]
+    Name(#[from] NameError),
+    #[error("user {user:?}: password: {error}")]
+    Password { user: String, error: HashError },
+    #[error("{member:?} is in {group:?}, which is not a group in this file")]
+    UnknownGroup { member: String, group: String },
+    #[error("{key}: {name:?} is unknown; use {ALL:?} or a user or group from this file")]
+    UnknownGrantee { key: &'static str, name: String },
+    #[error("grant: {0}; most are of type \"default\"")]
+    Scope(MissingType),
+    #[error("grant.permissions: {0}")]
+    Permission(UnknownPermission),
 }
 
-fn parse(text: &str) -> Result<Policy, String> {
+/// Why a name cannot be given to a new user or group. `kind` says which of the two.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NameError {
+    #[error("{kind}: {name:?} is not a valid name for a user or a group")]
+    Reserved { kind: &'static str, name: String },
+    #[error("{kind}: {name:?}: a name must not contain a colon")]
+    Colon { kind: &'static str, name: String },
+    #[error("{kind}: {name:?} occurs twice; users and groups need distinct names")]
+    Duplicate { kind: &'static str, name: String },
+}
+
+pub(crate) fn read(file: &FileContent) -> Result<Policy, FileError<SecurityFileError>> {
+    let text = std::str::from_utf8(&file.bytes).map_err(|_| SecurityFileError::NotUtf8);
+    text.and_then(parse).map_err(|error| file.invalid(error))
+}
+
+fn parse(text: &str) -> Result<Policy, SecurityFileError> {
     let file: SecurityFile = cartwheel_toml::parse(text).map_err(|mistake| match mistake {
-        Mistake::Syntax { line, message } => format!("line {line}: {message}"),
-        Mistake::Value { path, message } => with_line(text, &path, &message),
+        Mistake::Syntax { line, message } => TomlError { line: Some(line), key: String::new(), message },
+        Mistake::Value { path, message } => TomlError::at_key(text, path, message),
     })?;
     file.into_policy()
 }
 
 impl SecurityFile {
-    fn into_policy(self) -> Result<Policy, String> {
+    fn into_policy(self) -> Result<Policy, SecurityFileError> {
         let mut policy = Policy { enabled: self.enabled, ..Policy::default() };
         for UserEntry { name, password, groups } in self.users {
             let password = password.map(|hash| hash.parse()).transpose();
-            let password = password.map_err(|why| format!("user {name:?}: password: {why}"))?;
+            let password =
+                password.map_err(|error| SecurityFileError::Password { user: name.clone(), error })?;
             check_new_name("user", &name, &policy)?;
             policy.users.insert(name, User { password, groups });
         }
@@ -107,7 +140,10 @@ impl SecurityFile {
         // Grants that allow less than they appear to are only warnings, because earlier releases accepted them.
         for ((_, scope), permissions) in &policy.grants {
             for mistake in permissions.iter().filter_map(|permission| permission.mistake_in(scope)) {
-                tracing::warn!(mistake, "a grant in the security file allows less than it seems to");
+                tracing::warn!(
+                    mistake = mistake.to_string(),
+                    "a grant in the security file allows less than it seems to"
+                );
             }
         }
         Ok(policy)
@@ -115,15 +151,15 @@ impl SecurityFile {
 }
 
 impl GrantEntry {
-    fn add_to(self, policy: &mut Policy) -> Result<(), String> {
+    fn add_to(self, policy: &mut Policy) -> Result<(), SecurityFileError> {
         let Self { to, permissions, bucket_type, bucket } = self;
         let scope = Scope::new(bucket_type.as_deref(), bucket.as_deref());
-        let scope = scope.map_err(|why| format!("grant: {why}; most are of type \"default\""))?;
+        let scope = scope.map_err(SecurityFileError::Scope)?;
         for name in to {
             let known = |name: &str| policy.users.contains_key(name) || policy.groups.contains_key(name);
             let grantee = parse_grantee(name, "grant.to", known)?;
             for permission in &permissions {
-                let permission = permission.parse().map_err(|why| format!("grant.permissions: {why}"))?;
+                let permission = permission.parse().map_err(SecurityFileError::Permission)?;
                 policy.grant(permission, scope.clone(), grantee.clone());
             }
         }
@@ -131,32 +167,36 @@ impl GrantEntry {
     }
 }
 
-pub(super) fn check_new_name(what: &str, name: &str, policy: &Policy) -> Result<(), String> {
+pub(super) fn check_new_name(kind: &'static str, name: &str, policy: &Policy) -> Result<(), NameError> {
     match name {
-        "" | ALL | "any" => Err(format!("{what}: {name:?} is not a valid name for a user or a group")),
-        _ if name.contains(':') => Err(format!("{what}: {name:?}: a name must not contain a colon")),
+        "" | ALL | "any" => Err(NameError::Reserved { kind, name: name.to_owned() }),
+        _ if name.contains(':') => Err(NameError::Colon { kind, name: name.to_owned() }),
         _ if policy.users.contains_key(name) || policy.groups.contains_key(name) => {
-            Err(format!("{what}: {name:?} occurs twice; users and groups need distinct names"))
+            Err(NameError::Duplicate { kind, name: name.to_owned() })
         }
         _ => Ok(()),
     }
 }
 
-fn check_groups(policy: &Policy) -> Result<(), String> {
+fn check_groups(policy: &Policy) -> Result<(), SecurityFileError> {
     let users = policy.users.iter().map(|(name, user)| (name, &user.groups));
     for (name, groups) in users.chain(&policy.groups) {
         if let Some(unknown) = groups.iter().find(|group| !policy.groups.contains_key(*group)) {
-            return Err(format!("{name:?} is in {unknown:?}, which is not a group in this file"));
+            return Err(SecurityFileError::UnknownGroup { member: name.clone(), group: unknown.clone() });
         }
     }
     Ok(())
 }
 
-fn parse_grantee(name: String, key: &str, known: impl FnOnce(&str) -> bool) -> Result<Grantee, String> {
+fn parse_grantee(
+    name: String,
+    key: &'static str,
+    known: impl FnOnce(&str) -> bool,
+) -> Result<Grantee, SecurityFileError> {
     match name.as_str() {
         ALL => Ok(Grantee::All),
         _ if known(&name) => Ok(Grantee::Role(name)),
-        _ => Err(format!("{key}: {name:?} is unknown; use {ALL:?} or a user or group from this file")),
+        _ => Err(SecurityFileError::UnknownGrantee { key, name }),
     }
 }
 
@@ -221,7 +261,7 @@ mod tests {
             ("groups = [\"shoppers\"]", "password = \"milk\"", "user \"alice\": password: not a hash"),
         ] {
             let text = GOOD.replacen(good, bad, 1);
-            let error = parse(&text).expect_err(bad);
+            let error = parse(&text).expect_err(bad).to_string();
             assert!(error.contains(why), "{error:?} should say {why:?}");
             assert_eq!(error.lines().count(), 1, "{error:?}");
         }

@@ -16,12 +16,13 @@ use ring::hmac;
 
 use super::access::Access;
 use super::checks::{PasswordChecks, QueueSlot, QueuedCheck};
+use super::file::{SecurityFileError, read};
 use super::password::PasswordHash;
 use super::policy::{Method, Permission, Policy, Scope};
-use super::read;
 use super::required_permissions::Requirement;
 use super::shared::SharedPolicy;
 use crate::config::reload::ReloadedFiles;
+use crate::error::FileError;
 use crate::runtime::random;
 use crate::sync::lock;
 use crate::tls::Proof;
@@ -39,21 +40,62 @@ pub(crate) struct Origin {
 #[error("{reason}")]
 pub(crate) struct Denial {
     pub refusal: Refusal,
-    pub reason: String,
+    pub reason: DenialReason,
 }
 
 impl Denial {
-    pub fn unauthenticated(reason: String) -> Self {
+    pub fn unauthenticated(reason: DenialReason) -> Self {
         Self { refusal: Refusal::Unauthenticated, reason }
     }
 }
 
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum LoginError {
-    /// The name or password is wrong, or the user may not connect from this address. The details are for the log.
-    Rejected(String),
-    /// The password was not checked, because too many checks are waiting.
+/// Why a login or a request was rejected. Clients are only shown `NotGranted`, and the rest is for the log.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum DenialReason {
+    #[error("security is on, and this connection has no TLS")]
+    NoTls,
+    #[error("no credentials")]
+    NoCredentials,
+    #[error("the credentials are not HTTP Basic")]
+    NotBasic,
+    /// The password was not checked, so this is not a failed login.
+    #[error("too many passwords wait for their check")]
     TooManyChecks,
+    #[error("unknown user {user:?}")]
+    UnknownUser { user: String },
+    #[error("no source admits user {user:?} from {address}")]
+    NoSource { user: String, address: IpAddr },
+    #[error("user {user:?} needs a certificate, but sent none")]
+    NoCertificate { user: String },
+    #[error("user {user:?} presented a certificate for {proven:?}")]
+    WrongCertificate { user: String, proven: String },
+    #[error("user {user:?} has no password")]
+    NoPassword { user: String },
+    #[error("wrong password for user {user:?}")]
+    WrongPassword { user: String },
+
+    #[error("security was turned on after this request had started")]
+    SecurityTurnedOn,
+    #[error("user {user:?} no longer exists")]
+    UserDeleted { user: String },
+    #[error("no source admits user {user:?} from {address} any more")]
+    SourceDeleted { user: String, address: IpAddr },
+    #[error("user {user:?} now needs a certificate, and has not presented its own")]
+    CertificateNowRequired { user: String },
+    #[error("the password of user {user:?} has changed since the login")]
+    PasswordChanged { user: String },
+
+    #[error(
+        "Permission denied: User '{user}' does not have '{}'{}",
+        permission.name(),
+        match scope.to_string() {
+            scope if scope.is_empty() => scope,
+            scope => format!(" on {scope}"),
+        }
+    )]
+    NotGranted { user: String, permission: Permission, scope: Box<Scope> },
+    #[error("the request's origin is not in web_origins: {page:?}")]
+    WebOrigin { page: String },
 }
 
 #[derive(Debug)]
@@ -81,7 +123,7 @@ struct MergedPolicy {
 }
 
 pub(crate) struct Gate {
-    pub file: Option<Arc<ReloadedFiles<Policy>>>,
+    pub file: Option<Arc<ReloadedFiles<Policy, SecurityFileError>>>,
     pub shared: SharedPolicy,
     merged: Mutex<Option<MergedPolicy>>,
     checks: PasswordChecks,
@@ -92,9 +134,9 @@ pub(crate) struct Gate {
 }
 
 impl Gate {
-    pub fn open(file: Option<&Path>) -> Result<Self, String> {
+    pub fn open(file: Option<&Path>) -> Result<Self, FileError<SecurityFileError>> {
         let open = |path: &Path| {
-            ReloadedFiles::open("users and grants", vec![path.to_owned()], |files, _| read(files))
+            ReloadedFiles::open("users and grants", vec![path.to_owned()], |files, _| read(&files[0]))
         };
         Ok(Self {
             file: file.map(open).transpose()?,
@@ -125,15 +167,14 @@ impl Gate {
     pub async fn admit(&self, origin: &Origin, headers: &HeaderMap) -> Result<Principal, Denial> {
         let Some(policy) = self.active_policy() else { return Ok(Principal::Anybody) };
         if origin.proof == Proof::NoTls {
-            let reason = "security is on, and this connection has no TLS".to_owned();
-            return Err(Denial { refusal: Refusal::TlsRequired, reason });
+            return Err(Denial { refusal: Refusal::TlsRequired, reason: DenialReason::NoTls });
         }
         match self.identify(&policy, origin, headers).await {
             Ok(name) => Ok(Principal::User { name, policy }),
-            Err(LoginError::Rejected(reason)) => Err(Denial::unauthenticated(reason)),
-            Err(LoginError::TooManyChecks) => {
-                Err(Denial { refusal: Refusal::TooManyPasswordChecks, reason: TOO_MANY_CHECKS.to_owned() })
+            Err(reason @ DenialReason::TooManyChecks) => {
+                Err(Denial { refusal: Refusal::TooManyPasswordChecks, reason })
             }
+            Err(reason) => Err(Denial::unauthenticated(reason)),
         }
     }
 
@@ -146,7 +187,7 @@ impl Gate {
     }
 
     /// Logs a user in. The connection's client certificate can stand in for `password`.
-    pub async fn log_in(&self, origin: &Origin, name: &str, password: &str) -> Result<Login, LoginError> {
+    pub async fn log_in(&self, origin: &Origin, name: &str, password: &str) -> Result<Login, DenialReason> {
         // Security is disabled, so the client has proven nothing. It has to log in again if security is enabled later.
         let Some(policy) = self.active_policy() else {
             return Ok(Login { name: name.to_owned(), password: None, checked_policy: Weak::new() });
@@ -155,8 +196,8 @@ impl Gate {
         Ok(Login::new(&policy, origin, name))
     }
 
-    /// Returns the principal for an earlier login, with its current permissions. The login is only rechecked if the policy has changed. The error is for the log.
-    pub fn principal(&self, origin: &Origin, login: &mut Login) -> Result<Principal, String> {
+    /// Returns the principal for an earlier login, with its current permissions. The login is only rechecked if the policy has changed.
+    pub fn principal(&self, origin: &Origin, login: &mut Login) -> Result<Principal, DenialReason> {
         let Some(policy) = self.active_policy() else { return Ok(Principal::Anybody) };
         // The weak reference keeps the old policy's allocation alive, so a new policy cannot have the same address.
         if !std::ptr::eq(login.checked_policy.as_ptr(), Arc::as_ptr(&policy)) {
@@ -171,10 +212,12 @@ impl Gate {
         policy: &Policy,
         origin: &Origin,
         headers: &HeaderMap,
-    ) -> Result<String, LoginError> {
+    ) -> Result<String, DenialReason> {
         let (name, password) = match headers.get(AUTHORIZATION) {
-            Some(header) => parse_basic(header.as_bytes()).ok_or("the credentials are not HTTP Basic")?,
-            None => (origin.proof.common_name().ok_or("no credentials")?.to_owned(), String::new()),
+            Some(header) => parse_basic(header.as_bytes()).ok_or(DenialReason::NotBasic)?,
+            None => {
+                (origin.proof.common_name().ok_or(DenialReason::NoCredentials)?.to_owned(), String::new())
+            }
         };
         self.authenticate(policy, origin, name, password).await
     }
@@ -185,7 +228,7 @@ impl Gate {
         origin: &Origin,
         name: String,
         password: String,
-    ) -> Result<String, LoginError> {
+    ) -> Result<String, DenialReason> {
         let address = origin.address;
         match required_hash(policy, origin, &name) {
             Ok(None) => Ok(name),
@@ -193,12 +236,12 @@ impl Gate {
                 if self.check(address, &name, &password, hash).await? {
                     Ok(name)
                 } else {
-                    Err(format!("wrong password for user {name:?}").into())
+                    Err(DenialReason::WrongPassword { user: name })
                 }
             }
             Err(reason) => {
                 self.check(address, &name, &password, &self.dummy_hash_for(policy, &name)).await?;
-                Err(reason.into())
+                Err(reason)
             }
         }
     }
@@ -220,14 +263,14 @@ impl Gate {
         name: &str,
         password: &str,
         hash: &PasswordHash,
-    ) -> Result<bool, LoginError> {
+    ) -> Result<bool, DenialReason> {
         let text = format!("{name}\0{password}\0{hash}");
         let code = hmac::sign(&self.code, text.as_bytes()).as_ref().to_vec();
         loop {
             if self.remembered_passwords.contains(&code) {
                 return Ok(true);
             }
-            match self.checks.enqueue(address, &code).ok_or(LoginError::TooManyChecks)? {
+            match self.checks.enqueue(address, &code).ok_or(DenialReason::TooManyChecks)? {
                 QueuedCheck::New(queue_slot) => {
                     return Ok(self.run_check(queue_slot, code, password, hash).await);
                 }
@@ -289,14 +332,6 @@ impl RememberedPasswords {
     }
 }
 
-pub(crate) const TOO_MANY_CHECKS: &str = "too many passwords wait for their check";
-
-impl<T: Into<String>> From<T> for LoginError {
-    fn from(reason: T) -> Self {
-        Self::Rejected(reason.into())
-    }
-}
-
 impl Login {
     pub(super) fn new(policy: &Arc<Policy>, origin: &Origin, name: String) -> Self {
         let by_password = policy.method(&name, origin.address) == Some(Method::Password);
@@ -305,21 +340,17 @@ impl Login {
         Self { name, password, checked_policy: Arc::downgrade(policy) }
     }
 
-    fn check_again(&self, policy: &Policy, origin: &Origin) -> Result<(), String> {
+    fn check_again(&self, policy: &Policy, origin: &Origin) -> Result<(), DenialReason> {
         let Self { name, password, .. } = self;
-        let user = policy.users.get(name).ok_or_else(|| format!("user {name:?} no longer exists"))?;
+        let user = policy.users.get(name).ok_or_else(|| DenialReason::UserDeleted { user: name.clone() })?;
         let address = origin.address;
         match policy.method(name, address) {
-            None => Err(format!("no source admits user {name:?} from {address} any more")),
+            None => Err(DenialReason::SourceDeleted { user: name.clone(), address }),
             Some(Method::Trust) => Ok(()),
             Some(Method::Certificate) if origin.proof.common_name() == Some(name) => Ok(()),
-            Some(Method::Certificate) => {
-                Err(format!("user {name:?} now needs a certificate, and has not presented its own"))
-            }
+            Some(Method::Certificate) => Err(DenialReason::CertificateNowRequired { user: name.clone() }),
             Some(Method::Password) if password.is_some() && *password == user.password => Ok(()),
-            Some(Method::Password) => {
-                Err(format!("the password of user {name:?} has changed since the login"))
-            }
+            Some(Method::Password) => Err(DenialReason::PasswordChanged { user: name.clone() }),
         }
     }
 }
@@ -340,32 +371,32 @@ impl Principal {
         if policy.allows(name, permission, scope) {
             return Ok(());
         }
-        let scope = scope.to_string();
-        let scope = if scope.is_empty() { scope } else { format!(" on {scope}") };
-        let permission = permission.name();
-        let reason = format!("Permission denied: User '{name}' does not have '{permission}'{scope}");
-        Err(Denial { refusal: Refusal::Forbidden(reason.clone()), reason })
+        let reason =
+            DenialReason::NotGranted { user: name.clone(), permission, scope: Box::new(scope.clone()) };
+        Err(Denial { refusal: Refusal::Forbidden(reason.to_string()), reason })
     }
 }
 
-/// Returns the hash that the password for `name` must match, or `None` if no password is needed. Fails if no password would be accepted. The error is for the log.
+/// Returns the hash that the password for `name` must match, or `None` if no password is needed. Fails if no password would be accepted.
 fn required_hash<'a>(
     policy: &'a Policy,
     origin: &Origin,
     name: &str,
-) -> Result<Option<&'a PasswordHash>, String> {
-    let user = policy.users.get(name).ok_or_else(|| format!("unknown user {name:?}"))?;
+) -> Result<Option<&'a PasswordHash>, DenialReason> {
+    let user = policy.users.get(name).ok_or_else(|| DenialReason::UnknownUser { user: name.to_owned() })?;
     let Origin { address, proof } = origin;
     match policy.method(name, *address) {
-        None => Err(format!("no source admits user {name:?} from {address}")),
+        None => Err(DenialReason::NoSource { user: name.to_owned(), address: *address }),
         Some(Method::Trust) => Ok(None),
         Some(Method::Certificate) => match proof.common_name() {
             Some(proven) if proven == name => Ok(None),
-            Some(other) => Err(format!("user {name:?} presented a certificate for {other:?}")),
-            None => Err(format!("user {name:?} needs a certificate, but sent none")),
+            Some(other) => {
+                Err(DenialReason::WrongCertificate { user: name.to_owned(), proven: other.to_owned() })
+            }
+            None => Err(DenialReason::NoCertificate { user: name.to_owned() }),
         },
         Some(Method::Password) => {
-            user.password.as_ref().map(Some).ok_or_else(|| format!("user {name:?} has no password"))
+            user.password.as_ref().map(Some).ok_or_else(|| DenialReason::NoPassword { user: name.to_owned() })
         }
     }
 }
@@ -438,7 +469,7 @@ mod tests {
         match gate.admit(origin, &headers).await {
             Ok(Principal::User { name, .. }) => Ok(name),
             Ok(Principal::Anybody) => Ok(String::new()),
-            Err(Denial { refusal, reason }) => Err((refusal.status().as_u16(), reason)),
+            Err(Denial { refusal, reason }) => Err((refusal.status().as_u16(), reason.to_string())),
         }
     }
 
@@ -510,7 +541,7 @@ mod tests {
                 .expect("some guesses are refused without a check")
                 .expect("no panic");
             match guess.expect_err("a guess") {
-                (503, reason) => break assert_eq!(reason, TOO_MANY_CHECKS),
+                (503, reason) => break assert_eq!(reason, DenialReason::TooManyChecks.to_string()),
                 (status, reason) => {
                     assert_eq!((status, reason.as_str()), (401, "wrong password for user \"alice\""));
                 }
@@ -621,23 +652,26 @@ mod tests {
             policy.users.get_mut("alice").expect("the user exists").password = Some(milk_again);
         });
         let reason = other_password.principal(&local, &mut alice).expect_err("her password has changed");
-        assert!(reason.contains("password of user \"alice\" has changed"), "{reason}");
+        assert!(reason.to_string().contains("password of user \"alice\" has changed"), "{reason}");
         assert!(other_password.principal(&local, &mut alice).is_err(), "later requests are refused too");
         assert!(other_password.principal(&with_certificate, &mut bob).is_ok());
 
         let no_user = with_change(&gate, |policy| drop(policy.users.remove("alice")));
         let reason = no_user.principal(&local, &mut alice).expect_err("deleted");
-        assert_eq!(reason, "user \"alice\" no longer exists");
+        assert_eq!(reason.to_string(), "user \"alice\" no longer exists");
 
         let no_source =
             with_change(&gate, |policy| policy.sources.retain(|source| source.grantee != Grantee::All));
         let reason = no_source.principal(&local, &mut alice).expect_err("deleted");
-        assert_eq!(reason, "no source admits user \"alice\" from 127.0.0.1 any more");
+        assert_eq!(reason.to_string(), "no source admits user \"alice\" from 127.0.0.1 any more");
         assert!(no_source.principal(&with_certificate, &mut bob).is_ok(), "bob has his own source");
 
         let by_password =
             with_change(&gate, |policy| policy.sources.retain(|source| source.grantee == Grantee::All));
-        assert!(by_password.principal(&with_certificate, &mut bob).is_err(), "a certificate is not a password");
+        assert!(
+            by_password.principal(&with_certificate, &mut bob).is_err(),
+            "a certificate is not a password"
+        );
         assert!(
             gate.principal(&local, &mut alice).is_ok() && gate.principal(&with_certificate, &mut bob).is_ok()
         );
@@ -666,6 +700,9 @@ mod tests {
         let text = "Permission denied: User 'alice' does not have 'riak_kv.delete' on default/carts";
         assert_eq!(denial.refusal.to_string(), text);
         let denial = alice.check_permission(Permission::Admin, &Scope::Any).expect_err("no grant");
-        assert_eq!(denial.reason, "Permission denied: User 'alice' does not have 'cartwheel.admin'");
+        assert_eq!(
+            denial.reason.to_string(),
+            "Permission denied: User 'alice' does not have 'cartwheel.admin'"
+        );
     }
 }

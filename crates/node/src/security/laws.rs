@@ -82,7 +82,8 @@ fn permissions_of(policy: &Policy) -> Vec<bool> {
         scopes.extend(NAMES.map(|name| Scope::Bucket(bucket(name))));
     }
     let checks = USERS.iter().flat_map(|user| scopes.iter().map(move |scope| (user, scope)));
-    let checks = checks.flat_map(|pair| Permission::ALL[..4].iter().map(move |permission| (pair, *permission)));
+    let checks =
+        checks.flat_map(|pair| Permission::ALL[..4].iter().map(move |permission| (pair, *permission)));
     checks.map(|((user, scope), permission)| policy.allows(user, permission, scope)).collect()
 }
 

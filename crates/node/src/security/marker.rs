@@ -1,7 +1,6 @@
 //! A marker file that records that security is enabled. A node that loses the cluster state then admits nobody, rather than everybody, until it has learned the users from a peer.
 
 use std::fs::{self, File};
-use std::io;
 use std::path::Path;
 
 use super::policy::Policy;
@@ -24,10 +23,8 @@ pub(super) fn reconcile(data: &Path, policy: &mut Policy) {
         }
         _ => return,
     };
-    if let Err(error) =
-        changed.and_then(|()| File::open(data)?.sync_all()).map_err(|error: io::Error| error.to_string())
-    {
-        tracing::warn!(marker = %path.display(), error, "cannot update the security marker");
+    if let Err(error) = changed.and_then(|()| File::open(data)?.sync_all()) {
+        tracing::warn!(marker = %path.display(), error = error.to_string(), "cannot update the security marker");
     }
 }
 

@@ -6,9 +6,9 @@ use cartwheel_core::membership::{Metadata, MetadataValue};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-use super::file::check_new_name;
-use super::password::PasswordHash;
-use super::policy::{Permission, Policy, Scope, User, means_any_type};
+use super::file::{NameError, check_new_name};
+use super::password::{HashError, PasswordHash};
+use super::policy::{GrantMistake, MissingType, Permission, Policy, Scope, User, means_any_type};
 use super::shared::{ALL, Entry, RoleValue, SourceValue, entries, method, policy_of};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -117,8 +117,44 @@ pub struct GrantReport {
 /// The changed entries of the cluster's metadata, with their new values. `None` deletes an entry.
 pub(crate) type Changes = Vec<(Vec<u8>, Option<MetadataValue>)>;
 
-/// Returns the metadata changes for an operator's command. Errors use Riak's message where Riak has one.
-pub(crate) fn changes(metadata: &Metadata, request: SecurityRequest) -> Result<Changes, String> {
+/// Why a command was rejected. The messages are Riak's where Riak has one.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum CommandError {
+    /// `kind` is Riak's word for what was looked up, such as `User` or `Group(s)`.
+    #[error("{kind} not recognized: {}", names.join(", "))]
+    Unknown { kind: &'static str, names: Vec<String> },
+    #[error("This name is already in use")]
+    NameInUse,
+    #[error("This name is reserved: {ALL}")]
+    ReservedName,
+    #[error("Illegal character(s) in name")]
+    IllegalCharacter,
+    #[error(transparent)]
+    Name(#[from] NameError),
+    #[error("groups have no passwords")]
+    GroupPassword,
+    #[error("password: {0}")]
+    Password(#[from] HashError),
+    #[error("Source not recognized: {method}; expected one of trust, password, certificate")]
+    UnknownMethod { method: String },
+    #[error("{cidr} is not a network, such as 10.0.0.0/8 or ::1/128")]
+    InvalidNetwork { cidr: String },
+    #[error("No source matched: {user} from {network}")]
+    NoSuchSource { user: String, network: IpNet },
+    #[error(transparent)]
+    Scope(#[from] MissingType),
+    #[error(transparent)]
+    Ineffective(#[from] GrantMistake),
+}
+
+impl CommandError {
+    fn unknown(kind: &'static str, name: &str) -> Self {
+        Self::Unknown { kind, names: vec![name.to_owned()] }
+    }
+}
+
+/// Returns the metadata changes for an operator's command.
+pub(crate) fn changes(metadata: &Metadata, request: SecurityRequest) -> Result<Changes, CommandError> {
     let mut draft = Draft { before: entries(metadata), changes: Changes::new() };
     match request {
         SecurityRequest::Enable => draft.set(&Entry::Enabled, &true),
@@ -165,17 +201,17 @@ impl Draft {
         &mut self,
         kind: fn(String) -> Entry,
         Role { name, password_hash, groups }: Role,
-        check_name: fn(&Self, &Entry) -> Result<(), String>,
-    ) -> Result<(), String> {
+        check_name: fn(&Self, &Entry) -> Result<(), CommandError>,
+    ) -> Result<(), CommandError> {
         let entry = kind(name);
         if matches!(entry, Entry::Group(_)) && password_hash.is_some() {
-            return Err("groups have no passwords".to_owned());
+            return Err(CommandError::GroupPassword);
         }
         check_name(self, &entry)?;
         check_known("Group(s)", groups.iter().flatten(), |group| self.has_group(group))?;
         let mut value = self.value_of(&entry);
         if let Some(hash) = password_hash {
-            hash.parse::<PasswordHash>().map_err(|why| format!("password: {why}"))?;
+            hash.parse::<PasswordHash>()?;
             value.password = Some(hash);
         }
         value.groups = groups.unwrap_or(value.groups);
@@ -183,35 +219,35 @@ impl Draft {
         Ok(())
     }
 
-    fn check_exists(&self, role: &Entry) -> Result<(), String> {
+    fn check_exists(&self, role: &Entry) -> Result<(), CommandError> {
         match role {
             _ if self.before.contains_key(role) => Ok(()),
-            Entry::Group(name) => Err(format!("Group not recognized: {name}")),
-            Entry::User(name) => Err(format!("User not recognized: {name}")),
-            _ => Err("not recognized".to_owned()),
+            Entry::Group(name) => Err(CommandError::unknown("Group", name)),
+            Entry::User(name) => Err(CommandError::unknown("User", name)),
+            _ => Err(CommandError::Unknown { kind: "Name(s)", names: Vec::new() }),
         }
     }
 
-    fn check_new_name(&self, role: &Entry) -> Result<(), String> {
-        let (what, name) = match role {
+    fn check_new_name(&self, role: &Entry) -> Result<(), CommandError> {
+        let (kind, name) = match role {
             Entry::Group(name) => ("group", name),
             Entry::User(name) => ("user", name),
             _ => return Ok(()),
         };
         if self.has_user(name) || self.has_group(name) {
-            return Err("This name is already in use".to_owned());
+            return Err(CommandError::NameInUse);
         }
         if name == ALL {
-            return Err(format!("This name is reserved: {name}"));
+            return Err(CommandError::ReservedName);
         }
         if name.contains(['/', ',']) {
-            return Err("Illegal character(s) in name".to_owned());
+            return Err(CommandError::IllegalCharacter);
         }
-        check_new_name(what, name, &Policy::default())
+        Ok(check_new_name(kind, name, &Policy::default())?)
     }
 
     /// Deletes a user or a group with its sources and grants, and removes it from all groups.
-    fn delete_role(&mut self, role_entry: &Entry) -> Result<(), String> {
+    fn delete_role(&mut self, role_entry: &Entry) -> Result<(), CommandError> {
         self.check_exists(role_entry)?;
         self.changes.push((role_entry.name(), None));
         let (Entry::User(role) | Entry::Group(role)) = role_entry else { return Ok(()) };
@@ -234,11 +270,9 @@ impl Draft {
         Ok(())
     }
 
-    fn add_source(&mut self, users: &[String], cidr: &str, method_name: &str) -> Result<(), String> {
+    fn add_source(&mut self, users: &[String], cidr: &str, method_name: &str) -> Result<(), CommandError> {
         if method(method_name).is_none() {
-            return Err(format!(
-                "Source not recognized: {method_name}; expected one of trust, password, certificate"
-            ));
+            return Err(CommandError::UnknownMethod { method: method_name.to_owned() });
         }
         check_known("User(s)", users, |name| name == ALL || self.has_user(name))?;
         let network = network(cidr)?;
@@ -249,31 +283,31 @@ impl Draft {
         Ok(())
     }
 
-    fn delete_source(&mut self, users: &[String], cidr: &str) -> Result<(), String> {
+    fn delete_source(&mut self, users: &[String], cidr: &str) -> Result<(), CommandError> {
         let network = network(cidr)?;
         for user in users {
             let entry = Entry::Source(user.clone(), network);
             if !self.before.contains_key(&entry) {
-                return Err(format!("No source matched: {user} from {network}"));
+                return Err(CommandError::NoSuchSource { user: user.clone(), network });
             }
             self.changes.push((entry.name(), None));
         }
         Ok(())
     }
 
-    fn check_roles(&self, roles: &[String]) -> Result<(), String> {
+    fn check_roles(&self, roles: &[String]) -> Result<(), CommandError> {
         let is_known = |name: &str| name == ALL || self.has_user(name) || self.has_group(name);
         check_known("Name(s)", roles, is_known)
     }
 
-    fn grant(&mut self, grant: &Grant) -> Result<(), String> {
+    fn grant(&mut self, grant: &Grant) -> Result<(), CommandError> {
         self.check_roles(&grant.roles)?;
         let is_all = grant.permissions == [ALL];
         for entry in grant.entries()? {
             match mistake(&entry) {
                 // When granting `all`, skip the permissions that have no effect in this scope.
                 Some(_) if is_all && !grant.names_any() => {}
-                Some(why) => return Err(why),
+                Some(mistake) => return Err(mistake.into()),
                 None => self.set(&entry, &true),
             }
         }
@@ -281,7 +315,7 @@ impl Draft {
     }
 
     /// Ignores permissions that were not granted.
-    fn revoke(&mut self, grant: &Grant) -> Result<(), String> {
+    fn revoke(&mut self, grant: &Grant) -> Result<(), CommandError> {
         self.check_roles(&grant.roles)?;
         for entry in grant.entries()? {
             if self.before.contains_key(&entry) {
@@ -292,7 +326,7 @@ impl Draft {
     }
 }
 
-fn mistake(entry: &Entry) -> Option<String> {
+fn mistake(entry: &Entry) -> Option<GrantMistake> {
     let Entry::Grant(_, permission, scope) = entry else { return None };
     permission.mistake_in(scope)
 }
@@ -302,7 +336,7 @@ impl Grant {
         self.bucket_type.as_deref().is_some_and(means_any_type)
     }
 
-    fn entries(&self) -> Result<Vec<Entry>, String> {
+    fn entries(&self) -> Result<Vec<Entry>, CommandError> {
         let scope = Scope::new(self.bucket_type.as_deref(), self.bucket.as_deref())?;
         let mut entries = Vec::new();
         for permission in self.permissions()? {
@@ -313,29 +347,29 @@ impl Grant {
         Ok(entries)
     }
 
-    fn permissions(&self) -> Result<Vec<Permission>, String> {
+    fn permissions(&self) -> Result<Vec<Permission>, CommandError> {
         if self.permissions == [ALL] {
             let of_riak = |permission: &Permission| *permission != Permission::Admin;
             return Ok(Permission::ALL.into_iter().filter(of_riak).collect());
         }
-        let read = |name: &String| name.parse().map_err(|_| format!("Permission not recognized: {name}"));
+        let read = |name: &String| name.parse().map_err(|_| CommandError::unknown("Permission", name));
         self.permissions.iter().map(read).collect()
     }
 }
 
 fn check_known<'a>(
-    what: &str,
+    kind: &'static str,
     names: impl IntoIterator<Item = &'a String>,
     is_known: impl Fn(&str) -> bool,
-) -> Result<(), String> {
-    let unknown: Vec<&str> = names.into_iter().map(String::as_str).filter(|name| !is_known(name)).collect();
-    if unknown.is_empty() { Ok(()) } else { Err(format!("{what} not recognized: {}", unknown.join(", "))) }
+) -> Result<(), CommandError> {
+    let names: Vec<String> = names.into_iter().filter(|name| !is_known(name)).cloned().collect();
+    if names.is_empty() { Ok(()) } else { Err(CommandError::Unknown { kind, names }) }
 }
 
-fn network(cidr: &str) -> Result<IpNet, String> {
+fn network(cidr: &str) -> Result<IpNet, CommandError> {
     cidr.parse::<IpNet>()
         .map(|network| network.trunc())
-        .map_err(|_| format!("{cidr} is not a network, such as 10.0.0.0/8 or ::1/128"))
+        .map_err(|_| CommandError::InvalidNetwork { cidr: cidr.to_owned() })
 }
 
 impl SecurityReport {
@@ -361,7 +395,7 @@ impl SecurityReport {
                     let mistake = permission.mistake_in(&scope);
                     let (permissions, mistakes) = grants.entry((role, scope)).or_default();
                     permissions.insert(permission.name().to_owned());
-                    mistakes.extend(mistake);
+                    mistakes.extend(mistake.as_ref().map(GrantMistake::to_string));
                 }
                 Entry::Enabled | Entry::User(_) | Entry::Group(_) => {}
             }

@@ -72,24 +72,36 @@ impl fmt::Debug for PasswordHash {
     }
 }
 
-impl FromStr for PasswordHash {
-    type Err = String;
+/// Why a text is not a password hash. It never includes the text, which may be a password.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum HashError {
+    #[error("not a hash; use the output of `cartwheel security hash`")]
+    NotAHash,
+    #[error(
+        "the hash has too few or too many iterations; use i={} to i={}",
+        ITERATIONS_ALLOWED.start(),
+        ITERATIONS_ALLOWED.end()
+    )]
+    Iterations,
+    #[error("the hash is truncated, or not base64")]
+    Truncated,
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromStr for PasswordHash {
+    type Err = HashError;
+
+    fn from_str(text: &str) -> Result<Self, HashError> {
         let parts: Vec<&str> = text.split('$').collect();
         let ["", "pbkdf2-sha256", iterations, salt, hash] = parts.as_slice() else {
-            return Err("not a hash; use the output of `cartwheel security hash`".to_owned());
+            return Err(HashError::NotAHash);
         };
         let iterations = iterations.strip_prefix("i=").and_then(|count| count.parse::<u32>().ok());
-        let iterations = iterations.filter(|count| ITERATIONS_ALLOWED.contains(count)).and_then(NonZeroU32::new);
-        let iterations = iterations.ok_or_else(|| {
-            let min = ITERATIONS_ALLOWED.start();
-            let max = ITERATIONS_ALLOWED.end();
-            format!("the hash has too few or too many iterations; use i={min} to i={max}")
-        })?;
+        let iterations =
+            iterations.filter(|count| ITERATIONS_ALLOWED.contains(count)).and_then(NonZeroU32::new);
+        let iterations = iterations.ok_or(HashError::Iterations)?;
         let [salt, hash] = [salt, hash].map(|part| STANDARD_NO_PAD.decode(part).unwrap_or_default());
         if salt.is_empty() || hash.len() != HASH_BYTES {
-            return Err("the hash is truncated, or not base64".to_owned());
+            return Err(HashError::Truncated);
         }
         Ok(Self { iterations, salt, hash })
     }
@@ -123,7 +135,7 @@ mod tests {
             ("$pbkdf2-sha256$i=1$c2FsdA$aGFzaA", "too few or too many iterations"),
             ("$pbkdf2-sha256$i=1000$c2FsdA$aGFzaA", "truncated"),
         ] {
-            let error = text.parse::<PasswordHash>().expect_err("refused");
+            let error = text.parse::<PasswordHash>().expect_err("refused").to_string();
             assert!(error.contains(why) && !error.contains("c2FsdA"), "{error}");
         }
     }

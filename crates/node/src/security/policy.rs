@@ -74,37 +74,52 @@ pub(crate) fn means_any_type(name: &str) -> bool {
     name.eq_ignore_ascii_case(ANY)
 }
 
+/// A grant that allows less than it appears to. The message explains what to write instead.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum GrantMistake {
+    #[error(
+        "{permission} on {} allows nothing: it applies to the whole cluster; write {permission} on {ANY}",
+        scope.as_written()
+    )]
+    ClusterWide { permission: &'static str, scope: Scope },
+    #[error(
+        "{permission} on {} allows nothing outside a bucket type of that name; omit the type to grant it everywhere",
+        scope.as_written()
+    )]
+    TypeNamedAny { permission: &'static str, scope: Scope },
+    #[error(
+        "{permission} on {} allows nothing outside a bucket type named {ANY}; write {permission} on TYPE {bucket} (most buckets \
+         are of type default), or {permission} on {ANY} for all buckets",
+        scope.as_written()
+    )]
+    BucketOfAny { permission: &'static str, scope: Scope, bucket: String },
+    #[error(
+        "{permission} on {} allows nothing: it applies to a whole bucket type; write {permission} on {bucket_type}",
+        scope.as_written()
+    )]
+    TypeWide { permission: &'static str, scope: Scope, bucket_type: String },
+}
+
 impl Permission {
     /// If granting this permission in `scope` allows less than it appears to, explains why and what to write instead.
-    pub fn mistake_in(self, scope: &Scope) -> Option<String> {
+    pub fn mistake_in(self, scope: &Scope) -> Option<GrantMistake> {
         let permission = self.name();
-        let why = match (self, scope) {
+        let text = |name: &[u8]| String::from_utf8_lossy(name).into_owned();
+        Some(match (self, scope) {
             (_, Scope::Any) => return None,
-            (Self::Admin, _) => {
-                format!("nothing: it applies to the whole cluster; write {permission} on {ANY}")
-            }
+            (Self::Admin, _) => GrantMistake::ClusterWide { permission, scope: scope.clone() },
             (_, Scope::Type(name)) if is_any(name) => {
-                "nothing outside a bucket type of that name; omit the type to grant it everywhere"
-                    .to_owned()
+                GrantMistake::TypeNamedAny { permission, scope: scope.clone() }
             }
             (_, Scope::Bucket(Bucket { bucket_type, name })) if is_any(bucket_type) => {
-                let name = String::from_utf8_lossy(name);
-                format!(
-                    "nothing outside a bucket type named {ANY}; write {permission} on TYPE {name} (most buckets are of \
-                     type default), or {permission} on {ANY} for all buckets"
-                )
+                GrantMistake::BucketOfAny { permission, scope: scope.clone(), bucket: text(name) }
             }
             (
                 Self::ListBuckets | Self::GetBucketType | Self::SetBucketType,
                 Scope::Bucket(Bucket { bucket_type, .. }),
-            ) => {
-                let bucket_type = String::from_utf8_lossy(bucket_type);
-                format!("nothing: it applies to a whole bucket type; write {permission} on {bucket_type}")
-            }
+            ) => GrantMistake::TypeWide { permission, scope: scope.clone(), bucket_type: text(bucket_type) },
             _ => return None,
-        };
-        let place = scope.to_string().replacen('/', " ", 1);
-        Some(format!("{permission} on {place} allows {why}"))
+        })
     }
 }
 
@@ -112,15 +127,18 @@ fn is_any(name: &[u8]) -> bool {
     std::str::from_utf8(name).is_ok_and(means_any_type)
 }
 
-impl FromStr for Permission {
-    type Err = String;
+#[derive(Debug, thiserror::Error)]
+#[error("{name:?} is not a permission; allowed values are {}", Permission::ALL.map(Permission::name).join(", "))]
+pub struct UnknownPermission {
+    name: String,
+}
 
-    fn from_str(name: &str) -> Result<Self, String> {
+impl FromStr for Permission {
+    type Err = UnknownPermission;
+
+    fn from_str(name: &str) -> Result<Self, Self::Err> {
         let found = Self::ALL.into_iter().find(|permission| permission.name() == name);
-        found.ok_or_else(|| {
-            let allowed = Self::ALL.map(Self::name).join(", ");
-            format!("{name:?} is not a permission; allowed values are {allowed}")
-        })
+        found.ok_or_else(|| UnknownPermission { name: name.to_owned() })
     }
 }
 
@@ -140,9 +158,15 @@ pub(crate) enum Scope {
     Bucket(Bucket),
 }
 
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("bucket {bucket:?} needs a type")]
+pub struct MissingType {
+    bucket: String,
+}
+
 impl Scope {
     /// Creates a scope that covers everything if there is no type, and all buckets of the type if there is no bucket.
-    pub fn new(bucket_type: Option<&str>, bucket: Option<&str>) -> Result<Self, String> {
+    pub fn new(bucket_type: Option<&str>, bucket: Option<&str>) -> Result<Self, MissingType> {
         let bytes = |name: &str| name.as_bytes().to_vec();
         match (bucket_type.map(bytes), bucket) {
             (None, None) => Ok(Self::Any),
@@ -150,7 +174,7 @@ impl Scope {
             (Some(bucket_type), Some(bucket)) => {
                 Ok(Self::Bucket(Bucket { bucket_type, name: bytes(bucket) }))
             }
-            (None, Some(bucket)) => Err(format!("bucket {bucket:?} needs a type")),
+            (None, Some(bucket)) => Err(MissingType { bucket: bucket.to_owned() }),
         }
     }
 
@@ -161,6 +185,11 @@ impl Scope {
             Self::Type(name) => (text(name), None),
             Self::Bucket(Bucket { bucket_type, name }) => (text(bucket_type), text(name)),
         }
+    }
+
+    /// Formats the scope as an operator writes it in a grant: `TYPE BUCKET`.
+    fn as_written(&self) -> String {
+        self.to_string().replacen('/', " ", 1)
     }
 
     /// Returns the scopes whose grants apply to this scope, including itself.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::access::Access;
-use super::gate::{Denial, Gate, Login, Origin, Principal};
+use super::gate::{Denial, DenialReason, Gate, Login, Origin, Principal};
 
 /// A check that a user still has permission for one action. The code that runs the action calls [`check`](Self::check) before each part.
 pub(crate) struct Reauthorization {
@@ -31,9 +31,7 @@ impl Reauthorization {
                 let principal = self.gate.principal(&self.origin, login).map_err(Denial::unauthenticated)?;
                 principal.authorize(&self.access)
             }
-            None if self.gate.is_on() => {
-                Err(Denial::unauthenticated("security was turned on after this request had started".to_owned()))
-            }
+            None if self.gate.is_on() => Err(Denial::unauthenticated(DenialReason::SecurityTurnedOn)),
             None => Ok(()),
         }
     }

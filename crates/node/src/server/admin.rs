@@ -61,9 +61,9 @@ impl Server {
             }
             OperatorOp::Core(op) => (op, None),
             OperatorOp::Security(request) => {
-                let changes = security::changes(&cluster.metadata, request);
-                let refused = |why: String| AdminError::new("invalid", why);
-                (AdminOp::SetMetadata { changes: changes.map_err(refused)? }, None)
+                let changes = security::changes(&cluster.metadata, request)
+                    .map_err(|error| AdminError::new("invalid", error.to_string()))?;
+                (AdminOp::SetMetadata { changes }, None)
             }
             // Let the core report why a node that is not serving cannot do these.
             OperatorOp::Commit(_) | OperatorOp::Cancel(_) if !status.serves() => (AdminOp::Plan, None),

@@ -19,8 +19,9 @@ impl Server {
             matches!(status.held_back(self.now.monotonic), Some(NotReadyReason::OldCopy { .. }));
         if self.may_rejoin && cluster.is_gone(status.node()) && !is_yielding {
             let contacts = cluster.active().map(|node| &cluster.members[&node].contact.value);
-            let members = contacts
-                .filter_map(|contact| Some(Member::new(contact.name.clone(), Addresses::parse(&contact.address)?.peer)));
+            let members = contacts.filter_map(|contact| {
+                Some(Member::new(contact.name.clone(), Addresses::parse(&contact.address)?.peer))
+            });
             let name = cluster.next_name(&self.about.node);
             self.stop_reason = Some(RunError::Gone { name, members: members.collect() });
         }

@@ -82,9 +82,7 @@ mod tests {
         let mut pauses = PauseDetector::new(5 * SECOND);
         let began = pauses.ran_at;
         let mut left = |timeout, waited| {
-            pauses
-                .admit(Step { timeout, ..get() }, &SocketView::default(), began, began + waited)?
-                .timeout
+            pauses.admit(Step { timeout, ..get() }, &SocketView::default(), began, began + waited)?.timeout
         };
         assert_eq!(left(None, 2 * SECOND), Some(3 * SECOND));
         assert_eq!(left(None, 6 * SECOND), None);

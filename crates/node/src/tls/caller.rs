@@ -11,8 +11,9 @@ use tokio_rustls::TlsConnector;
 
 use super::Stream;
 use super::error_text::explain;
-use super::files::{authorities, chain, key, mismatch, provider};
+use super::files::{TlsFileError, authorities, chain, key, mismatch, provider};
 use crate::config::reload::FileContent;
+use crate::error::FileError;
 
 #[derive(Clone)]
 pub struct CallerTls(TlsConnector);
@@ -25,9 +26,9 @@ impl std::fmt::Debug for CallerTls {
 
 impl CallerTls {
     /// Loads the CA certificate `ca` and, if the client has one, the certificate and key in `identity`, all in PEM format. Errors give the file and the problem.
-    pub fn new(ca: &Path, identity: Option<(&Path, &Path)>) -> Result<Self, String> {
+    pub fn new(ca: &Path, identity: Option<(&Path, &Path)>) -> Result<Self, FileError<TlsFileError>> {
         let ca = FileContent::read(ca)?;
-        let failed = |error: rustls::Error| format!("{}: {error}", ca.path.display());
+        let failed = |error| ca.invalid(TlsFileError::ProtocolVersions(error));
         let builder = ClientConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .map_err(failed)?
@@ -39,7 +40,7 @@ impl CallerTls {
                 let own_key = FileContent::read(own_key)?;
                 builder
                     .with_client_auth_cert(chain(&certificate)?, key(&own_key)?)
-                    .map_err(|error| mismatch(&certificate, &own_key, &error))?
+                    .map_err(|error| mismatch(&certificate, &own_key, error))?
             }
         };
         Ok(Self(TlsConnector::from(Arc::new(config))))

@@ -6,9 +6,10 @@ use rustls::version::TLS13;
 use rustls::{ClientConfig, ServerConfig};
 
 use super::expiry::Expiry;
-use super::files::{authorities, chain, error_line, key, mismatch, provider};
+use super::files::{TlsFileError, authorities, chain, key, mismatch, provider};
 use super::own_certificate::OwnCertificate;
 use crate::config::reload::FileContent;
+use crate::error::FileError;
 
 pub(super) struct Configs {
     pub server: Arc<ServerConfig>,
@@ -23,10 +24,10 @@ impl Configs {
     /// Configures mutual TLS: each peer presents a certificate, and verifies that the other's is signed by the cluster's CA.
     ///
     /// A node's certificate must list its name as a DNS name. The caller verifies that it has reached the right node. The callee compares the certificate with the name that the caller sends in the peer handshake, which runs inside TLS.
-    pub fn for_peers(files: &[FileContent], node: &str) -> Result<Self, String> {
-        let [ca, certificate, own_key] = files else { return Err("three files are needed".to_owned()) };
+    pub fn for_peers(files: &[FileContent], node: &str) -> Result<Self, FileError<TlsFileError>> {
+        let [ca, certificate, own_key] = files else { unreachable!("`Transport` passes three files") };
         let roots = authorities(ca)?;
-        let no_verifier = |error: VerifierBuilderError| error_line(ca, &error.to_string());
+        let no_verifier = |error: VerifierBuilderError| ca.invalid(TlsFileError::Verifier(error));
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider());
         let verifier = verifier.build().map_err(no_verifier)?;
         let calling = WebPkiServerVerifier::builder_with_provider(Arc::clone(&roots), provider());
@@ -37,7 +38,7 @@ impl Configs {
             called: Arc::clone(&verifier),
             calling: calling.build().map_err(no_verifier)?,
         };
-        let unusable = |error: rustls::Error| mismatch(certificate, own_key, &error);
+        let unusable = |error: rustls::Error| mismatch(certificate, own_key, error);
         let server = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&TLS13])
             .map_err(unusable)?
@@ -56,11 +57,11 @@ impl Configs {
     }
 
     /// Configures TLS for clients. The node always presents a certificate, and clients may.
-    pub fn for_clients(files: &[FileContent]) -> Result<Self, String> {
+    pub fn for_clients(files: &[FileContent]) -> Result<Self, FileError<TlsFileError>> {
         let [certificate, own_key, client_ca @ ..] = files else {
-            return Err("two files are needed".to_owned());
+            unreachable!("`Transport` passes at least two files")
         };
-        let unusable = |error: rustls::Error| mismatch(certificate, own_key, &error);
+        let unusable = |error: rustls::Error| mismatch(certificate, own_key, error);
         let builder = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .map_err(unusable)?;
@@ -70,7 +71,7 @@ impl Configs {
                 let verifier = WebPkiClientVerifier::builder_with_provider(authorities(ca)?, provider())
                     .allow_unauthenticated()
                     .build()
-                    .map_err(|error| error_line(ca, &error.to_string()))?;
+                    .map_err(|error| ca.invalid(TlsFileError::Verifier(error)))?;
                 builder.with_client_cert_verifier(verifier)
             }
         };
@@ -87,7 +88,7 @@ impl Configs {
     }
 
     /// Returns why the other side would currently reject the certificate, if it would.
-    pub fn problem(&self) -> Option<String> {
+    pub fn problem(&self) -> Option<FileError<TlsFileError>> {
         match &self.own_certificate {
             Some(certificate) => certificate.problem(),
             None => self.expiry.problem(),

@@ -6,9 +6,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use super::files::{chain, error_line};
+use super::files::{TlsFileError, chain};
 use crate::admin::printable::printable;
 use crate::config::reload::FileContent;
+use crate::error::FileError;
 use crate::runtime::unix_seconds;
 use crate::sync::lock;
 
@@ -54,7 +55,7 @@ impl Expiry {
         own: &FileContent,
         authorities: Option<&FileContent>,
         shown_to: &str,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, FileError<TlsFileError>> {
         let files = [(Some(own), OWN, "intermediate"), (authorities, "authority", "authority")];
         let mut reports = Vec::new();
         for (file, first_role, later_role) in files {
@@ -64,7 +65,7 @@ impl Expiry {
                 let certificate = match X509Certificate::from_der(&der) {
                     Ok((_, certificate)) => certificate,
                     Err(error) if role == OWN => {
-                        return Err(error_line(file, &format!("contains no readable certificate: {error}")));
+                        return Err(file.invalid(TlsFileError::Malformed(error)));
                     }
                     // TLS may still work.
                     Err(error) => {
@@ -88,9 +89,9 @@ impl Expiry {
     }
 
     /// Only the node's own certificate counts, because the other side may have another path to its CA.
-    pub fn problem(&self) -> Option<String> {
+    pub fn problem(&self) -> Option<FileError<TlsFileError>> {
         let own = self.0.first()?;
-        (own.expires < unix_seconds()).then(|| format!("{}: it has expired", own.file))
+        (own.expires < unix_seconds()).then(|| FileError::invalid(&own.file, TlsFileError::Expired))
     }
 
     pub fn report(&self) -> Vec<CertificateReport> {
@@ -113,7 +114,10 @@ impl Reminder {
         expiring.retain(|certificate| certificate.days_left <= WARNING_DAYS);
         let times: Vec<i64> = expiring.iter().map(|certificate| certificate.expires).collect();
         let mut last = lock(&self.0);
-        if last.as_ref().is_some_and(|(logged, logged_at)| *logged == times && logged_at.elapsed() < REMIND_INTERVAL) {
+        if last
+            .as_ref()
+            .is_some_and(|(logged, logged_at)| *logged == times && logged_at.elapsed() < REMIND_INTERVAL)
+        {
             return;
         }
         *last = Some((times, tokio::time::Instant::now()));

@@ -1,55 +1,84 @@
 //! Parsing of certificates and keys from PEM files.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use rustls::RootCertStore;
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::{Error, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::server::VerifierBuilderError;
+use x509_parser::error::X509Error;
 
+use super::error_text::describe_refusal;
 use crate::config::reload::FileContent;
+use crate::error::FileError;
+
+/// Why a certificate or key file cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum TlsFileError {
+    #[error("is not PEM: {0}")]
+    NotPem(Error),
+    #[error("contains no PEM certificate")]
+    NoCertificate,
+    #[error("contains no PEM private key")]
+    NoKey,
+    #[error("contains no CA certificate: {0}")]
+    NoAuthority(rustls::Error),
+    #[error("contains no readable certificate: {0}")]
+    Malformed(x509_parser::nom::Err<X509Error>),
+    #[error("is not the key of the certificate in {}", certificate.display())]
+    WrongKey { certificate: PathBuf },
+    #[error("cannot be used: {0}")]
+    Unusable(rustls::Error),
+    #[error("it has expired")]
+    Expired,
+    #[error("peers will not accept it: {}", describe_refusal(error, node))]
+    RejectedByPeers { node: String, error: rustls::Error },
+    #[error(transparent)]
+    Verifier(VerifierBuilderError),
+    #[error(transparent)]
+    ProtocolVersions(rustls::Error),
+}
 
 pub(super) fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
 /// Reads a certificate, and any intermediates between it and its CA.
-pub(super) fn chain(file: &FileContent) -> Result<Vec<CertificateDer<'static>>, String> {
+pub(super) fn chain(file: &FileContent) -> Result<Vec<CertificateDer<'static>>, FileError<TlsFileError>> {
     let read: Result<Vec<_>, Error> = CertificateDer::pem_slice_iter(&file.bytes).collect();
     match read {
-        Ok(chain) if chain.is_empty() => Err(error_line(file, "contains no PEM certificate")),
+        Ok(chain) if chain.is_empty() => Err(file.invalid(TlsFileError::NoCertificate)),
         Ok(chain) => Ok(chain),
-        Err(error) => Err(error_line(file, &format!("is not PEM: {error}"))),
+        Err(error) => Err(file.invalid(TlsFileError::NotPem(error))),
     }
 }
 
-pub(super) fn key(file: &FileContent) -> Result<PrivateKeyDer<'static>, String> {
+pub(super) fn key(file: &FileContent) -> Result<PrivateKeyDer<'static>, FileError<TlsFileError>> {
     PrivateKeyDer::from_pem_slice(&file.bytes).map_err(|error| match error {
-        Error::NoItemsFound => error_line(file, "contains no PEM private key"),
-        error => error_line(file, &format!("is not PEM: {error}")),
+        Error::NoItemsFound => file.invalid(TlsFileError::NoKey),
+        error => file.invalid(TlsFileError::NotPem(error)),
     })
 }
 
-pub(super) fn authorities(file: &FileContent) -> Result<Arc<RootCertStore>, String> {
+pub(super) fn authorities(file: &FileContent) -> Result<Arc<RootCertStore>, FileError<TlsFileError>> {
     let mut roots = RootCertStore::empty();
     for certificate in chain(file)? {
-        roots
-            .add(certificate)
-            .map_err(|error| error_line(file, &format!("contains no CA certificate: {error}")))?;
+        roots.add(certificate).map_err(|error| file.invalid(TlsFileError::NoAuthority(error)))?;
     }
     Ok(Arc::new(roots))
 }
 
-pub(super) fn mismatch(certificate: &FileContent, key: &FileContent, error: &rustls::Error) -> String {
+pub(super) fn mismatch(
+    certificate: &FileContent,
+    key: &FileContent,
+    error: rustls::Error,
+) -> FileError<TlsFileError> {
     match error {
         rustls::Error::InconsistentKeys(_) => {
-            let certificate = certificate.path.display();
-            error_line(key, &format!("is not the key of the certificate in {certificate}"))
+            key.invalid(TlsFileError::WrongKey { certificate: certificate.path.clone() })
         }
-        error => error_line(certificate, &format!("cannot be used: {error}")),
+        error => certificate.invalid(TlsFileError::Unusable(error)),
     }
-}
-
-pub(super) fn error_line(file: &FileContent, what: &str) -> String {
-    format!("{}: {what}", file.path.display())
 }

@@ -9,8 +9,8 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::{CertificateError, Error};
 
-use super::Proof;
-use super::error_text::describe_refusal;
+use super::{Proof, TlsFileError};
+use crate::error::FileError;
 
 /// The certificate that this node presents to its peers, with verifiers that match theirs.
 pub(super) struct OwnCertificate {
@@ -24,9 +24,9 @@ pub(super) struct OwnCertificate {
 }
 
 impl OwnCertificate {
-    pub fn problem(&self) -> Option<String> {
-        let why = describe_refusal(&self.verify().err()?, &self.node);
-        Some(format!("{}: peers will not accept it: {why}", self.path.display()))
+    pub fn problem(&self) -> Option<FileError<TlsFileError>> {
+        let error = self.verify().err()?;
+        Some(FileError::invalid(&self.path, TlsFileError::RejectedByPeers { node: self.node.clone(), error }))
     }
 
     fn verify(&self) -> Result<(), Error> {

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::{Proof, Transport};
+use super::{Proof, TlsError, Transport};
 use crate::config::PeerTls;
 
 struct Authority {
@@ -57,29 +57,29 @@ impl Authority {
 }
 
 /// Connects `caller` to `callee`, which should be n2, and returns each side's result. The caller only learns that it was accepted when it gets a response, so both sides send a byte.
-async fn connect(caller: &Transport, callee: &Transport) -> (Result<u8, String>, Result<Proof, String>) {
+async fn connect(caller: &Transport, callee: &Transport) -> (Result<u8, TlsError>, Result<Proof, TlsError>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address: SocketAddr = listener.local_addr().expect("an address");
     let here = async {
         let stream = TcpStream::connect(address).await.expect("connected");
         let mut stream = caller.connect(stream, "n2").await?;
-        stream.write_all(b"?").await.map_err(|error| super::error_text::explain(&error))?;
-        stream.flush().await.map_err(|error| super::error_text::explain(&error))?;
-        stream.read_u8().await.map_err(|error| super::error_text::explain(&error))
+        stream.write_all(b"?").await?;
+        stream.flush().await?;
+        Ok(stream.read_u8().await?)
     };
     let there = async {
         let (stream, _) = listener.accept().await.expect("a caller");
         let (mut stream, proof) = callee.accept(stream).await?;
-        stream.read_u8().await.map_err(|error| error.to_string())?;
-        stream.write_all(b"!").await.map_err(|error| error.to_string())?;
-        stream.flush().await.map_err(|error| error.to_string())?;
+        stream.read_u8().await?;
+        stream.write_all(b"!").await?;
+        stream.flush().await?;
         Ok(proof)
     };
     tokio::join!(here, there)
 }
 
-fn assert_error(result: &Result<impl std::fmt::Debug, String>, what: &str) {
-    let why = result.as_ref().expect_err("refused");
+fn assert_error(result: &Result<impl std::fmt::Debug, impl std::fmt::Display>, what: &str) {
+    let why = result.as_ref().expect_err("refused").to_string();
     assert!(why.contains(what), "{why:?} should say {what:?}");
 }
 
@@ -91,7 +91,7 @@ async fn nodes_with_certificates_of_one_authority_prove_their_names() {
     }
     let ca = authority.path("ca.pem");
     let (here, there) = connect(&authority.node("n1", &ca), &authority.node("n2", &ca)).await;
-    assert_eq!(here, Ok(b'!'));
+    assert_eq!(here.ok(), Some(b'!'));
     let proof = there.expect("the handshake succeeds");
     assert!(proof.proves_name("n1") && !proof.proves_name("n2"), "{proof:?}");
     assert_eq!(proof.common_name(), Some("n1"));
@@ -124,7 +124,7 @@ async fn both_sides_describe_why_the_handshake_failed() {
     assert_error(&here, "n2");
     assert_error(&there, "does not accept our certificate");
     let (here, there) = connect(&plain, &n2).await;
-    assert_eq!(here, Ok(0x15), "the reply is a TLS alert");
+    assert_eq!(here.ok(), Some(0x15), "the reply is a TLS alert");
     assert_error(&there, "does not use TLS");
     let (here, _) = connect(&n1, &plain).await;
     assert_error(&here, "does not use TLS");
@@ -169,12 +169,12 @@ async fn valid_new_files_are_used_for_new_connections() {
 
     authority.certify("n2", 400);
     n2.reload();
-    assert_eq!(connect(&n1, &n2).await.0, Ok(b'!'));
+    assert_eq!(connect(&n1, &n2).await.0.ok(), Some(b'!'));
     assert!((399..=400).contains(&n2.report()[0].days_left));
 
     std::fs::copy(authority.path("n1.key"), authority.path("n2.key")).expect("copied");
     n2.reload();
-    assert_eq!(connect(&n1, &n2).await.0, Ok(b'!'), "the key of another certificate is not used");
+    assert_eq!(connect(&n1, &n2).await.0.ok(), Some(b'!'), "the key of another certificate is not used");
 }
 
 #[tokio::test]
@@ -203,10 +203,10 @@ async fn a_renewed_certificate_that_peers_refuse_does_not_replace_a_good_one() {
             _ => replace(&other, "n2"),
         }
         n2.reload();
-        assert_eq!(connect(&n1, &n2).await.0, Ok(b'!'), "{mistake}");
-        assert_eq!(n2.problem(), None);
+        assert_eq!(connect(&n1, &n2).await.0.ok(), Some(b'!'), "{mistake}");
+        assert!(n2.problem().is_none());
         let started = authority.node("n2", &ca);
-        let problem = started.problem().expect("the problem is detected at the start");
+        let problem = started.problem().expect("the problem is detected at the start").to_string();
         assert!(
             problem.contains("n2.pem: peers will not accept it: ") && problem.contains(mistake),
             "{problem}"
@@ -241,7 +241,7 @@ fn unusable_files_are_refused_with_the_file_and_the_reason() {
     assert_error(&refusal("ca.pem", "n1.key", "n1.key"), "n1.key: contains no PEM certificate");
     assert_error(&refusal("ca.pem", "n1.pem", "n1.pem"), "n1.pem: contains no PEM private key");
     assert_error(&refusal("ca.pem", "n1.pem", "n2.key"), "n2.key: is not the key of the certificate in");
-    assert_eq!(refusal("ca.pem", "n1.pem", "n1.key"), Ok(()));
+    refusal("ca.pem", "n1.pem", "n1.key").expect("good files");
 }
 
 #[test]

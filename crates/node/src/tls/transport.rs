@@ -1,5 +1,6 @@
 //! The node's side of TLS. Certificates can be replaced while the node runs.
 
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -10,9 +11,21 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use super::configs::Configs;
 use super::error_text::explain;
 use super::expiry::Reminder;
-use super::{ByteStream, CertificateReport, Proof, Stream};
+use super::{ByteStream, CertificateReport, Proof, Stream, TlsFileError};
 use crate::config::reload::{FileContent, RELOAD_INTERVAL, ReloadedFiles};
 use crate::config::{ClientTls, PeerTls};
+use crate::error::FileError;
+
+/// Why a TLS connection could not be established.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TlsError {
+    #[error("the certificates for clients cannot be used for connections to peers")]
+    NotForPeers,
+    #[error("a certificate cannot name {name:?}: with TLS, the name of a node must be a DNS name")]
+    NotADnsName { name: String },
+    #[error("{}", explain(.0))]
+    Handshake(#[from] io::Error),
+}
 
 /// The TLS settings for peers or for clients. The default is no TLS.
 #[derive(Clone, Debug, Default)]
@@ -20,20 +33,20 @@ pub(crate) struct Transport(Option<Arc<NodeTls>>);
 
 #[derive(Debug)]
 struct NodeTls {
-    files: Arc<ReloadedFiles<Configs>>,
+    files: Arc<ReloadedFiles<Configs, TlsFileError>>,
     reminder: Reminder,
 }
 
 impl Transport {
     /// Loads the configured files, if any. Errors give the file and the problem.
-    pub fn for_peers(settings: Option<&PeerTls>, node: &str) -> Result<Self, String> {
+    pub fn for_peers(settings: Option<&PeerTls>, node: &str) -> Result<Self, FileError<TlsFileError>> {
         let Some(PeerTls { ca, certificate, key }) = settings else { return Ok(Self(None)) };
         let paths = [ca, certificate, key].map(Clone::clone).into();
         let node = node.to_owned();
         Self::open("certificates for peers", paths, move |files| Configs::for_peers(files, &node))
     }
 
-    pub fn for_clients(settings: Option<&ClientTls>) -> Result<Self, String> {
+    pub fn for_clients(settings: Option<&ClientTls>) -> Result<Self, FileError<TlsFileError>> {
         let Some(ClientTls { certificate, key, client_ca }) = settings else { return Ok(Self(None)) };
         let paths = [certificate, key].into_iter().chain(client_ca).cloned().collect();
         Self::open("certificates for clients", paths, Configs::for_clients)
@@ -42,8 +55,8 @@ impl Transport {
     fn open(
         subject: &'static str,
         paths: Vec<PathBuf>,
-        read: impl Fn(&[FileContent]) -> Result<Configs, String> + Send + Sync + 'static,
-    ) -> Result<Self, String> {
+        read: impl Fn(&[FileContent]) -> Result<Configs, FileError<TlsFileError>> + Send + Sync + 'static,
+    ) -> Result<Self, FileError<TlsFileError>> {
         let read = move |files: &[FileContent], present: Option<&Configs>| {
             let new = read(files)?;
             let Some(problem) = new.problem() else { return Ok(new) };
@@ -52,7 +65,7 @@ impl Transport {
                 return Err(problem);
             }
             tracing::error!(
-                error = problem,
+                error = problem.to_string(),
                 "this certificate is used, but the other side will refuse it: replace it"
             );
             Ok(new)
@@ -68,29 +81,26 @@ impl Transport {
     }
 
     /// Performs the TLS handshake on a connection to the node `name`, if TLS is configured.
-    pub async fn connect(&self, stream: TcpStream, name: &str) -> Result<Stream, String> {
+    pub async fn connect(&self, stream: TcpStream, name: &str) -> Result<Stream, TlsError> {
         let Some(tls) = &self.0 else { return Ok(Box::new(stream)) };
         let client = tls.files.present().client.clone();
-        let client = client.ok_or("the certificates for clients cannot be used for connections to peers")?;
-        let server =
-            ServerName::try_from(cartwheel_core::membership::base_name(name).to_owned()).map_err(|_| {
-                format!("a certificate cannot name {name:?}: with TLS, the name of a node must be a DNS name")
-            })?;
-        let stream = TlsConnector::from(client).connect(server, stream).await;
-        Ok(Box::new(stream.map_err(|error| explain(&error))?))
+        let client = client.ok_or(TlsError::NotForPeers)?;
+        let server = ServerName::try_from(cartwheel_core::membership::base_name(name).to_owned())
+            .map_err(|_| TlsError::NotADnsName { name: name.to_owned() })?;
+        Ok(Box::new(TlsConnector::from(client).connect(server, stream).await?))
     }
 
     /// Performs the TLS handshake on an incoming connection, if TLS is configured. Also returns the caller's proven identity.
-    pub async fn accept(&self, stream: impl ByteStream + 'static) -> Result<(Stream, Proof), String> {
+    pub async fn accept(&self, stream: impl ByteStream + 'static) -> Result<(Stream, Proof), TlsError> {
         let Some(tls) = &self.0 else { return Ok((Box::new(stream), Proof::NoTls)) };
         let acceptor = TlsAcceptor::from(Arc::clone(&tls.files.present().server));
-        let stream = acceptor.accept(stream).await.map_err(|error| explain(&error))?;
+        let stream = acceptor.accept(stream).await?;
         let proof = Proof::of(stream.get_ref().1.peer_certificates());
         Ok((Box::new(stream), proof))
     }
 
     /// Returns why the other side would currently reject the certificate, if it would.
-    pub fn problem(&self) -> Option<String> {
+    pub fn problem(&self) -> Option<FileError<TlsFileError>> {
         self.0.as_ref()?.files.present().problem()
     }
 

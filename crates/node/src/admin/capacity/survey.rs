@@ -7,7 +7,7 @@ use super::{Fit, SpaceReport, estimate};
 use crate::admin::cluster::{AdminAnswer, AdminError, CommitRequest, PlanReport};
 use crate::admin::disk::DiskReport;
 use crate::clients::api::ClientApi;
-use crate::peers::inquiry::{Content, Question};
+use crate::peers::inquiry::{Content, InquiryError, Question};
 use crate::server::{NodeRequest, OperatorOp};
 
 /// The part of a node's summary needed here. The rest may differ between releases.
@@ -65,8 +65,8 @@ impl ClientApi {
     }
 }
 
-fn disk_in(content: Content) -> Result<Option<DiskReport>, String> {
-    let summary: Summary = serde_json::from_slice(&content?).map_err(|error| error.to_string())?;
+fn disk_in(content: Content) -> Result<Option<DiskReport>, InquiryError> {
+    let summary: Summary = serde_json::from_slice(&content?)?;
     Ok(summary.status.disk)
 }
 

@@ -1,6 +1,7 @@
 use cartwheel_core::membership::{Change, Contact};
 
 use super::*;
+use crate::peers::inquiry::InquiryError;
 
 const PARTITIONS: u64 = 64;
 const PARTITION_BYTES: u64 = 1_000;
@@ -23,11 +24,15 @@ fn disk(data_bytes: u64, capacity_bytes: u64) -> DiskReport {
     DiskReport { data_bytes: Some(data_bytes), capacity_bytes: Some(capacity_bytes), ..DiskReport::default() }
 }
 
+fn answered(report: Option<DiskReport>) -> Result<Option<DiskReport>, InquiryError> {
+    Ok(report)
+}
+
 fn measured(leavers: u64, capacity_bytes: u64) -> Vec<SpaceReport> {
     let cluster = cluster(leavers);
     let mut reports = SpaceReport::unmeasured(&cluster, &cluster.plan().expect("a plan"));
     for report in &mut reports {
-        report.set_disk(Ok(Some(disk(report.holding.now * PARTITION_BYTES, capacity_bytes))));
+        report.set_disk(answered(Some(disk(report.holding.now * PARTITION_BYTES, capacity_bytes))));
     }
     estimate(&mut reports);
     reports
@@ -52,13 +57,13 @@ fn the_three_nodes_that_remain_need_space_for_all_partitions() {
 #[test]
 fn a_node_that_does_not_report_its_sizes_has_an_unknown_fit() {
     let mut reports = measured(2, u64::MAX);
-    reports[0].set_disk(Ok(Some(DiskReport::default())));
-    reports[1].set_disk(Err("no answer".into()));
+    reports[0].set_disk(answered(Some(DiskReport::default())));
+    reports[1].set_disk(Err(InquiryError::Stopping));
     estimate(&mut reports);
     assert_eq!(fits(&reports)[..3], [Fit::Unknown, Fit::Unknown, Fit::Fits]);
-    assert_eq!(reports[1].unknown.as_deref(), Some("no answer"));
+    assert_eq!(reports[1].unknown.as_deref(), Some("it is stopping"));
 
-    reports.iter_mut().for_each(|report| report.set_disk(Ok(None)));
+    reports.iter_mut().for_each(|report| report.set_disk(answered(None)));
     estimate(&mut reports);
     assert!(reports.iter().all(|report| report.estimate.is_none()));
 }
@@ -67,7 +72,7 @@ fn a_node_that_does_not_report_its_sizes_has_an_unknown_fit() {
 fn a_node_that_has_lost_its_disk_needs_space_for_its_old_partitions_too() {
     let mut reports = measured(2, u64::MAX);
     reports[0].recovering = true;
-    reports[0].set_disk(Ok(Some(disk(0, u64::MAX))));
+    reports[0].set_disk(answered(Some(disk(0, u64::MAX))));
     estimate(&mut reports);
     assert_eq!(reports[0].estimate.expect("an estimate").growth_bytes, PARTITIONS * PARTITION_BYTES);
 }
@@ -78,7 +83,7 @@ fn parts_of_partitions_on_a_full_disk_do_not_count_twice() {
     let mut reports = measured(2, all_bytes);
     for report in &mut reports[..3] {
         report.holding.fetching = report.holding.peak - report.holding.now;
-        report.set_disk(Ok(Some(disk(all_bytes - 1, all_bytes))));
+        report.set_disk(answered(Some(disk(all_bytes - 1, all_bytes))));
     }
     estimate(&mut reports);
     assert_eq!(reports[0].estimate.expect("an estimate").peak_bytes, all_bytes);

@@ -77,7 +77,7 @@ impl ClientConnection {
         for line in &request.lines {
             let (key, state) = match line.decode() {
                 Ok(decoded) => decoded,
-                Err(why) => return Ok((all, Some(why))),
+                Err(error) => return Ok((all, Some(error.to_string()))),
             };
             let bucket = Bucket::of(&key);
             let is_checked = all.last().is_some_and(|last| bucket.contains(&last.key));

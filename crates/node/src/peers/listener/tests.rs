@@ -56,7 +56,7 @@ async fn an_unknown_node_learns_nothing_by_an_inquiry() {
     let (address, mut inputs, _) = start_listener().await;
     let n2 = crate::peers::outgoing::Peer::new("n2".to_owned(), address.into(), 1);
     let result = inquiry::ask(&n2, &credentials("n1"), &inquiry::Question::summary()).await;
-    assert_eq!(result.map(drop), Err("it does not know the requesting node".to_owned()));
+    assert_eq!(result.expect_err("rejected").to_string(), "it does not know the requesting node");
     assert!(inputs.try_recv().is_err(), "the inquiry must not reach the core");
 }
 
@@ -65,7 +65,7 @@ async fn a_call_for_another_generation_delivers_only_permitted_messages() {
     let (address, mut inputs, _) = start_listener().await;
     let peer = Arc::new(crate::peers::outgoing::Peer::new("n2~2".to_owned(), address.into(), 10));
     let result = inquiry::ask(&peer, &credentials("n1"), &inquiry::Question::summary()).await;
-    assert!(result.is_err_and(|why| why.contains("was called here")));
+    assert!(result.is_err_and(|why| why.to_string().contains("was called here")));
     peer.send(Message::Liveness(LivenessMessage::Pong), Priority::Foreground);
     peer.send(Message::Liveness(LivenessMessage::Ping), Priority::Foreground);
     tokio::spawn(crate::peers::outgoing::run(peer, Arc::new(credentials("n1")), mpsc::channel(1).0));

@@ -18,9 +18,10 @@ impl TestCluster {
         Self(Cluster::founded(&[NodeId(1)], config.ring, 1, &BTreeMap::new()))
     }
 
-    fn run(&mut self, request: SecurityRequest) -> Result<(), String> {
+    fn run(&mut self, request: SecurityRequest) -> Result<(), CommandError> {
         let changes = changes(&self.0.metadata, request)?;
-        self.0.set_metadata(NodeId(1), changes).map_err(|error| error.to_string())
+        self.0.set_metadata(NodeId(1), changes).expect("the metadata fits");
+        Ok(())
     }
 
     fn policy(&self) -> Policy {
@@ -152,7 +153,7 @@ fn errors_use_riaks_messages() {
         ),
         (SecurityRequest::Grant(grant(&["riak_kv.get"], &[], &["bob"])), "Name(s) not recognized: bob"),
     ] {
-        let error = shop.run(request.clone()).expect_err(why);
+        let error = shop.run(request.clone()).expect_err(why).to_string();
         assert!(error.starts_with(why), "{request:?}: {error}");
     }
     assert_eq!(shop.0, before);
@@ -209,7 +210,7 @@ fn a_grant_without_effect_is_refused_with_advice() {
     ] {
         let before = shop.0.clone();
         let why = shop.run(SecurityRequest::Grant(grant(&[permission], place, &["alice"])));
-        let why = why.expect_err(instead);
+        let why = why.expect_err(instead).to_string();
         assert!(why.contains("allows nothing") && why.contains(instead), "{why}");
         assert_eq!(shop.0, before);
     }

@@ -227,8 +227,8 @@ fn clients() -> Vec<TestClient> {
     let unauthenticated =
         [None, Some("bob:guess")].map(|user| TestClient { user, grants: all_permissions().collect() });
     let single = SCOPES.iter().flat_map(|place| Permission::ALL.map(|permission| vec![(permission, *place)]));
-    let all_but =
-        Permission::ALL.map(|left_out| all_permissions().filter(|(permission, _)| *permission != left_out).collect());
+    let all_but = Permission::ALL
+        .map(|left_out| all_permissions().filter(|(permission, _)| *permission != left_out).collect());
     let others = [Vec::new(), all_permissions().collect()];
     unauthenticated.into_iter().chain(single.chain(all_but).chain(others).map(alice)).collect()
 }

@@ -1,0 +1,19 @@
+//! The error wrapper for everything that is loaded from a file.
+
+use std::io;
+use std::path::PathBuf;
+
+/// Why a file could not be loaded. The message starts with the file's path.
+#[derive(Debug, thiserror::Error)]
+pub enum FileError<E> {
+    #[error("{}: cannot be read: {error}", path.display())]
+    Unreadable { path: PathBuf, error: io::Error },
+    #[error("{}: {error}", path.display())]
+    Invalid { path: PathBuf, error: E },
+}
+
+impl<E> FileError<E> {
+    pub(crate) fn invalid(path: impl Into<PathBuf>, error: E) -> Self {
+        Self::Invalid { path: path.into(), error }
+    }
+}
