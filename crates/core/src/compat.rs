@@ -1,14 +1,28 @@
-//! The released API, as far as Cartwheel itself no longer uses it, and the conversions to and from it.
+//! Everything that exists only for the sake of earlier releases. A reader of the protocol can skip it.
 //!
-//! A public enum, or a struct with only public fields, cannot grow without breaking programs. So each such type that has to grow
-//! exists twice. The project uses the open one from [`crate::internal`]. Programs get the frozen copy from this module, which never
-//! changes.
+//! **Frozen types.** A public enum, or a struct with only public fields, cannot grow without breaking programs. So each such type that has to grow exists twice. Cartwheel uses the open one from [`crate::internal`]. Programs get the frozen copy from this module, which never changes.
+//!
+//! **Encodings.** Older nodes drop fields that they do not know, and released types cannot gain any. So some facts travel inside a field that was made for something else. Each has a type of its own, and only the module here knows its encoding:
+//!
+//! | fact | travels as | module |
+//! |---|---|---|
+//! | the retry of a request | a dot of a node that does not exist | [`attempt`] |
+//! | what a member's release supports | a suffix of its address | [`address`] |
+//! | the time of a forwarded write, or of an expiry | the time of a context | [`context_time`] |
+//! | cluster-wide protocol state | entries among the drivers' metadata | [`metadata`] |
+//! | a rescued write of a former member | a hint for its sender | [`rescued_write`] |
+//! | the retention timestamp of a tombstone | a dot, or a merge | [`stamp`] |
 
+pub mod address;
+pub mod attempt;
 pub mod boundary;
+pub mod context_time;
 pub mod former_names;
 pub mod message;
+pub mod metadata;
 pub mod node;
 pub mod record;
+pub mod rescued_write;
 pub mod stamp;
 pub mod storage;
 

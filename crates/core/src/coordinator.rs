@@ -1,7 +1,6 @@
 //! Coordinates client requests: gets, puts and listings. [`quorum`] decides when enough nodes have replied.
 
 mod conditional;
-mod digests;
 mod forward;
 mod get;
 pub(crate) mod leases;
@@ -16,7 +15,7 @@ mod request_memory;
 
 pub(crate) use conditional::{ConditionalPut, ReadPurpose};
 pub(crate) use forward::ForwardedPuts;
-pub(crate) use get::{CheckedPut, EmptyFallbacks, GetCaller, Gets};
+pub(crate) use get::{CheckedPut, GetCaller, Gets, SloppyReads};
 pub(crate) use leases::{LeaseMessage, Leases};
 pub(crate) use listings::{Listings, LocalScan};
 pub(crate) use offers::Offers;

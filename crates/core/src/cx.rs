@@ -23,7 +23,7 @@ use crate::flaw::Flaw;
 use crate::id::{CallId, NodeId, OpId};
 use crate::internal::{Event, Message, Outbox, Output, StorageOp, StorageRequest, Update};
 use crate::key::Key;
-use crate::membership::{Cluster, ClusterDigest, Liveness, LoneWrites, MemberStatus, StoreMark, StoreMarks};
+use crate::membership::{Cluster, ClusterDigest, Liveness, MemberStatus};
 use crate::message::ReplicaMessage;
 use crate::node_config::NodeConfig;
 use crate::overload::RetryBudget;
@@ -31,6 +31,7 @@ use crate::peer_requests::{PeerRequests, Requester};
 use crate::pending_storage::{PendingStorage, Waiter};
 use crate::replica::{HintTotals, WriteBarrier};
 use crate::ring::{PREFERENCE_LIST_MAX, Partition, Placement, PreferenceList};
+use crate::startup::Startup;
 use crate::storage::Ticket;
 use crate::time::{Instant, Now, WallTime};
 use crate::version::{Actor, Expiry, Policy, Siblings};
@@ -71,16 +72,6 @@ pub(crate) struct Env {
     pub replica_counts_changed: bool,
     /// This is true if the node has just noticed that its disk was lost, and must start a recovery.
     pub needs_recovery: bool,
-    /// This is true if the store is an old copy. The node then ignores all inputs.
-    pub is_outdated: bool,
-    /// This tells how much the store holds now. Other nodes remember it. `None`: the driver has not reported it yet.
-    pub own_mark: Option<StoreMark>,
-    /// This tells how much the store held when this boot began.
-    pub mark_at_start: Option<StoreMark>,
-    pub marks: StoreMarks,
-    /// The members that have confirmed since the start that they know of this boot.
-    pub confirmed_by: BTreeSet<NodeId>,
-    pub lone_writes: LoneWrites,
     pub write_barrier: WriteBarrier,
     pub clocks: Clocks,
     /// The wall clock at the start. Only planted bugs use it.
@@ -94,10 +85,7 @@ pub(crate) struct Env {
 }
 
 impl Env {
-    pub fn new(config: NodeConfig, mut boot: Boot, now: Now) -> Self {
-        // Without this state, the store counts as one that has lost data, so the node fetches its data from the cluster.
-        boot.cluster = boot.cluster.filter(|saved| !saved.is_only_assumed());
-        let lone_writes = LoneWrites::new(boot.cluster.as_mut().and_then(Cluster::take_lone_boots));
+    pub fn new(config: NodeConfig, boot: Boot, now: Now) -> Self {
         // Operation ids start at a random 63-bit number, so that a late reply to an earlier boot does not match an
         // operation of this boot.
         let mut rng = ChaCha8Rng::from_seed(boot.seed);
@@ -128,12 +116,6 @@ impl Env {
             members_changed: true,
             replica_counts_changed: false,
             needs_recovery: false,
-            is_outdated: false,
-            own_mark: None,
-            mark_at_start: None,
-            marks: StoreMarks::default(),
-            confirmed_by: BTreeSet::new(),
-            lone_writes,
             write_barrier: WriteBarrier::new(now.monotonic),
             clocks: Clocks::default(),
             started_at: now.wall,
@@ -166,40 +148,6 @@ impl Env {
             word.copy_from_slice(&self.rng.next_u64().to_le_bytes());
         }
         seed
-    }
-
-    /// Returns the number by which the other members know this boot. It is higher than the number of every earlier boot
-    /// that the saved cluster state lists for this store. Some of those boots may have run on a copy of the store.
-    pub fn number_among_members(&self) -> u64 {
-        if self.config.flaw == Some(Flaw::IncarnationFromClock) {
-            return self.started_at.0;
-        }
-        let own = self.boot.cluster.as_ref().and_then(|cluster| cluster.members.get(&self.config.node));
-        let last = own.and_then(|member| member.boots.get(&self.boot.store)).map_or(0, |boot| boot.number);
-        self.boot.number.max(last + 1)
-    }
-
-    pub fn set_commits(&mut self, commits: u64) {
-        self.own_mark = Some(StoreMark { store: self.boot.store, boot: self.boot.number, commits });
-        self.mark_at_start = self.mark_at_start.or(self.own_mark);
-    }
-
-    /// Returns the oldest boot whose actors may continue to count. That is this boot itself, even after a clean stop: the
-    /// disk may be a copy whose original has continued them, and after a rollback of all nodes nobody can tell.
-    pub fn continuous_since(&self) -> u64 {
-        let Boot { number, continuous_since, .. } = self.boot;
-        let outlives = self.config.flaw == Some(Flaw::ActorsOutliveStop) && self.is_confirmed();
-        if outlives { continuous_since } else { number }
-    }
-
-    /// Returns whether a majority of the members knows of this boot.
-    pub fn is_confirmed(&self) -> bool {
-        let me = self.config.node;
-        let cluster = &self.cluster;
-        let others = cluster.members.roster().active.len() - usize::from(cluster.is_active(me));
-        let is_majority = |peers: usize| 2 * (peers + 1) > others + 1;
-        let active = self.confirmed_by.iter().filter(|node| **node != me && cluster.is_active(**node));
-        is_majority(self.confirmed_by.len()) && is_majority(active.count())
     }
 
     /// Returns whether this node is the only member, although its configuration lists a node that it has never heard of. Its disk may
@@ -242,6 +190,7 @@ fn initial_cluster(config: &Config) -> Cluster {
 pub(crate) struct Cx<'a> {
     pub now: Now,
     pub env: &'a mut Env,
+    pub startup: &'a mut Startup,
     pub out: &'a mut Outbox,
 }
 
@@ -279,10 +228,10 @@ impl Cx<'_> {
         op
     }
 
-    /// Stops this node and asks the driver to restart it on an empty store, because peers have seen its boot `seen`.
-    pub fn start_over(&mut self, seen: u64) {
-        self.env.is_outdated = true;
-        self.out.push(Output::StartOver { seen, number: self.env.boot.number });
+    /// Returns the oldest boot whose actors may keep counting. That is this boot, even after a clean stop: the disk may be a copy whose original has continued them, and after a rollback of all nodes nobody can tell.
+    pub fn continuous_since(&self) -> u64 {
+        let outlives = self.has(Flaw::ActorsOutliveStop) && self.startup.is_confirmed(self.env);
+        if outlives { self.env.boot.continuous_since } else { self.env.boot.number }
     }
 
     /// Returns a new actor, under which no node has ever counted.

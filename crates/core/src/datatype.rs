@@ -44,6 +44,7 @@ use bytes::Bytes;
 use self::deferred::Arrivals;
 use self::dots::DotStore;
 use self::form::Form;
+use crate::compat::attempt::Attempts;
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
 #[doc(hidden)]
 pub use crate::compat::former_names::{Deferred, Held, Recent, Removed};
@@ -93,7 +94,7 @@ pub(crate) struct Edit<'a> {
     pub dot: Dot,
     pub request: RequestId,
     /// The attempt entries of the numbered retries that the key remembers.
-    pub retries: &'a [Dot],
+    pub retries: Attempts<'a>,
     pub limits: &'a Limits,
 }
 
@@ -199,7 +200,7 @@ impl DataType {
 
     pub fn apply(&mut self, mutation: &Mutation, dot: Dot, request: RequestId) -> Result<(), Refusal> {
         let none = &VersionVector::EMPTY;
-        let edit = Edit { mutation, dot, request, retries: &[], limits: &Limits::DEFAULT };
+        let edit = Edit { mutation, dot, request, retries: Attempts::default(), limits: &Limits::DEFAULT };
         self.edit(&edit, &Arrivals { deleted: none, staying: &[], replaced: none })
     }
 

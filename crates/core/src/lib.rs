@@ -104,6 +104,7 @@ mod queued_values;
 pub mod read_policy;
 pub mod replica;
 pub mod ring;
+mod startup;
 pub mod storage;
 pub mod time;
 mod transit;

@@ -2,7 +2,6 @@
 //! Dynamo paper).
 
 mod backup_restore;
-mod boot_log;
 mod cancel;
 mod cluster;
 mod failure_detector;
@@ -14,7 +13,6 @@ mod identity;
 #[cfg(test)]
 mod laws;
 mod liveness;
-mod lone_writes;
 mod member;
 mod members;
 mod metadata;
@@ -22,7 +20,6 @@ mod plan;
 mod plan_risks;
 mod raise;
 mod register;
-mod startup;
 mod stop;
 mod store_copies;
 mod swim;
@@ -35,9 +32,7 @@ pub(crate) use failure_detector::FailureDetector;
 pub use feature::Feature;
 pub use generation::{Callee, base_name, member_name, next_name};
 pub(crate) use gossip::{Gossip, WorkInProgress, admin_reply};
-pub(crate) use identity::are_equal_for_drivers;
 pub(crate) use liveness::{Liveness, on_probe_timer};
-pub(crate) use lone_writes::LoneWrites;
 pub use member::{Contact, LastBoot, Member, MemberStatus, Progress, Share};
 pub use members::Members;
 pub use metadata::{
@@ -46,9 +41,7 @@ pub use metadata::{
 pub use plan::{Change, Departure, Plan, PlanError};
 pub use plan_risks::PlanRisks;
 pub use register::Register;
-pub(crate) use startup::StartupState;
 pub use stop::{MemberCondition, StopCheck, StopObstacle};
-pub(crate) use store_copies::StoreMarks;
 pub use store_copies::{BootConflict, BootId, NotReadyReason, PeerAdmission, StoreMark};
 pub use swim::IgnoredSwimMessages;
 pub(crate) use swim::SwimTimer;

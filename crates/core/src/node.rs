@@ -1,51 +1,60 @@
 //! [`Node`] owns the state machines, and passes each input to the one that handles it.
+//!
+//! A client's request enters in [`clients`], and continues in the [coordinator](crate::coordinator). The messages that this sends to other nodes, and their replies, arrive in [`replicas`]. The results of the local disk arrive in [`storage`].
 
+mod admin;
+mod admission;
+mod clients;
 mod clock_wait;
-mod dispatch;
+mod follow_up;
 mod forwards;
 mod invariants;
 mod listings;
-mod old_copy;
+mod peers;
+mod quarantine;
 mod reads_before_puts;
+mod replicas;
+mod status;
 mod storage;
+mod timers;
 mod transit;
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
+use self::admission::ClientCall;
+pub use self::status::Status;
 use crate::anti_entropy::Exchanges;
-use crate::background::BackgroundStatus;
-use crate::boundary::ClientRequest;
-use crate::bucket::{Bucket, EffectiveProps};
 use crate::config::Boot;
-use crate::coordinator::{EmptyFallbacks, ForwardedPuts, Gets, Listings, Offers, Puts};
+use crate::coordinator::{ForwardedPuts, Gets, Listings, Offers, Puts, SloppyReads};
 use crate::cx::{Cx, Env};
 use crate::deadlines::Timer;
 use crate::id::NodeId;
-use crate::import;
 use crate::internal::{Input, Outbox};
-use crate::key::Key;
-use crate::membership::{
-    BootId, Cluster, ClusterDigest, FailureDetector, Gossip, IgnoredSwimMessages, LastBoot, NotReadyReason,
-};
+use crate::membership::{FailureDetector, Gossip};
 use crate::node_config::NodeConfig;
-use crate::replica::{HintDelivery, HintTotal, OwnershipHandoff, Reaper, RecordRebuilder, Rescue, Sweeper};
+use crate::read_policy::ReplicaLoad;
+use crate::replica::{HintDelivery, OwnershipHandoff, Reaper, RecordRebuilder, Sweeper};
 use crate::ring::RingVersion;
+use crate::startup::{Rescue, Startup};
 use crate::time::{Instant, Now};
 
-/// A node of the ring, as a state machine without I/O. The documentation of the crate has its contract.
+/// A node of the ring, as a state machine without I/O. The crate's documentation describes its contract.
 #[derive(Debug)]
 pub struct Node {
     env: Env,
+    startup: Startup,
     machines: Machines,
 }
 
-/// The state machines of a node, one for each kind of work. None of them can access the state of another.
+/// One state machine for each kind of work. None of them can access the state of another.
 #[derive(Debug)]
 struct Machines {
     gets: Gets,
     puts: Puts,
     forwards: ForwardedPuts,
     offers: Offers,
+    listings: Listings,
     hints: HintDelivery,
     exchanges: Exchanges,
     handoff: OwnershipHandoff,
@@ -55,37 +64,35 @@ struct Machines {
     rescue: Rescue,
     gossip: Gossip,
     failure_detector: FailureDetector,
-    /// The client requests that arrived before this node was ready, each with its time limit.
-    waiting_clients: Vec<(ClientRequest, EmptyFallbacks, Instant)>,
-    listings: Listings,
-    /// This is set while the waiting clients wait for readings of clocks.
+    /// The client requests that arrived before this node could serve them.
+    waiting_clients: Vec<ClientCall>,
+    /// Set while those requests wait for readings of the peers' clocks.
     clocks_timer_at: Option<Instant>,
-    /// The timers of background work that expired before this node was ready.
+    /// The timers of background work that expired before this node was serving.
     postponed: Vec<Timer>,
-    /// The ring version that the state machines use.
+    /// The version of the ring that the state machines have reacted to.
     ring: RingVersion,
 }
 
-/// A read-only view of a node, for operators, oracles and tests.
-#[derive(Clone, Copy, Debug)]
-pub struct Status<'a> {
-    node: &'a Node,
-}
-
 impl Node {
-    /// Creates a node that has just started. It panics if `config` does not [validate](crate::Config::validate).
-    pub fn start(config: NodeConfig, boot: Boot, now: Now, out: &mut Outbox) -> Self {
+    /// Creates a node that has just started.
+    ///
+    /// # Panics
+    ///
+    /// Panics if `config` does not [validate](crate::Config::validate).
+    pub fn start(config: NodeConfig, mut boot: Boot, now: Now, out: &mut Outbox) -> Self {
         if let Err(error) = config.validate() {
             panic!("invalid configuration: {error}");
         }
+        let startup = Startup::new(&config, &mut boot, now);
         let mut env = Env::new(config, boot, now);
         let seed = env.split_seed();
-        let last_boot = LastBoot::new(env.number_among_members(), env.boot.life());
         let machines = Machines {
             gets: Gets::default(),
             puts: Puts::default(),
             forwards: ForwardedPuts::default(),
             offers: Offers::default(),
+            listings: Listings::default(),
             hints: HintDelivery::default(),
             exchanges: Exchanges::default(),
             handoff: OwnershipHandoff::default(),
@@ -93,274 +100,56 @@ impl Node {
             sweeper: Sweeper::default(),
             rebuilder: RecordRebuilder::default(),
             rescue: Rescue::default(),
-            gossip: Gossip::new(now.monotonic, last_boot),
+            gossip: Gossip::default(),
             failure_detector: FailureDetector::new(&env.config, env.boot.number, seed),
             waiting_clients: Vec::new(),
-            listings: Listings::default(),
             clocks_timer_at: None,
             postponed: Vec::new(),
             ring: env.cluster.ring.version(),
         };
-        let mut node = Self { env, machines };
-        let mut cx = Cx { now, env: &mut node.env, out };
-        node.machines.watch_clocks(&mut cx);
-        node.machines.start(&mut cx);
+        let mut node = Self { env, startup, machines };
+        let cx = &mut Cx { now, env: &mut node.env, startup: &mut node.startup, out };
+        Machines::watch_clocks(cx);
+        node.machines.start(cx);
         node
     }
 
-    /// Handles one input that has arrived at `now`, and adds the resulting outputs to `out`. This is the only way to
-    /// change a node, except for a read policy of your own.
+    /// Handles one input that arrived at `now`, and adds the resulting outputs to `out`.
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
-        if self.env.is_outdated {
+        if self.startup.has_stopped() {
             return;
         }
-        let cx = &mut Cx { now, env: &mut self.env, out };
-        self.machines.watch_clocks(cx);
+        let cx = &mut Cx { now, env: &mut self.env, startup: &mut self.startup, out };
+        let machines = &mut self.machines;
+        Machines::watch_clocks(cx);
         match input {
-            Input::Client(request) => {
-                self.machines.on_client(cx, request, EmptyFallbacks::MayFill);
-            }
-            Input::GetForWrite(request) => {
-                self.machines.on_client(cx, request, EmptyFallbacks::NeverCount);
-            }
-            Input::Admin(request) => self.machines.on_admin(cx, request),
-            Input::Peer { from, message } => {
-                self.machines.gossip.note_caller(cx, from, &message);
-                self.machines.on_peer(cx, from, message);
-            }
-            Input::Storage(completion) => self.machines.on_storage(cx, completion),
-            Input::Timeout => self.machines.on_timeout(cx),
-            Input::Coverage(request) => self.machines.on_listing(cx, request),
-            Input::Clock(reading) => return self.machines.on_clock_reading(cx, reading),
+            Input::Client(request) => machines.on_client(cx, request, SloppyReads::Allowed),
+            Input::GetForWrite(request) => machines.on_client(cx, request, SloppyReads::Forbidden),
+            Input::Admin(request) => machines.on_admin(cx, request),
+            Input::Peer { from, message } => machines.on_peer(cx, from, message),
+            Input::Storage(completion) => machines.on_storage(cx, completion),
+            Input::Timeout => machines.on_timeout(cx),
+            Input::Coverage(request) => machines.on_listing(cx, request),
+            Input::Clock(reading) => return machines.on_clock_reading(cx, reading),
         }
-        if !cx.env.is_outdated {
-            self.machines.follow_up(cx);
+        if !cx.startup.has_stopped() {
+            machines.follow_up(cx);
         }
     }
 
-    /// Tells a [read policy with state](crate::read_policy::StatefulReadPolicy) the load of `replica`. Call this just before the node gets
-    /// the reply to a read.
-    pub fn report_load(&mut self, replica: NodeId, queue: u32, service_time: core::time::Duration) {
-        self.env.read_planner.on_load(replica, crate::read_policy::ReplicaLoad { queue, service_time });
+    /// Reports the load of `replica` to a [stateful read policy](crate::read_policy::StatefulReadPolicy). Call this just before the node handles that replica's reply.
+    pub fn report_load(&mut self, replica: NodeId, queue: u32, service_time: Duration) {
+        self.env.read_planner.on_load(replica, ReplicaLoad { queue, service_time });
     }
 
     /// Returns the time at which the driver must call [`Node::handle`] with [`Input::Timeout`].
     #[inline]
     pub fn next_timeout(&self) -> Option<Instant> {
-        if self.env.is_outdated { None } else { self.env.deadlines.next() }
+        if self.startup.has_stopped() { None } else { self.env.deadlines.next() }
     }
 
-    /// Returns a read-only view of the node's state, which borrows the node and copies nothing.
+    /// Returns a read-only view of the node's state.
     pub fn status(&self) -> Status<'_> {
-        Status { node: self }
-    }
-}
-
-impl<'a> Status<'a> {
-    /// Returns the id that [`Config::node`](crate::Config::node) gave this node.
-    pub fn node(&self) -> NodeId {
-        self.node.env.config.node
-    }
-
-    /// Returns how often the wall clock has jumped since the start, or the machine has slept. When the number rises, the
-    /// node needs new [readings](crate::ClockReading) of all peers.
-    pub fn clock_jumps(&self) -> u64 {
-        self.node.env.clocks.jumps
-    }
-
-    /// Returns whether new client requests would wait for [readings](crate::ClockReading).
-    pub fn awaits_clocks(&self, now: Now) -> bool {
-        self.node.env.awaits_clocks(now)
-    }
-
-    /// Returns whether the request of `call` has not begun, because it waits for the node's start or for readings.
-    pub fn is_waiting(&self, call: crate::id::CallId) -> bool {
-        self.node.machines.waiting_clients.iter().any(|(request, ..)| request.call == call)
-    }
-
-    /// Returns the cluster's state as this node knows it: members, ring, staged changes and properties.
-    pub fn cluster(&self) -> &'a Cluster {
-        &self.node.env.cluster
-    }
-
-    /// Returns a hash of the cluster's state. Nodes with the same digest know the same members, ring and properties.
-    pub fn cluster_digest(&self) -> ClusterDigest {
-        self.node.env.cluster_digest
-    }
-
-    /// Returns the properties that apply in `bucket` where a request does not set its own.
-    pub fn effective_props(&self, bucket: &Bucket) -> EffectiveProps {
-        self.cluster().effective_props_of(bucket, &self.node.env.config.effective_props())
-    }
-
-    /// Returns the properties that apply to `key`: its bucket's, or else its type's, or else the node's settings.
-    pub fn effective_props_of_key(&self, key: &Key) -> EffectiveProps {
-        self.cluster().effective_props(key, &self.node.env.config.effective_props())
-    }
-
-    /// Returns the effective properties of the buckets of a type that set none themselves.
-    pub fn effective_props_of_type(&self, name: &[u8]) -> EffectiveProps {
-        self.cluster().effective_props_of_type(name, &self.node.env.config.effective_props())
-    }
-
-    /// Call this before the get of an import, so that a write which the get misses is later than `now`.
-    pub fn import_target(&self, key: &Key, now: Now) -> import::Target {
-        import::Target {
-            policy: self.effective_props_of_key(key).policy,
-            now: self.node.env.cluster_time(now).for_reads,
-            fence: self.cluster().fence,
-            stores: self
-                .cluster()
-                .members
-                .iter()
-                .flat_map(|(_, member)| member.boots.keys().copied())
-                .collect(),
-            was_reaped_lately: self.node.env.write_barrier.may_have_reaped(
-                key,
-                4 * self.node.env.config.request_timeout,
-                now.monotonic,
-            ),
-            has_suspected_home: self.homes_among(key, &[self.suspected(), self.down()].concat()) > 0,
-        }
-    }
-
-    /// Counts the homes of `key` among `nodes`, such as those of [`Answer::by`](crate::Answer::by).
-    pub fn homes_among(&self, key: &Key, nodes: &[NodeId]) -> u8 {
-        let n = self.effective_props_of_key(key).n.min(self.cluster().homes_per_get());
-        let list = self.cluster().ring.preference_list(key.token(), n);
-        list.homes().iter().map(|home| u8::from(nodes.contains(home))).sum()
-    }
-
-    /// Returns why this node has just sent a read or a write with the number `op` to a replica.
-    pub fn purpose_of(&self, op: crate::id::OpId) -> crate::Purpose {
-        self.node.env.peer_requests.purpose(op)
-    }
-
-    /// Returns whether this node accepts client requests. For that, it must take part and be an active member.
-    pub fn serves(&self) -> bool {
-        self.node.machines.gossip.serves(&self.node.env)
-    }
-
-    /// Returns the reason why this node does not take part in the cluster at the time `now`, or `None` if it does. A
-    /// node can take part without being an active member.
-    pub fn held_back(&self, now: Instant) -> Option<NotReadyReason> {
-        self.node.machines.gossip.not_ready_reason(&self.node.env, now)
-    }
-
-    /// Returns what the driver must send when it connects to a peer. Each start of the node changes it.
-    pub fn boot_id(&self) -> BootId {
-        BootId { store: self.node.env.boot.store, life: self.node.env.boot.life() }
-    }
-
-    /// Returns the oldest ring version that this node or one of its unanswered requests uses.
-    pub fn oldest_ring(&self) -> RingVersion {
-        let current = self.cluster().ring.version();
-        self.node.machines.oldest_ring().map_or(current, |oldest| oldest.min(current))
-    }
-
-    /// Returns the number of client requests that this node coordinates or forwards.
-    pub fn requests_running(&self) -> usize {
-        self.node.machines.requests_running()
-    }
-
-    /// Counts the listings that this node coordinates. Its scans for other coordinators do not count.
-    pub fn listings_running(&self) -> usize {
-        self.node.machines.listings.running()
-    }
-
-    /// Returns the number of storage requests that this node has sent to the store and still waits for.
-    pub fn storage_in_flight(&self) -> usize {
-        self.node.env.pending_storage.in_flight()
-    }
-
-    /// Returns the time since which updates wait for the store, and it has neither applied nor synced one. Returns
-    /// `None` if no update waits.
-    pub fn storage_busy_since(&self) -> Option<Instant> {
-        self.node.env.pending_storage.busy_since()
-    }
-
-    /// Returns the peers that this node suspects, because they did not reply to its requests.
-    pub fn suspected(&self) -> Vec<NodeId> {
-        self.node.env.liveness.suspected().collect()
-    }
-
-    /// Returns the peers from which no message has arrived since this node started.
-    pub fn unheard(&self) -> Vec<NodeId> {
-        self.node.env.liveness.unheard().collect()
-    }
-
-    /// Returns the members that are down, as all members agree.
-    pub fn down(&self) -> Vec<NodeId> {
-        self.node.machines.failure_detector.down()
-    }
-
-    /// Counts the failure detection messages since the start that were malformed or concerned unknown nodes.
-    pub fn swim_ignored(&self) -> IgnoredSwimMessages {
-        self.node.machines.failure_detector.ignored()
-    }
-
-    /// Returns the number of hints for each home, and the bytes of their values.
-    pub fn hints(&self) -> Vec<(NodeId, HintTotal)> {
-        self.node.env.hint_totals.totals()
-    }
-
-    /// Returns the present limit on background work, or `None` if background work is never throttled.
-    pub fn background(&self) -> Option<BackgroundStatus> {
-        self.node.env.background.status()
-    }
-
-    /// Returns whether this node runs no exchange, and has nothing left to fetch from other homes.
-    pub fn anti_entropy_idle(&self) -> bool {
-        self.node.machines.exchanges.is_idle()
-    }
-
-    /// Returns the number of exchanges that this node still has to lead in order to fetch missing data.
-    pub fn fetches(&self) -> usize {
-        self.node.machines.exchanges.schedule.fetches()
-    }
-
-    /// Returns the number of keys that differed in exchanges led by this node, since its start.
-    pub fn keys_repaired(&self) -> u64 {
-        self.node.machines.exchanges.keys_repaired
-    }
-
-    /// Returns the number of records that this node has fetched and stored since its start, as a new home or after a loss.
-    pub fn records_fetched(&self) -> u64 {
-        self.node.machines.exchanges.records_fetched
-    }
-
-    /// Returns the number of partitions that may contain records of other nodes.
-    pub fn handoff_open(&self) -> usize {
-        self.node.machines.handoff.open()
-    }
-
-    /// Returns the number of records that this node has handed over to their homes and deleted, since its start.
-    pub fn records_given(&self) -> u64 {
-        self.node.machines.handoff.records_given
-    }
-
-    /// Returns the number of tombstones that this node has reaped as a home, since its start.
-    pub fn reaped(&self) -> u64 {
-        self.node.machines.reaper.reaped
-    }
-
-    /// Returns the number of damaged records that this node is rebuilding from the states of the other homes.
-    pub fn rebuilding(&self) -> usize {
-        self.node.machines.rebuilder.running()
-    }
-
-    /// Returns the number of partitions that this node is a home of, but has not recovered yet after it lost its disk.
-    pub fn recovering(&self) -> usize {
-        self.node.env.recovering.len()
-    }
-
-    /// Returns whether no hint is waiting for delivery or being delivered, as far as this node knows.
-    pub fn hints_idle(&self) -> bool {
-        self.node.machines.hints.is_idle()
-    }
-
-    /// Returns whether no change of members or ring is in progress, as far as this node knows.
-    pub fn membership_idle(&self) -> bool {
-        self.node.machines.gossip.is_idle(&self.node.env.cluster, self.node())
+        Status::new(self)
     }
 }

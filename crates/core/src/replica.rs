@@ -11,7 +11,6 @@ mod ownership_handoff;
 pub(crate) mod reap;
 mod rebuild;
 pub(crate) mod record;
-mod rescue;
 mod serve;
 #[cfg(test)]
 pub(crate) mod test_node;
@@ -29,5 +28,4 @@ pub(crate) use reap::{Reaper, WriteBarrier};
 pub(crate) use rebuild::RecordRebuilder;
 pub(crate) use record::identity;
 pub use record::{LastHintAction, UpdateError, Write, WriteContent};
-pub(crate) use rescue::{Rescue, RescueOrder};
 pub(crate) use serve::ReplicaServer;

@@ -23,7 +23,7 @@ pub(crate) struct ConditionalPut {
     pub purpose: ReadPurpose,
     pub put: PutRequest,
     /// This is true if the get has found a version that an earlier attempt of the same request wrote.
-    pub is_done: bool,
+    pub is_applied: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -37,7 +37,7 @@ pub(crate) enum ReadPurpose {
 
 impl ConditionalPut {
     pub fn new(caller: Caller, purpose: ReadPurpose, put: PutRequest) -> Self {
-        Self { caller, purpose, put, is_done: false }
+        Self { caller, purpose, put, is_applied: false }
     }
 }
 

@@ -24,6 +24,7 @@ use core::time::Duration;
 use super::Caller;
 use super::put::{PutRequest, answer_caller};
 use crate::boundary::{Answer, ClientError};
+use crate::compat::context_time::ForwardedTime;
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::deque_map::DequeMap;
@@ -262,8 +263,9 @@ impl ForwardedPuts {
         if let Some(&silent) = forward.undecided.last() {
             cx.record_missed_reply(silent, forward.sent_at);
             let member = cx.env.cluster.members.get(&silent);
-            let awaits_permission = member.is_some_and(|member| member.contact.value.knows_offers());
-            forward.put.may_be_done |= !awaits_permission || planted_bugs::skips_handshake(cx);
+            let awaits_permission =
+                member.is_some_and(|member| member.contact.value.capabilities().accepts_offers);
+            forward.put.may_be_applied |= !awaits_permission || planted_bugs::skips_handshake(cx);
         }
         if cx.has(Flaw::RetryNewCoordinator) {
             planted_bugs::change_request_id(cx, &mut forward.put);
@@ -280,10 +282,10 @@ impl ForwardedPuts {
         match forward.candidates.pop() {
             Some(next) if next == cx.me() => {
                 let ForwardedPut { caller, mut put, undecided, .. } = self.end(cx, op)?;
-                if put.may_be_done || !undecided.is_empty() {
+                if put.may_be_applied || !undecided.is_empty() {
                     // The put has waited, and later ones may have overtaken it. So the write keeps its time.
                     let write = Arc::make_mut(&mut put.write);
-                    write.context = write.context.forwarded(write.written_at);
+                    write.context = write.context.with_forwarded_time(ForwardedTime(write.written_at));
                 }
                 return Some((caller, put));
             }
@@ -342,7 +344,7 @@ impl ForwardedPut {
         let key = key.clone();
         let needs = *needs;
         let value = write.value.clone();
-        let context = write.context.forwarded(write.written_at);
+        let context = write.context.with_forwarded_time(ForwardedTime(write.written_at));
         let time_left = expires_at.since(cx.time());
         cx.event(Event::Forwarded { key: key.clone(), to });
         let offer = ForwardMessage::Offer {

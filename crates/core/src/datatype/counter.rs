@@ -205,7 +205,7 @@ impl Count {
         let is_long = edit.limits.keeps_names || self.recent.len() > 2 * REQUESTS_MAX + 1;
         let room = if is_long { KEPT_REQUESTS_MAX } else { 2 * REQUESTS_MAX };
         if !edit.limits.keeps_names {
-            let is_retry = |request| edit.retries.iter().any(|entry| entry.actor.sequence == request);
+            let is_retry = |request| edit.retries.iter().any(|attempt| attempt.request.0 == request);
             let may_go = |recent: &mut RecentRequest| !is_open(recent.request) && !is_retry(recent.request);
             self.recent.extract_if(..old(self), may_go).for_each(drop);
         }

@@ -10,6 +10,7 @@ use super::{
     Arrivals, Counter, DEFERRED_MAX, DEPTH_MAX, DataType, Edit, Field, FieldKind, FieldOp, FieldValue,
     FlagOp, Kind, Map, MapOp, Mutation, Op, REQUESTS_MAX, Refusal, SetOp, State,
 };
+use crate::compat::attempt::Attempts;
 use crate::id::{NodeId, RequestId, StoreId};
 use crate::limits::Limits;
 use crate::version::{Actor, Context, Dot, VersionVector};
@@ -100,7 +101,13 @@ fn a_remove_waits_only_for_the_missing_dots_of_its_context() {
     apply(&mut set, Op::Set(adds("milk")), dot(1, 1)).unwrap();
     let edit_beside = |set: &mut DataType, staying: &[Dot], mutation: &Mutation, dot| {
         let none = &VersionVector::EMPTY;
-        let edit = Edit { mutation, dot, request: RequestId(2), retries: &[], limits: &Limits::DEFAULT };
+        let edit = Edit {
+            mutation,
+            dot,
+            request: RequestId(2),
+            retries: Attempts::default(),
+            limits: &Limits::DEFAULT,
+        };
         set.edit(&edit, &Arrivals { deleted: none, staying, replaced: none }).unwrap();
     };
     // The dot of actor 8 belongs to a plain value beside the set, and that of actor 7 has not arrived.
@@ -253,7 +260,10 @@ fn count_request(counter: &mut Counter, node: u64, count: u64, request: u128) {
 
 fn count_within(limits: &Limits, counter: &mut Counter, dot: Dot, request: u128) {
     let mutation = &Mutation { op: Op::Counter(1), context: None };
-    counter.increment(&Edit { mutation, dot, request: RequestId(request), retries: &[], limits }, 1);
+    counter.increment(
+        &Edit { mutation, dot, request: RequestId(request), retries: Attempts::default(), limits },
+        1,
+    );
 }
 
 #[test]

@@ -8,6 +8,7 @@ use alloc::{format, vec};
 use bytes::Bytes;
 
 use super::*;
+use crate::compat::attempt::Attempts;
 use crate::datatype::{Edit, FieldOp, FieldValue, FlagOp, MapOp, MergedValue, Mutation, Op, SetOp, State};
 use crate::id::{NodeId, RequestId, StoreId};
 use crate::limits::Limits;
@@ -74,7 +75,7 @@ impl History {
             mutation,
             dot: version.dot,
             request: version.request,
-            retries: &[],
+            retries: Attempts::default(),
             limits: &Limits::DEFAULT,
         };
         let value = merged.updated(edit).unwrap();

@@ -1,15 +1,13 @@
 //! Takes a ring change back while the new homes still fetch their data. This module has no side effects.
 //!
-//! The status in a member's entry only goes forward. So a leave is taken back by an entry of the [`Metadata`](super::Metadata), which
+//! The status in a member's entry only goes forward. So a leave is taken back by a separate flag, which
 //! says that the member *stays*. [`Cluster::status`] combines the two.
 
 use alloc::vec::Vec;
 
 use super::cluster::Cluster;
 use super::feature::Feature;
-use super::history::STAYS_PREFIX;
 use super::member::MemberStatus;
-use super::metadata::MetadataValue;
 use super::plan::PlanError;
 use crate::id::NodeId;
 use crate::ring::Phase;
@@ -45,7 +43,7 @@ impl Cluster {
             );
         }
         for node in departing {
-            self.set_stay(node, Some(MetadataValue(Vec::new())));
+            self.set_stays(node, true);
         }
         self.ring = self.ring.reversed();
         self.want_n(None);
@@ -62,11 +60,6 @@ impl Cluster {
         homes
     }
 
-    /// Whether the last leave of `node` was cancelled.
-    pub(super) fn stays(&self, node: NodeId) -> bool {
-        self.metadata_of(&stay_entry(node)).is_some()
-    }
-
     /// Whether a member is one only because its leave was cancelled.
     pub(super) fn has_staying_member(&self) -> bool {
         self.members.roster().leaving.iter().any(|node| self.stays(*node))
@@ -75,21 +68,9 @@ impl Cluster {
     /// Lets `node` leave although an earlier leave was cancelled.
     pub(super) fn end_stay(&mut self, node: NodeId) {
         if self.stays(node) {
-            self.set_stay(node, None);
+            self.set_stays(node, false);
         }
     }
-
-    /// The writer is not recorded, so that the same act writes the same state on every node.
-    fn set_stay(&mut self, node: NodeId, value: Option<MetadataValue>) {
-        self.metadata.entry(stay_entry(node).into()).or_default().set(NodeId(0), value);
-    }
-}
-
-fn stay_entry(node: NodeId) -> [u8; 16] {
-    let mut name = [0; 16];
-    name[..8].copy_from_slice(&STAYS_PREFIX);
-    name[8..].copy_from_slice(&node.0.to_be_bytes());
-    name
 }
 
 #[cfg(test)]
@@ -97,6 +78,7 @@ mod tests {
     use alloc::collections::BTreeMap;
 
     use super::*;
+    use crate::compat::address::Capabilities;
     use crate::membership::{Change, Contact, Share};
     use crate::ring::{Partition, Ring};
 
@@ -106,7 +88,7 @@ mod tests {
         let mut cluster =
             Cluster::founded(&founders, Ring::new(&founders, 8, n).unwrap(), n, &BTreeMap::new());
         for node in (1..=u64::from(n + joins)).map(NodeId) {
-            cluster.set_contact(node, &Contact::default().published());
+            cluster.set_contact(node, &Contact::default().announcing(Capabilities::WITHOUT_FEATURES));
             _ = cluster.stage(NodeId(1), node, Change::Join(Share::default()));
         }
         cluster.stage_n(NodeId(1), n + joins).unwrap();

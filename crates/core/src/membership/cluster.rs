@@ -104,7 +104,7 @@ impl Cluster {
     }
 
     /// Checks whether N and the number of partitions are the same.
-    pub(super) fn has_same_settings(&self, other: &Self) -> bool {
+    pub(crate) fn has_same_settings(&self, other: &Self) -> bool {
         self.n == other.n && self.ring.partitions() == other.ring.partitions()
     }
 
@@ -318,7 +318,7 @@ impl Cluster {
         if self.n == 1 || !self.ring.lists_only_owners() {
             return None;
         }
-        self.active().find(|node| !self.members[node].contact.value.reads_homes())
+        self.active().find(|node| !self.members[node].contact.value.capabilities().reads_homes)
     }
 
     /// Returns the homes of all partitions according to the current shares of the members, with few changes to `before`.

@@ -3,19 +3,11 @@
 //! In every interval, a node sends the digest of its state to one random peer. If the digests differ, the two nodes
 //! exchange their whole states. Soon after a change, a node sends its new state to a few peers, and these pass it on.
 //!
-//! This module also decides when a node may take part after a start ([`startup`](super::startup)):
-//!
-//! - *With a disk that contains the cluster's state*, the node waits until its peers have reported what they remember
-//!   of its store. This way, an old copy of the disk is detected before the node has a vote. The node waits no longer
-//!   than [`Config::start_wait`](crate::Config).
-//! - *With a new disk*, the node waits until it has heard from a peer that takes part, or from more than half of the
-//!   founders. The ring may have changed since the cluster was founded.
-//! - *A new node* takes part once an operator has let it join, and gossip has told it so.
+//! Gossip also carries the questions and answers by which a node checks its disk after a [start](crate::startup).
 
-mod founding;
-mod own_store;
 mod peers;
 mod planted_bugs;
+mod startup_actions;
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -23,15 +15,11 @@ use alloc::vec::Vec;
 
 use self::peers::Peers;
 use super::cluster::{Cluster, ClusterDigest};
-use super::identity::are_equal_for_drivers;
-use super::lone_writes::LoneBoots;
-use super::member::{LastBoot, MemberStatus, Progress};
+use super::member::{MemberStatus, Progress};
 use super::plan::{Plan, PlanError};
-use super::startup::{
-    PEERS_ASKED_MAX, PeerData, StartupCheck, StartupState, boot_that_held_more, has_remaining_data,
-};
-use super::store_copies::NotReadyReason;
+use super::store_copies::{StoreMark, StoreMarks};
 use crate::boundary::AdminReply;
+use crate::compat::address::Capabilities;
 use crate::cx::{Cx, Env};
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
@@ -41,6 +29,7 @@ use crate::invariants::Inspection;
 use crate::message::MembershipMessage;
 use crate::pending_storage::Waiter;
 use crate::ring::{Partition, Phase, RingVersion};
+use crate::startup::{PEERS_ASKED_MAX, PeerData, Stage, Startup, UnreplicatedBoots, is_sole_founder};
 use crate::time::Instant;
 
 /// The number of peers to which a node sends a new state.
@@ -54,8 +43,9 @@ pub(crate) fn admin_reply(cx: &mut Cx, call: CallId, result: Result<Option<Plan>
 
 #[derive(Debug, Default)]
 pub(crate) struct Gossip {
-    startup: StartupCheck,
     peers: Peers,
+    /// How much the peers' stores contained, which they ask for after a start.
+    marks: StoreMarks,
     timer: Option<Instant>,
     /// This is true if the state has changed since it was last sent to a peer.
     has_news: bool,
@@ -65,23 +55,11 @@ pub(crate) struct Gossip {
     revision: u64,
     /// Operators' calls that wait until the revision with their change is on the disk.
     unanswered_calls: Vec<(CallId, Option<Plan>, u64)>,
-    /// This boot of the store, as the other members know it.
-    boot: LastBoot,
     /// This node leaves as soon as its running requests have ended. It refuses new requests, because otherwise some
     /// request might always be running.
     is_closing: bool,
-    /// The highest fence under which this boot has answered a round of reaping.
-    agreed_fence: u64,
-    /// This is true if most members know this boot, so that its disk counts as the latest one.
-    is_known_to_majority: bool,
-    /// This is true if the store has reported damage. The others learn of its new id only together with that fact.
-    is_store_damaged: bool,
-    /// This boot has seen a ring without this node, so the identity of the cluster may well be settled without it.
-    has_waited_to_join: bool,
     /// The peers that have sent requests, and whose states this node has not seen yet.
     peers_to_greet: BTreeSet<NodeId>,
-    /// The time of the start, or of the last call that has kept this node from founding a cluster.
-    quiet_since: Instant,
     /// The peers whose states this node has answered with its own since `answered_since`.
     answered: BTreeSet<NodeId>,
     answered_since: Instant,
@@ -93,17 +71,18 @@ struct SavedState {
     ring: RingVersion,
     fence: u64,
     reaping_fence: u64,
-    lone_boots: Option<LoneBoots>,
+    unreplicated_boots: Option<UnreplicatedBoots>,
     revision: u64,
 }
 
 impl SavedState {
-    fn of(env: &Env, revision: u64) -> Self {
+    fn of(cx: &Cx, revision: u64) -> Self {
+        let env = &*cx.env;
         let ring = env.cluster.ring.version();
         let fence = env.cluster.fence;
         let reaping_fence = env.cluster.reaping_fence();
-        let lone_boots = env.lone_writes.to_save();
-        Self { digest: env.cluster_digest, ring, fence, reaping_fence, lone_boots, revision }
+        let unreplicated_boots = cx.startup.boots_to_save();
+        Self { digest: env.cluster_digest, ring, fence, reaping_fence, unreplicated_boots, revision }
     }
 }
 
@@ -119,22 +98,14 @@ pub(crate) struct WorkInProgress {
 }
 
 impl Gossip {
-    pub fn new(now: Instant, boot: LastBoot) -> Self {
-        Self { startup: StartupCheck::new(now), boot, quiet_since: now, ..Self::default() }
-    }
-
-    pub fn startup_state(&self) -> StartupState {
-        self.startup.state
-    }
-
-    pub fn not_ready_reason(&self, env: &Env, now: Instant) -> Option<NotReadyReason> {
-        self.startup.not_ready_reason(env, now)
+    pub fn note_mark(&mut self, node: NodeId, mark: StoreMark) {
+        self.marks.note(node, mark);
     }
 
     /// Checks whether this node serves clients. It has to take part, and must be an active member that is not about to
     /// leave.
-    pub fn serves(&self, env: &Env) -> bool {
-        self.is_ready() && !self.is_closing && env.cluster.is_active(env.config.node)
+    pub fn serves(&self, env: &Env, startup: &Startup) -> bool {
+        startup.is_serving() && !self.is_closing && env.cluster.is_active(env.config.node)
     }
 
     /// Checks whether the state was sent and saved, no ring change is in progress, and this node has reported that it
@@ -150,8 +121,8 @@ impl Gossip {
 
     pub fn start(&mut self, cx: &mut Cx) {
         if cx.env.boot.cluster.is_some() {
-            self.saved = SavedState::of(cx.env, self.revision);
-            cx.env.lone_writes.unheard = cx.env.cluster.active().filter(|node| *node != cx.me()).collect();
+            self.saved = SavedState::of(cx, self.revision);
+            cx.startup.expect_all_members(cx.env);
             let is_lost = cx.env.cluster.is_lost(cx.me());
             cx.env.needs_recovery = is_lost && !cx.has(Flaw::RecoveryForgottenByRestart);
         }
@@ -166,45 +137,25 @@ impl Gossip {
             self.update_own_entry(cx);
         }
         let is_alone = cx.env.cluster.members.keys().all(|node| *node == cx.me());
-        if is_alone
-            && cx.env.cluster.is_active(cx.me())
-            && (cx.env.boot.cluster.is_some() || self.may_found(cx))
-        {
-            self.take_part(cx);
+        if is_alone && cx.env.cluster.is_active(cx.me()) {
+            self.serve_if_cleared(cx, None);
         }
         self.send_digest_to_many(cx);
         self.rearm(cx);
-    }
-
-    fn take_part(&mut self, cx: &mut Cx) {
-        self.startup.state = StartupState::Ready;
-        if cx.env.boot.cluster.is_some() {
-            self.update_own_entry(cx);
-        }
-        if has_remaining_data(cx.env) {
-            // The store was damaged, so the other nodes must not rely on the remaining data. This is necessary even if
-            // no peer has ever heard of the store under its old ID.
-            cx.env.needs_recovery = true;
-        }
-        if has_remaining_data(cx.env) || self.is_store_damaged {
-            self.set_lost(cx, true);
-        }
     }
 
     /// Updates this node's own entry in the cluster's state: its contact, and the current boot of its store.
     fn update_own_entry(&mut self, cx: &mut Cx) {
         let me = cx.me();
         let config = &cx.env.config;
-        let contact = if config.announces_features {
-            config.contact.with_features().published()
-        } else {
-            config.contact.published()
-        };
+        let capabilities =
+            if config.announces_features { Capabilities::ALL } else { Capabilities::WITHOUT_FEATURES };
+        let contact = config.contact.announcing(capabilities);
         if cx.env.cluster.is_gone(me) {
             return;
         }
         let store = cx.env.boot.store;
-        let boot = self.boot.clone();
+        let boot = cx.startup.boot().clone();
         self.change(cx, |cluster| {
             cluster.set_contact(me, &contact);
             cluster.members.update(me, |member| member.boots.entry(store).or_default().merge(&boot));
@@ -221,7 +172,7 @@ impl Gossip {
     }
 
     fn adopt(&mut self, cx: &mut Cx, mut changed: Cluster) {
-        if self.is_ready() && cx.env.config.announces_features {
+        if cx.startup.is_serving() && cx.env.config.announces_features {
             changed.log_boot(cx.me(), &cx.env.boot);
         }
         if changed == *cx.env.cluster {
@@ -237,7 +188,7 @@ impl Gossip {
                 cx.out.push(Output::Contact { node, contact: member.contact.value.clone() });
             }
             if known.is_some_and(|known| known.lost != member.lost) {
-                cx.env.marks.forget_earlier_boots(node);
+                self.marks.forget_earlier_boots(node);
             }
         }
         for (node, status) in now.statuses_changed_since(&before) {
@@ -247,12 +198,12 @@ impl Gossip {
         for bucket in now.newly_last_write_wins(&before) {
             cx.event(Event::LastWriteWins { bucket });
         }
-        if !are_equal_for_drivers(&now.metadata, &before.metadata) {
+        if !now.has_same_driver_metadata(&before) {
             cx.event(Event::MetadataChanged);
         }
         if has_status_changed {
             cx.env.members_changed = true;
-            cx.env.lone_writes.unheard.retain(|node| now.is_active(*node));
+            cx.startup.on_members_changed(&now);
             cx.env.liveness.set_peers(me, now.remaining_nodes());
         }
         if now.ring.phase() == Some(Phase::Copying) && now.replica_counts() != before.replica_counts() {
@@ -267,18 +218,14 @@ impl Gossip {
         self.revision += 1;
         self.has_news = true;
         self.gossip_soon(cx);
-        if now.reaping_fence() > before.reaping_fence() && self.is_ready() {
+        if now.reaping_fence() > before.reaping_fence() && cx.startup.is_serving() {
             self.save(cx);
         }
     }
 
-    /// Checks whether this node may answer a round of reaping under `fence`: it must remember the fence after a crash.
-    pub fn agree_to_fence(&mut self, fence: u64) -> bool {
-        let is_saved = self.saved.fence >= fence;
-        if is_saved {
-            self.agreed_fence = self.agreed_fence.max(fence);
-        }
-        is_saved
+    /// Returns whether this node would remember `fence` after a crash. Only then may it agree to a reaping under it.
+    pub fn has_saved_fence(&self, fence: u64) -> bool {
+        self.saved.fence >= fence
     }
 
     /// Records that tombstones are about to be reaped under `fence`, and tells their `homes`.
@@ -312,7 +259,7 @@ impl Gossip {
 
     /// Answers an operator's call once the changed state is on the disk and survives a crash of this node.
     pub fn answer_when_saved(&mut self, cx: &mut Cx, call: CallId, plan: Option<Plan>) {
-        if self.saved == SavedState::of(cx.env, self.revision) {
+        if self.saved == SavedState::of(cx, self.revision) {
             return admin_reply(cx, call, Ok(plan));
         }
         self.unanswered_calls.push((call, plan, self.revision));
@@ -346,19 +293,23 @@ impl Gossip {
                 self.on_digest(cx, from, digest, PeerData::reported(ready, !is_lost), None);
             }
             MembershipMessage::Greeting { digest, ready, whole, mine, yours } => {
-                if !ready && self.is_ready() {
+                if !ready && cx.startup.is_serving() {
                     // The peer waits until others report what they remember of its store. Send this even if the digests
                     // differ, because `on_digest` then sends only the cluster's state.
                     self.send_digest(cx, from);
                 }
-                cx.env.marks.note(from, mine);
-                if let Some(seen) = boot_that_held_more(yours, cx.env).filter(|_| !self.keeps_old_data()) {
-                    self.start_yielding(cx, seen);
+                self.marks.note(from, mine);
+                if let Some(seen) = cx.startup.boot_that_had_more(cx.env, yours) {
+                    self.declare_stale(cx, seen);
                 }
                 self.on_digest(cx, from, digest, PeerData::reported(ready, whole), Some(mine.boot));
             }
             MembershipMessage::State { cluster, ready } => self.on_state(cx, from, &cluster, ready),
-            MembershipMessage::Occupied(occupied) => self.on_occupied(cx, from, occupied),
+            MembershipMessage::Occupied(conflict) => {
+                if cx.startup.note_rejection(cx.env, cx.now.monotonic, from, conflict) {
+                    self.declare_stale(cx, cx.env.boot.number);
+                }
+            }
         }
     }
 
@@ -370,13 +321,13 @@ impl Gossip {
         data: PeerData,
         boot: Option<u64>,
     ) {
-        self.startup.note_answer(cx.env, cx.time(), from, data, boot);
-        cx.env.lone_writes.unheard.remove(&from);
+        cx.startup.note_answer(cx.env, cx.now.monotonic, from, data, boot);
+        cx.startup.note_heard(from);
         let ready = data != PeerData::Undecided;
         if digest != cx.env.cluster_digest {
             // A node that waits on an empty disk has only assumptions about the cluster. A peer that takes part knows
             // better, and sends its state as soon as it hears from this node.
-            let is_assumed = cx.env.boot.cluster.is_none() && self.startup_state() == StartupState::Waiting;
+            let is_assumed = cx.startup.is_checking_new_disk(cx.env);
             if !(is_assumed && ready) {
                 self.send_state(cx, from);
             } else if !self.all_peers(cx).contains(&from) {
@@ -385,33 +336,34 @@ impl Gossip {
                 self.send_digest(cx, from);
             }
         } else {
-            if !ready && self.is_ready() {
+            if !ready && cx.startup.is_serving() {
                 self.send_digest(cx, from);
             }
-            self.note_compared(cx, from, None);
+            cx.startup.note_compared(cx.env, from, &cx.env.cluster);
         }
         if digest == cx.env.cluster_digest || cx.env.boot.cluster.is_some() {
-            self.take_part_if_ready(cx, ready);
+            self.serve_if_cleared(cx, Some(data));
         }
     }
 
     fn on_state(&mut self, cx: &mut Cx, from: NodeId, theirs: &Cluster, ready: bool) {
-        self.has_waited_to_join |= !cx.env.cluster.is_active(cx.me()) && cx.env.cluster.ring.epoch().0 > 0;
+        cx.startup.note_if_waiting_to_join(cx.env);
         if !cx.env.cluster.is_same_cluster(theirs) {
-            if !self.has_assumed_wrong_founding(cx, theirs, ready) {
+            if !cx.startup.has_assumed_wrong_cluster(cx.env, theirs, ready) {
                 return cx.event(Event::Foreign { node: from });
             }
             cx.env.forget_assumed_founding();
         }
         self.check_own_store(cx, theirs);
-        if self.startup_state() == StartupState::Yielding {
-            let is_whole = theirs.members.get(&from).is_some_and(|member| !member.lost.value);
-            self.startup.note_answer(cx.env, cx.time(), from, PeerData::reported(ready, is_whole), None);
-            return self.note_state_while_yielding(cx, from, theirs);
+        let is_complete = theirs.members.get(&from).is_some_and(|member| !member.lost.value);
+        let data = PeerData::reported(ready, is_complete);
+        if cx.startup.stage() == Stage::Stale {
+            cx.startup.note_answer(cx.env, cx.now.monotonic, from, data, None);
+            return Self::note_state_while_stale(cx, from, theirs);
         }
-        let is_lost = self.lacks_data(cx, theirs);
-        let is_refilling_old_copy = self.keeps_old_data() && cx.env.cluster.is_lost(cx.me());
-        self.note_compared(cx, from, Some(theirs));
+        let is_lost = cx.startup.lacks_data(cx.env, theirs);
+        let is_recovering_stale_disk = cx.startup.keeps_stale_data() && cx.env.cluster.is_lost(cx.me());
+        cx.startup.note_compared(cx.env, from, theirs);
         let keeps_own_on_tie = cx.has(Flaw::MetadataTiePrefersLocal);
         let differs = *theirs != *cx.env.cluster;
         if differs {
@@ -422,10 +374,10 @@ impl Gossip {
             }
             self.adopt(cx, merged);
         }
-        if is_refilling_old_copy {
+        if is_recovering_stale_disk {
             self.change(cx, Cluster::void_stamps);
         }
-        if is_lost || is_refilling_old_copy {
+        if is_lost || is_recovering_stale_disk {
             // Do this after the merge. The state of the peers may contain this node's earlier contact, and its report
             // about an earlier loss, with higher counts than in the state before the merge. They must not replace the
             // new ones.
@@ -436,10 +388,10 @@ impl Gossip {
         // A node that takes part answers one that still waits. Two waiting nodes must not answer each other, because
         // they would never stop.
         let is_news = (differs || is_lost) && *cx.env.cluster != *theirs && !keeps_own_on_tie;
-        if (is_news && (is_lost || self.may_answer_state(cx, from))) || (!ready && self.is_ready()) {
+        if (is_news && (is_lost || self.may_answer_state(cx, from))) || (!ready && cx.startup.is_serving()) {
             self.send_state(cx, from);
         }
-        self.take_part_if_ready(cx, ready);
+        self.serve_if_cleared(cx, Some(data));
     }
 
     /// Allows one answer to each peer in each interval. While the state changes faster than a round trip, every answer is out of date
@@ -454,15 +406,15 @@ impl Gossip {
 
     pub fn on_timer(&mut self, cx: &mut Cx, work: WorkInProgress) {
         self.timer = None;
-        if self.startup_state() == StartupState::Yielding {
-            self.keep_data_if_needed(cx);
+        if cx.startup.stage() == Stage::Stale {
+            self.keep_data_if_cleared(cx);
             self.send_digest_to_all(cx);
             return self.rearm(cx);
         }
-        if self.startup_state() == StartupState::Waiting {
-            let is_time_up = cx.env.boot.cluster.is_some() && self.startup.is_time_up(cx.env, cx.time());
-            if is_time_up || founding::is_lone_founder(cx.env) {
-                self.take_part_if_ready(cx, false);
+        if cx.startup.stage() == Stage::Checking {
+            let is_time_up = cx.env.boot.cluster.is_some() && cx.startup.is_time_up(cx.env, cx.time());
+            if is_time_up || is_sole_founder(cx.env) {
+                self.serve_if_cleared(cx, None);
             }
             self.send_digest_to_many(cx);
         } else if core::mem::take(&mut self.has_news) {
@@ -476,12 +428,10 @@ impl Gossip {
             self.send_digest(cx, node);
         }
         let has_recovered = cx.env.recovering.is_empty() && !cx.env.needs_recovery;
-        if cx.env.cluster.is_lost(cx.me()) && has_recovered && self.is_ready() {
+        if cx.env.cluster.is_lost(cx.me()) && has_recovered && cx.startup.is_serving() {
             self.set_lost(cx, false);
         }
-        if self.is_known_to_majority {
-            cx.env.lone_writes.on_known_to_majority(!cx.env.hint_totals.totals().is_empty());
-        }
+        cx.startup.on_gossip_timer(cx.env);
         self.save(cx);
         self.report_progress(cx, work);
         self.rearm(cx);
@@ -491,13 +441,13 @@ impl Gossip {
     /// from the cluster. Otherwise, the next start would find a cluster state on the disk. The node would then not
     /// notice any more that the disk may have replaced a lost one.
     pub fn save(&mut self, cx: &mut Cx) {
-        if cx.env.boot.cluster.is_none() && self.startup_state() == StartupState::Waiting {
+        if cx.startup.is_checking_new_disk(cx.env) {
             return;
         }
-        let state = SavedState::of(cx.env, self.revision);
+        let state = SavedState::of(cx, self.revision);
         if self.saving.is_none() && state != self.saved && cx.storage_has_room() {
             self.saving = Some(state);
-            let cluster = Arc::clone(&cx.env.cluster).with_lone_boots(state.lone_boots);
+            let cluster = Arc::clone(&cx.env.cluster).with_unreplicated_boots(state.unreplicated_boots);
             cx.storage(StorageOp::SaveCluster { cluster }, Waiter::ClusterSaved);
         }
     }
@@ -507,7 +457,7 @@ impl Gossip {
             && is_saved
         {
             self.saved = state;
-            cx.env.lone_writes.on_saved(state.lone_boots);
+            cx.startup.on_boots_saved(state.unreplicated_boots);
         }
         let saved = self.saved.revision;
         let decided =
@@ -515,7 +465,7 @@ impl Gossip {
         for (call, plan, revision) in decided {
             admin_reply(cx, call, if revision <= saved { Ok(plan) } else { Err(PlanError::NotKept) });
         }
-        let is_urgent = !self.has_saved_reaping(cx.env) || cx.env.lone_writes.awaits_save;
+        let is_urgent = !self.has_saved_reaping(cx.env) || cx.startup.holds_back_unreplicated_writes();
         if !self.unanswered_calls.is_empty() || (is_saved && is_urgent) {
             self.save(cx);
         }
@@ -529,7 +479,7 @@ impl Gossip {
         let version = cx.env.cluster.ring.version();
         let Some(member) = cx.env.cluster.members.get(&me) else { return };
         let is_finished = work.oldest_ring.is_none_or(|oldest| oldest >= version);
-        if self.is_ready()
+        if cx.startup.is_serving()
             && member.status.is_active()
             && member.progress.seen < version
             && self.saved.ring == version
@@ -561,7 +511,7 @@ impl Gossip {
     }
 
     fn all_peers(&mut self, cx: &Cx) -> &[NodeId] {
-        self.peers.update(&self.startup.latest_cluster(cx.env).members, &cx.env.config)
+        self.peers.update(&cx.startup.latest_cluster(cx.env).members, &cx.env.config)
     }
 
     /// Sends the digest to at most [`PEERS_ASKED_MAX`] random peers. That is enough to reach one that knows the current
@@ -578,20 +528,16 @@ impl Gossip {
         peers.into_iter().for_each(|node| self.send_digest(cx, node));
     }
 
-    pub fn is_ready(&self) -> bool {
-        self.startup_state() == StartupState::Ready
-    }
-
     /// Sends `node` the digest of the cluster's state. Once this node knows how much its own store holds, it also sends
     /// what it remembers of the store of `node`.
     fn send_digest(&self, cx: &mut Cx, node: NodeId) {
         let digest = cx.env.cluster_digest;
-        let ready = self.is_ready();
+        let ready = cx.startup.is_serving();
         let is_lost = cx.env.cluster.is_lost(cx.me());
-        let message = match cx.env.own_mark {
+        let message = match cx.startup.own_mark() {
             Some(mine) => {
                 let whole = ready && !is_lost;
-                let yours = cx.env.marks.of(node);
+                let yours = self.marks.of(node);
                 MembershipMessage::Greeting { digest, ready, whole, mine, yours }
             }
             None => MembershipMessage::Digest { digest, ready },
@@ -601,7 +547,10 @@ impl Gossip {
 
     fn send_state(&self, cx: &mut Cx, node: NodeId) {
         let cluster = Arc::clone(&cx.env.cluster);
-        cx.send(node, Message::Membership(MembershipMessage::State { cluster, ready: self.is_ready() }));
+        cx.send(
+            node,
+            Message::Membership(MembershipMessage::State { cluster, ready: cx.startup.is_serving() }),
+        );
     }
 
     fn gossip_soon(&mut self, cx: &mut Cx) {
@@ -614,7 +563,7 @@ impl Gossip {
     fn rearm(&mut self, cx: &mut Cx) {
         let interval = cx.env.config.gossip_interval;
         let me = cx.me();
-        let is_busy = !self.is_idle(&cx.env.cluster, me) || !self.is_ready();
+        let is_busy = !self.is_idle(&cx.env.cluster, me) || !cx.startup.is_serving();
         let interval = if is_busy { interval / FAST_GOSSIP_FACTOR } else { interval };
         cx.rearm(&mut self.timer, cx.time() + interval, Timer::Gossip);
     }

@@ -10,6 +10,7 @@ use super::cluster::Cluster;
 use super::member::{Contact, MemberStatus, Progress, Share};
 use super::plan::{Change, Departure, PlanError};
 use crate::bucket::{Bucket, Props};
+use crate::compat::address::Capabilities;
 use crate::id::NodeId;
 use crate::key::Key;
 use crate::ring::{Partition, Phase, Ring, RingEpoch, RingVersion};
@@ -62,7 +63,7 @@ impl World {
         let ring = Ring::new(&founders, 8, N).unwrap();
         let mut founded = Cluster::founded(&founders, ring, N, &BTreeMap::new());
         for node in 1..=NODES {
-            founded.set_contact(NodeId(node), &Contact::default().with_features().published());
+            founded.set_contact(NodeId(node), &Contact::default().announcing(Capabilities::ALL));
         }
         Self((0..NODES).map(|_| founded.clone()).collect())
     }
@@ -117,7 +118,7 @@ impl World {
             Step::CatchUp { at } => self.catch_up(at),
             Step::Upgrade { at } => {
                 self.0[usize::from(at)]
-                    .set_contact(node_id(at), &Contact::default().with_features().published());
+                    .set_contact(node_id(at), &Contact::default().announcing(Capabilities::ALL));
             }
         }
     }
@@ -247,7 +248,7 @@ cartwheel_laws::laws! {
         let mut world = World::of_earlier_release();
         let can_be_read = steps.iter().all(|step| {
             world.step(step);
-            let can_read = |at: u8| world.0[usize::from(at)].members[&node_id(at)].contact.value.reads_homes();
+            let can_read = |at: u8| world.0[usize::from(at)].members[&node_id(at)].contact.value.capabilities().reads_homes;
             let is_member = |cluster: &Cluster, at| cluster.status(node_id(at)).is_some_and(MemberStatus::is_active);
             let readers = |cluster: &Cluster| (0..NODES as u8).all(|at| can_read(at) || !is_member(cluster, at));
             world.0.iter().all(|cluster| cluster.ring.lists_only_owners() || readers(cluster))
@@ -426,11 +427,11 @@ fn no_member_stays_in_a_cluster_with_a_release_that_would_let_it_leave() {
     world.commit(0, &[(2, Change::Leave)]);
     let cluster = &mut world.0[0];
     let mut mixed = cluster.clone();
-    mixed.set_contact(node_id(1), &Contact::default().published());
+    mixed.set_contact(node_id(1), &Contact::default().announcing(Capabilities::WITHOUT_FEATURES));
     assert_eq!(mixed.cancel(&[]), Err(PlanError::Departs(node_id(2))));
 
     cluster.cancel(&[]).unwrap();
-    cluster.set_contact(node_id(3), &Contact::default().published());
+    cluster.set_contact(node_id(3), &Contact::default().announcing(Capabilities::WITHOUT_FEATURES));
     let joined = cluster.stage(node_id(0), node_id(3), Change::Join(Share::default()));
     assert_eq!(joined, Err(PlanError::OldRelease(node_id(3))));
 }

@@ -89,33 +89,6 @@ impl PartialOrd for Contact {
     }
 }
 
-impl Contact {
-    /// The field by which a member tells that it can read rings that list all homes of each partition.
-    ///
-    /// Earlier releases do not add it, but store it and pass it on as a part of the address. A field of its own
-    /// would get lost there, and nodes of two releases would never have the same state.
-    const RING_FIELD: &str = "ring=homes";
-
-    /// The field by which a member tells that it executes an offered put only with permission.
-    const OFFER_FIELD: &str = "forward=offer";
-
-    /// Returns this contact with both fields in its address. Earlier releases expect `RING_FIELD` last.
-    pub(super) fn published(&self) -> Self {
-        let separator = if self.address.is_empty() { "" } else { "," };
-        let address = alloc::format!("{}{separator}{},{}", self.address, Self::OFFER_FIELD, Self::RING_FIELD);
-        Self { name: self.name.clone(), address }
-    }
-
-    pub(crate) fn knows_offers(&self) -> bool {
-        self.address.split(',').any(|field| field == Self::OFFER_FIELD)
-    }
-
-    /// Checks whether the member can read rings that list all homes of each partition.
-    pub(super) fn reads_homes(&self) -> bool {
-        self.address.rsplit(',').next() == Some(Self::RING_FIELD)
-    }
-}
-
 /// Determines how much data a member keeps, and which members may fail together with it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Share {

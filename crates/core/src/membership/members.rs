@@ -11,9 +11,10 @@ use core::hash::{Hash, Hasher};
 use core::ops::Index;
 
 pub(crate) use self::roster::Roster;
-use super::feature::{Feature, Features};
+use super::feature::Feature;
 use super::member::Member;
 use crate::canonical;
+use crate::compat::address::Capabilities;
 use crate::id::NodeId;
 
 /// All nodes that are or have been members, and those that want to join, in the order of their IDs. Cloning this costs
@@ -31,7 +32,7 @@ pub struct Members {
 #[derive(Clone, Debug)]
 struct Entry {
     digest: u128,
-    features: Features,
+    capabilities: Capabilities,
     member: Arc<Member>,
 }
 
@@ -39,7 +40,7 @@ impl Entry {
     fn new(node: NodeId, member: Arc<Member>) -> Self {
         Self {
             digest: canonical::digest(&(node, &member)),
-            features: member.contact.value.features(),
+            capabilities: member.contact.value.capabilities(),
             member,
         }
     }
@@ -91,7 +92,7 @@ impl Members {
 
     pub(super) fn all_active_announce(&self, feature: Feature) -> bool {
         let mut all = self.roster.statuses.entries().iter().zip(self.entries.iter());
-        all.all(|((_, status), entry)| !status.is_active() || entry.features.contains(feature))
+        all.all(|((_, status), entry)| !status.is_active() || entry.capabilities.has(feature))
     }
 
     /// Creates the entry of `node` first if there is none.

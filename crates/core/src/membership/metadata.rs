@@ -10,8 +10,8 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use super::cluster::Cluster;
-use super::history::is_history;
 use super::register::Register;
+use crate::compat::metadata::is_exempt_from_limits;
 use crate::id::NodeId;
 
 /// The maximum number of entries in a cluster. This includes removed entries: the cluster has to remember a removal,
@@ -67,7 +67,7 @@ impl Cluster {
             }
         }
         // After a network partition, the limits may be exceeded. Accept changes that do not add to that.
-        let count = after.keys().filter(|name| !is_history(name)).count();
+        let count = after.keys().filter(|name| !is_exempt_from_limits(name)).count();
         if count > METADATA_ENTRIES_MAX && after.len() > self.metadata.len() {
             return Err(MetadataError::TooMany { limit: METADATA_ENTRIES_MAX });
         }
@@ -85,7 +85,7 @@ fn total_bytes(entries: &Metadata) -> usize {
         |entry: &Register<Option<MetadataValue>>| entry.value.as_ref().map_or(0, |value| value.0.len());
     entries
         .iter()
-        .filter(|(name, _)| !is_history(name))
+        .filter(|(name, _)| !is_exempt_from_limits(name))
         .map(|(name, entry)| name.len() + value_bytes(entry))
         .sum()
 }

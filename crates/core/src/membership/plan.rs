@@ -166,9 +166,9 @@ impl Cluster {
     fn check_new_node(&self, node: NodeId) -> Result<(), PlanError> {
         self.check_status(node, |status| status == MemberStatus::Joining, "joining")?;
         let contact = &self.members[&node].contact.value;
-        let reads_homes = self.n == 1 || contact.reads_homes();
+        let reads_homes = self.n == 1 || contact.capabilities().reads_homes;
         let knows_members =
-            !self.has_staying_member() || contact.features().contains(Feature::CancelledLeaves);
+            !self.has_staying_member() || contact.capabilities().has(Feature::CancelledLeaves);
         if reads_homes && knows_members { Ok(()) } else { Err(PlanError::OldRelease(node)) }
     }
 

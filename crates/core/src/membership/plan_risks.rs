@@ -75,6 +75,7 @@ impl Plan {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::compat::address::Capabilities;
     use crate::membership::{Contact, Share};
     use crate::ring::Ring;
 
@@ -83,7 +84,9 @@ mod tests {
     /// Nodes 1 and 2 are staged to join the only founder, with N = 3. Node 3 has only announced itself.
     fn staged() -> Cluster {
         let mut cluster = Cluster::founded(&[FOUNDER], Ring::new(&[FOUNDER], 8, 1).unwrap(), 1, &[].into());
-        (0..4).for_each(|node| cluster.set_contact(NodeId(node), &Contact::default().published()));
+        (0..4).for_each(|node| {
+            cluster.set_contact(NodeId(node), &Contact::default().announcing(Capabilities::WITHOUT_FEATURES))
+        });
         (1..3).for_each(|node| cluster.stage(FOUNDER, NodeId(node), Change::Join(Share::default())).unwrap());
         cluster.stage_n(FOUNDER, 3).unwrap();
         cluster

@@ -1,14 +1,11 @@
 //! Keeps the N that operators want. This module has no side effects.
 //!
 //! The ring says which N is in force. A commit can lose against that of another operator, so the wanted N is kept as well, and the
-//! members then raise it again by themselves. It is an entry of the [`Metadata`](super::Metadata), and so is the staged one.
-
-use alloc::vec;
+//! members then raise it again by themselves.
 
 use super::cluster::Cluster;
-use super::history::{STAGED_N_ENTRY, WANTED_N_ENTRY};
-use super::metadata::MetadataValue;
 use super::plan::PlanError;
+use crate::compat::metadata::RequestedN;
 use crate::id::NodeId;
 use crate::ring::{HOMES_MAX, PREFERENCE_LIST_MAX};
 
@@ -25,13 +22,13 @@ impl Cluster {
 
     /// Returns the N that the next commit sets, if that is higher than the present one.
     pub fn staged_n(&self) -> Option<u8> {
-        self.n_in(STAGED_N_ENTRY).filter(|n| *n > self.wanted_n())
+        self.requested_n(RequestedN::Staged).filter(|n| *n > self.wanted_n())
     }
 
     /// Returns the N that the cluster has when all committed changes are over.
     pub fn wanted_n(&self) -> u8 {
         let next = self.homes_per_key().min(self.ring.n_of_sets()[1]);
-        self.n_in(WANTED_N_ENTRY).unwrap_or(0).max(next)
+        self.requested_n(RequestedN::Committed).unwrap_or(0).max(next)
     }
 
     pub fn stage_n(&mut self, by: NodeId, n: u8) -> Result<(), PlanError> {
@@ -39,26 +36,16 @@ impl Cluster {
         if !(self.wanted_n().saturating_add(1)..=n_max).contains(&n) {
             return Err(PlanError::N { asked: n, now: self.wanted_n(), n_max });
         }
-        self.set_n(STAGED_N_ENTRY, by, Some(n));
+        self.set_requested_n(RequestedN::Staged, by, Some(n));
         Ok(())
     }
 
     pub(super) fn unstage_n(&mut self, by: NodeId) {
-        self.set_n(STAGED_N_ENTRY, by, None);
+        self.set_requested_n(RequestedN::Staged, by, None);
     }
 
     /// `None` leaves N as the ring has it. The same commit writes the same state on every node.
     pub(super) fn want_n(&mut self, n: Option<u8>) {
-        self.set_n(WANTED_N_ENTRY, NodeId(0), n);
-    }
-
-    fn n_in(&self, name: &[u8]) -> Option<u8> {
-        self.metadata.get(name)?.value.as_ref()?.0.first().copied()
-    }
-
-    fn set_n(&mut self, name: &[u8], by: NodeId, n: Option<u8>) {
-        if self.n_in(name) != n {
-            self.metadata.entry(name.into()).or_default().set(by, n.map(|n| MetadataValue(vec![n])));
-        }
+        self.set_requested_n(RequestedN::Committed, NodeId(0), n);
     }
 }

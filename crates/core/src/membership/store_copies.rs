@@ -13,7 +13,7 @@
 //!   a driver accepts a connection from a peer, it asks [`PeerAdmission`], which rejects the connection if the driver
 //!   still receives messages from another boot of the same node.
 //! - **A store gives up its data only if the cluster can do without it.** A node on an old copy puts its data aside
-//!   only if it may hold reaped values, and all other members hold all the data that they should. See [`Yielding`](super::StartupState).
+//!   only if it may hold reaped values, and all other members hold all the data that they should. See [`Verdict`](crate::startup::Verdict).
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -44,7 +44,7 @@ impl StoreMark {
 
 /// Remembers how much the stores of other nodes held.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct StoreMarks(BTreeMap<NodeId, NodeMarks>);
+pub(super) struct StoreMarks(BTreeMap<NodeId, NodeMarks>);
 
 #[derive(Clone, Debug)]
 struct NodeMarks {

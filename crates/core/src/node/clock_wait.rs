@@ -9,10 +9,10 @@ use crate::time::Instant;
 
 impl Machines {
     /// Call this before each input. After a start, the wait counts from the input that makes the node ready.
-    pub(super) fn watch_clocks(&self, cx: &mut Cx) {
+    pub(super) fn watch_clocks(cx: &mut Cx) {
         if cx.env.config.compares_clocks {
             cx.env.watch_own_clock(cx.now);
-            if !self.gossip.is_ready() {
+            if !cx.startup.is_serving() {
                 cx.env.expect_clock_readings(cx.now.monotonic);
             }
         }

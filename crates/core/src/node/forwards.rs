@@ -5,6 +5,7 @@ mod planted_bugs;
 use alloc::sync::Arc;
 
 use super::Machines;
+use super::clients::check_data_type;
 use crate::boundary::ClientError;
 use crate::coordinator::{Caller, PutRequest, answer_caller};
 use crate::cx::Cx;
@@ -59,7 +60,7 @@ impl Machines {
     fn on_proceed(&mut self, cx: &mut Cx, from: NodeId, op: OpId, ticket: OpId, key: &Key) {
         let caller = Caller::Peer { node: from, op };
         if let Some(put) = self.offers.redeem(cx, caller, ticket) {
-            if !self.gossip.serves(cx.env) {
+            if !self.gossip.serves(cx.env, cx.startup) {
                 return answer_caller(cx, caller, Err(ClientError::NotAMember));
             }
             cx.env.waiting_forwarders.insert((from, op));
@@ -76,7 +77,7 @@ impl Machines {
     }
 
     fn check_forwarded_put(&self, cx: &Cx, put: &PutRequest) -> Result<(), ClientError> {
-        if !self.gossip.serves(cx.env) {
+        if !self.gossip.serves(cx.env, cx.startup) {
             return Err(ClientError::NotAMember);
         }
         self.admit(cx)?;
@@ -88,7 +89,7 @@ impl Machines {
             return Err(ClientError::NotAMember);
         }
         put.needs.validate_for(cx.n())?;
-        Ok(Self::check_data_type(cx, put)?)
+        Ok(check_data_type(cx, put)?)
     }
 }
 
@@ -101,6 +102,6 @@ fn forwarded_write(
     expiry: Expiry,
 ) -> Write {
     let context = if cx.has(Flaw::LateForwardIsNew) { planted_bugs::without_time(context) } else { context };
-    let written_at = context.forwarded_time().unwrap_or(cx.now.wall);
+    let written_at = context.forwarded_time().map_or(cx.now.wall, |time| time.0);
     Write { request, context, value, written_at, expiry }
 }

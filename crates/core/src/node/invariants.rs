@@ -14,11 +14,14 @@ impl Node {
     ///
     /// It panics if the state is inconsistent. It assumes that peers follow the protocol, so a production node must not call it.
     pub fn check_invariants(&self) {
-        // A node on an old copy stops in the middle of an input.
-        if self.env.is_outdated {
+        // A node that quarantines its disk stops in the middle of an input.
+        if self.startup.has_stopped() {
             return;
         }
         self.env.check_invariants();
+        if self.startup.is_serving() {
+            assert!(self.machines.postponed.is_empty(), "a serving node postpones timers");
+        }
         self.machines.check_invariants(&Inspection { env: &self.env, postponed: &self.machines.postponed });
     }
 }
@@ -44,9 +47,6 @@ impl Machines {
             self.waiting_clients.len() <= node.env.config.requests_max as usize,
             "the waiting clients exceed requests_max"
         );
-        if self.gossip.is_ready() {
-            assert!(self.postponed.is_empty(), "a node that is ready postpones timers");
-        }
         if self.requests_running() == 0 {
             assert!(node.env.waiting_forwarders.is_empty(), "a forwarded put has ended without a reply");
         }

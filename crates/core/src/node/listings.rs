@@ -20,7 +20,7 @@ impl Machines {
     }
 
     fn check_listing(&self, cx: &Cx, query: &Query) -> Result<(), ListingError> {
-        if !self.gossip.serves(cx.env) {
+        if !self.gossip.serves(cx.env, cx.startup) {
             Err(ListingError::NotAMember)
         } else if !cx.env.cluster.has_type(query.bucket_type()) {
             Err(ListingError::NoType)
@@ -34,7 +34,7 @@ impl Machines {
     pub(super) fn on_listing_message(&mut self, cx: &mut Cx, from: NodeId, message: ListingMessage) {
         match message {
             ListingMessage::Ask { op, n, scan } => {
-                let takes_part = self.gossip.is_ready()
+                let takes_part = cx.startup.is_serving()
                     && self.gossip.has_compared_with(cx, from)
                     && !cx.env.awaits_clocks(cx.now);
                 LocalScan::on_ask(cx, from, op, n, scan, takes_part);

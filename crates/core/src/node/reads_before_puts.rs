@@ -19,23 +19,21 @@ use crate::replica::WriteContent;
 use crate::time::Instant;
 
 impl Machines {
-    /// Coordinates a put on this node. A home that may be behind reads the key before it changes a data type.
-    pub(super) fn coordinate(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
-        if let WriteContent::Changed(mutation) = &put.write.value
-            && !(cx.has(Flaw::AssignmentIgnoresContext)
-                && matches!(&mutation.op, Op::Map(op) if op.only_assigns()))
+    /// Reads the key before a change of a data type, if this home may have missed a delete. Returns `true` if the put now waits for that read.
+    pub(super) fn catch_up_before_change(&mut self, cx: &mut Cx, caller: Caller, put: &PutRequest) -> bool {
+        let WriteContent::Changed(mutation) = &put.write.value else { return false };
+        if cx.has(Flaw::AssignmentIgnoresContext) && matches!(&mutation.op, Op::Map(op) if op.only_assigns())
         {
-            Leases::renew(cx);
-            if !cx.env.leases.is_caught_up(cx.now) && cx.is_home(&put.key) && !self.puts.knows(&put) {
-                // The put goes on without the read if it must, so most of its time stays for that.
-                let give_up_at = cx.time() + put.expires_at.since(cx.time()) / 4;
-                let waiting = ConditionalPut::new(caller, ReadPurpose::CatchUp, put.clone());
-                if self.read_for_put(cx, waiting, give_up_at).is_ok() {
-                    return;
-                }
-            }
+            return false;
         }
-        self.puts.start(cx, caller, put);
+        Leases::renew(cx);
+        if cx.env.leases.is_caught_up(cx.now) || !cx.is_home(&put.key) || self.puts.knows(put) {
+            return false;
+        }
+        // The put continues without the read if it must, so it keeps most of its time.
+        let give_up_at = cx.time() + put.expires_at.since(cx.time()) / 4;
+        let waiting = ConditionalPut::new(caller, ReadPurpose::CatchUp, put.clone());
+        self.read_for_put(cx, waiting, give_up_at).is_ok()
     }
 
     pub(super) fn on_lease(&mut self, cx: &mut Cx, from: NodeId, message: LeaseMessage) {
@@ -80,9 +78,9 @@ impl Machines {
 
     pub(super) fn on_put_checked(&mut self, cx: &mut Cx, checked: CheckedPut) {
         let Some((conditional, result)) = checked else { return };
-        let ConditionalPut { caller, purpose, put, is_done } = *conditional;
+        let ConditionalPut { caller, purpose, put, is_applied } = *conditional;
         match (purpose, result) {
-            (ReadPurpose::Condition(_), Ok(_)) if is_done => self.coordinate_or_forward(cx, caller, put),
+            (ReadPurpose::Condition(_), Ok(_)) if is_applied => self.coordinate_or_forward(cx, caller, put),
             (ReadPurpose::Condition(condition), Ok(read)) => self.put_if(cx, caller, put, &condition, read),
             (ReadPurpose::Condition(_), Err(error)) => answer_caller(cx, caller, Err(error)),
             (ReadPurpose::Refused | ReadPurpose::CatchUp, Ok(read)) => {

@@ -31,7 +31,7 @@ impl Machines {
                     self.on_durable(cx, update);
                 }
             }
-            StorageCompletion::Holds { commits } => cx.env.set_commits(commits),
+            StorageCompletion::Holds { commits } => cx.startup.on_commits(&cx.env.boot, commits),
             StorageCompletion::Damaged { partitions, may_hold_reaped } => {
                 if !cx.has(Flaw::GapsIgnored) {
                     self.exchanges.recover_partitions(cx, partitions);
@@ -95,10 +95,10 @@ impl Machines {
                 self.reaper.answer(cx, from, op, agreed);
             }
             (Saved { result, .. }, Some(Waiter::ClusterSaved)) => {
-                let was_awaited = cx.env.lone_writes.awaits_save;
+                let was_awaited = cx.startup.holds_back_unreplicated_writes();
                 self.gossip.on_saved(cx, result.is_ok());
                 if was_awaited {
-                    self.puts.on_lone_boots_saved(cx);
+                    self.puts.on_unreplicated_writes_saved(cx);
                 }
             }
             (Found { result, .. }, Some(Waiter::Listing(scan))) => {
@@ -119,6 +119,17 @@ impl Machines {
         for update in cx.env.pending_storage.take_unsynced() {
             self.on_update_failed(cx, update.waiter, StorageError::Failed);
         }
+    }
+
+    /// Returns whether an operation in progress on this node could still send or store an older state of `key`.
+    fn is_in_use(&self, cx: &Cx, key: &Key) -> bool {
+        self.gets.is_running(key)
+            || self.puts.is_running(key)
+            || self.forwards.is_running(key)
+            || self.exchanges.is_running(key)
+            || self.handoff.is_running(key)
+            || self.rebuilder.is_running(key)
+            || cx.env.pending_storage.is_updating(key)
     }
 
     /// Returns those of `keys` that this node agrees to reap.
@@ -189,7 +200,7 @@ impl Machines {
             (Ok(Err(_)), Waiter::HandoffDrop) => self.handoff.on_kept(cx, &key),
             (Ok(Ok(change)), Waiter::ReapStamp { ring }) => {
                 self.reaper.on_stamped(cx, &key, ring, &change);
-                self.reaper.on_update_ended(cx, &self.gossip);
+                self.reaper.on_update_ended(cx);
             }
             (Ok(result), Waiter::Expiry) => self.sweeper.on_applied(cx, result.is_ok()),
             (Ok(Ok(change)), waiter) => {
@@ -236,7 +247,7 @@ impl Machines {
             Waiter::HandoffDrop => self.handoff.on_dropped(cx, key),
             Waiter::ReapDrop => {
                 self.reaper.on_dropped(cx, key);
-                self.reaper.on_update_ended(cx, &self.gossip);
+                self.reaper.on_update_ended(cx);
             }
             Waiter::Rebuild => {
                 self.rebuilder.on_rebuilt(cx, key);
@@ -264,7 +275,7 @@ impl Machines {
             Waiter::ExchangeMerge { op } => self.exchanges.on_merged(cx, op, Err(error)),
             Waiter::HandoffDrop => self.handoff.finish_deletion(cx, false),
             Waiter::Expiry => self.sweeper.on_applied(cx, false),
-            Waiter::ReapDrop | Waiter::ReapStamp { .. } => self.reaper.on_update_ended(cx, &self.gossip),
+            Waiter::ReapDrop | Waiter::ReapStamp { .. } => self.reaper.on_update_ended(cx),
             Waiter::Ignored | Waiter::Rebuild => {}
             other => unexpected("failed update", Some(&other)),
         }

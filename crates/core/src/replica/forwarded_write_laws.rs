@@ -11,6 +11,7 @@ use quickcheck::{Arbitrary, Gen};
 
 use super::record::{Record, Update, Write};
 use crate::boundary::Answer;
+use crate::compat::context_time::ForwardedTime;
 use crate::id::{NodeId, RequestId, StoreId};
 use crate::time::WallTime;
 use crate::version::{Actor, Context, Expiry, Policy, Siblings, Value};
@@ -85,7 +86,11 @@ impl World {
                 let request = RequestId(self.known.len() as u128);
                 self.known.insert(request, known);
                 let written_at = context.write_time(WallTime(clock.into()));
-                let context = if is_forwarded { context.forwarded(written_at) } else { context };
+                let context = if is_forwarded {
+                    context.with_forwarded_time(ForwardedTime(written_at))
+                } else {
+                    context
+                };
                 let write = Write {
                     request,
                     context,

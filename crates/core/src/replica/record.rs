@@ -53,17 +53,6 @@ pub struct Write {
 }
 
 impl Write {
-    /// Returns this change of a data type, before which the stored values expire that are due at `time`. The context
-    /// carries that time, because a change has no other use for it.
-    pub(crate) fn with_expired_until(&self, time: WallTime) -> Self {
-        // A context cannot carry the times 0 and 1.
-        Self { context: self.context.forwarded(time.max(WallTime(2))), ..self.clone() }
-    }
-
-    fn expired_until(&self) -> WallTime {
-        self.context.forwarded_time().unwrap_or(self.written_at)
-    }
-
     /// Returns a number that is the same for all repetitions of this write.
     pub(crate) fn identity(&self) -> RequestId {
         match &self.value {

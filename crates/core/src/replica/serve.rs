@@ -100,7 +100,7 @@ impl ReplicaServer {
 
     /// Acknowledges a write. Call this only when the state is durable.
     pub fn on_write_durable(cx: &mut Cx, from: NodeId, op: OpId) {
-        match cx.env.own_mark {
+        match cx.startup.own_mark() {
             Some(mark) => cx.send(from, Message::Replica(ReplicaMessage::Held { op, mark })),
             None => Self::write_reply(cx, from, op, Ok(())),
         }

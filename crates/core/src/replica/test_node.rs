@@ -14,6 +14,7 @@ use crate::key::Key;
 use crate::membership::{Cluster, MemberStatus};
 use crate::message::ReplicaMessage;
 use crate::ring::{Partition, Ring};
+use crate::startup::Startup;
 use crate::time::{Instant, Now, WallTime};
 use crate::version::{Actor, Dot, Expiry, Siblings, Value, Version, VersionVector};
 
@@ -24,6 +25,7 @@ const PARTITIONS: u32 = 64;
 /// homes, and n1 is a home of some keys.
 pub(crate) struct TestNode {
     pub env: Env,
+    pub startup: Startup,
     pub now: Instant,
     /// The messages that were sent since the test last took them.
     pub sent: Vec<(NodeId, Message)>,
@@ -43,11 +45,14 @@ impl TestNode {
         set(&mut config);
         let store = StoreId(1);
         let number = 1;
-        let boot =
+        let mut boot =
             Boot { store, number, continuous_since: 1, owed: Vec::new(), cluster: None, seed: [1; 32] };
-        let env = Env::new(config.into(), boot, Now { monotonic: Instant(0), wall: WallTime(0) });
+        let start = Now { monotonic: Instant(0), wall: WallTime(0) };
+        let startup = Startup::new(&config, &mut boot, start);
+        let env = Env::new(config.into(), boot, start);
         let now = Instant(1_000_000_000);
-        let mut node = Self { env, now, sent: Vec::new(), storage_ops: Vec::new(), events: Vec::new() };
+        let mut node =
+            Self { env, startup, now, sent: Vec::new(), storage_ops: Vec::new(), events: Vec::new() };
         node.confirm_ring_on_all_members();
         node
     }
@@ -55,7 +60,7 @@ impl TestNode {
     pub fn run<R>(&mut self, call: impl FnOnce(&mut Cx<'_>) -> R) -> R {
         let mut out = Outbox::new();
         let now = Now { monotonic: self.now, wall: WallTime(0) };
-        let result = call(&mut Cx { now, env: &mut self.env, out: &mut out });
+        let result = call(&mut Cx { now, env: &mut self.env, startup: &mut self.startup, out: &mut out });
         self.env.check_invariants();
         for output in out.drain() {
             match output {

@@ -5,8 +5,7 @@
 //!
 //! - A write is later than everything in its context, whatever the clocks say ([`Context::write_time`]).
 //! - A write has the same time on every node that coordinates it: the time that it got from the node that received
-//!   the client's request. When that node forwards the write, it puts the time into the context
-//!   ([`Context::forwarded`]). A forwarded write that arrives late therefore does not become a later write.
+//!   the client's request. A forwarded write that arrives late therefore does not become a later write.
 
 use super::vector::VersionVector;
 use crate::time::WallTime;
@@ -28,31 +27,17 @@ impl Context {
 
     /// Returns the time of a write that has this context and reaches the first node at `now`.
     pub fn write_time(&self, now: WallTime) -> WallTime {
-        // Add 2 and not 1: the time of a forwarded write is exactly one microsecond after the latest time in its
-        // context.
+        // A gap of one microsecond is reserved: see `compat::context_time`.
         let after_context = self.0.latest().0.saturating_add(2);
         let limited = after_context.min(now.0.saturating_add(AHEAD_MAX_US));
         if self.0.latest() == WallTime(0) { now } else { now.max(WallTime(limited)) }
-    }
-
-    /// Returns the context to send along when this node forwards a write. It contains `written_at`, the time of the
-    /// write: the latest time in the context is set to one microsecond before.
-    #[must_use]
-    pub(crate) fn forwarded(&self, written_at: WallTime) -> Self {
-        Self(self.0.clone().with_latest(WallTime(written_at.0.saturating_sub(1))))
-    }
-
-    /// Returns the time of a write that was forwarded with this context. `None`: the node that forwarded the write
-    /// runs an older release, which does not send the time.
-    pub(crate) fn forwarded_time(&self) -> Option<WallTime> {
-        let WallTime(latest) = self.0.latest();
-        (latest > 0).then(|| WallTime(latest.saturating_add(1)))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::compat::context_time::ForwardedTime;
 
     fn context_at(latest: u64) -> Context {
         Context(VersionVector::EMPTY.with_latest(WallTime(latest)))
@@ -67,9 +52,9 @@ mod tests {
         fn a_forwarded_write_keeps_its_time(latest: u64, now: u64) -> bool {
             let context = context_at(latest);
             let time = context.write_time(WallTime(now));
-            let forwarded = context.forwarded(time);
+            let forwarded = context.with_forwarded_time(ForwardedTime(time));
             // Times 0 and 1 cannot be encoded: they look like a context without a time.
-            time.0 < 2 || forwarded.forwarded_time() == Some(time) && forwarded == context
+            time.0 < 2 || forwarded.forwarded_time() == Some(ForwardedTime(time)) && forwarded == context
         }
 
         fn a_write_can_always_be_replaced_whatever_time_its_context_claims(claimed: u64, now: u32) -> bool {

@@ -1,4 +1,4 @@
-//! Lets a get wait for a state that is [on its way](crate::transit).
+//! Lets a get wait for a state that is [in transit](crate::transit).
 
 use super::{GetCaller, Gets};
 use crate::coordinator::Caller;
@@ -14,18 +14,18 @@ impl Gets {
         read.sent_at = cx.time();
         read.is_overdue = false;
         // Another node would send the same state no faster.
-        get.state_wait = get.state_wait.max(cx.env.config.replica_timeout);
+        get.digests.state_wait = get.digests.state_wait.max(cx.env.config.replica_timeout);
         let caller = match &get.caller {
             Some(GetCaller::Client(call, _)) => Caller::Client(*call),
             Some(GetCaller::Condition(waiting)) => waiting.caller,
             None => return,
         };
-        let Some(mut at) = cx.grant_time_for_transit(caller, get.started_at) else { return };
+        let Some(mut at) = cx.grant_time_for_transit(caller, get.timing.started_at) else { return };
         if let Some(GetCaller::Condition(waiting)) = &mut get.caller {
             waiting.put.expires_at = waiting.put.expires_at.max(at);
             // The put needs some of the time.
             at = cx.time() + at.since(cx.time()) / 2;
         }
-        get.expires_at = get.expires_at.max(at);
+        get.timing.expires_at = get.timing.expires_at.max(at);
     }
 }

@@ -1,46 +1,48 @@
-//! Stores a state whose versions have their dots already. Any node can coordinate that, because it issues no dot.
+//! Imports: puts of a state whose versions already have their dots. Any node can coordinate them.
 
 use alloc::sync::Arc;
 use alloc::vec;
 
-use super::{PutRequest, Puts, WaitingCaller};
+use super::{NewState, PutRequest, Puts, WaitingCaller};
 use crate::boundary::ClientError;
 use crate::coordinator::Caller;
 use crate::coordinator::quorum::Needs;
 use crate::cx::Cx;
-use crate::id::{CallId, RequestId};
+use crate::id::RequestId;
 use crate::key::Key;
 use crate::overload::Work;
 use crate::replica::Write;
 use crate::time::Instant;
 use crate::version::{Context, Expiry, Siblings, Value};
 
+impl PutRequest {
+    /// Returns the request for an import. Its write only identifies the put, and is never applied.
+    pub fn of_import(cx: &Cx, request: RequestId, key: Key, needs: Needs, expires_at: Instant) -> Self {
+        let write = Write {
+            request,
+            context: Context::EMPTY,
+            value: Value::Tombstone.into(),
+            written_at: cx.now.wall,
+            expiry: Expiry::NEVER,
+        };
+        Self { cluster_n: Some(cx.n()), ..Self::new(key, Arc::new(write), needs, expires_at) }
+    }
+}
+
 impl Puts {
     pub fn merge(
         &mut self,
         cx: &mut Cx,
-        (call, request): (CallId, RequestId),
-        (key, state): (Key, Siblings),
-        needs: Needs,
-        expires_at: Instant,
+        caller: Caller,
+        request: PutRequest,
+        siblings: Siblings,
     ) -> Result<(), ClientError> {
         if !cx.storage_has_room_for_values() || !cx.env.pending_storage.updates.admits(cx.time(), Work::New) {
             return Err(cx.too_many_values());
         }
-        cx.env.lone_writes.on_put(cx.env.boot.number, needs.total);
-        // This write only names the put. A put that begins with its state never applies it.
-        let context = Context::EMPTY;
-        let value = Value::Tombstone.into();
-        let write =
-            Arc::new(Write { request, context, value, written_at: cx.now.wall, expiry: Expiry::NEVER });
-        let callers = vec![WaitingCaller { caller: Caller::Client(call), expires_at, needs }];
-        self.replicate(
-            cx,
-            callers,
-            PutRequest { cluster_n: Some(cx.n()), ..PutRequest::new(key, write, needs, expires_at) },
-            (state, None),
-            &[],
-        );
+        cx.startup.on_put(cx.env.boot.number, request.needs.total);
+        let callers = vec![WaitingCaller::new(caller, &request)];
+        self.replicate(cx, callers, request, NewState { siblings, dot: None }, &[]);
         Ok(())
     }
 }

@@ -1,6 +1,6 @@
 //! Contains the bodies of the [planted bugs](crate::flaw) in puts.
 
-use super::running::Put;
+use super::running::{NewState, Put};
 use super::{PutRequest, Puts};
 use crate::cx::Cx;
 use crate::id::{NodeId, OpId};
@@ -14,7 +14,7 @@ impl Puts {
         let key = &self.running.get(&op)?.request.key;
         let of_key = self.running.values().filter(|put| put.request.key == *key);
         let mut latest = Context::EMPTY;
-        for (siblings, _) in of_key.filter_map(|put| put.new_state.as_ref()) {
+        for NewState { siblings, .. } in of_key.filter_map(|put| put.new_state.as_ref()) {
             latest.0.join(&siblings.context().0);
         }
         Some(latest)
@@ -30,7 +30,7 @@ impl Put {
 
     /// Asks `node` to execute the client's write again.
     pub(super) fn forward_write(&self, cx: &mut Cx, op: OpId, node: NodeId) {
-        let Some((siblings, _)) = &self.new_state else { return };
+        let Some(NewState { siblings, .. }) = &self.new_state else { return };
         let PutRequest { key, write, expires_at, .. } = &self.request;
         let Some(version) = siblings.by_request(write.request) else { return };
         let request = ForwardMessage::Request {

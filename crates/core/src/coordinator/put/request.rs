@@ -4,6 +4,7 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 
 use crate::boundary::{Answer, ClientError, QuorumKind};
+use crate::compat::context_time::ExpiryCutoff;
 use crate::coordinator::quorum::Needs;
 use crate::cx::Cx;
 use crate::flaw::Flaw;
@@ -24,7 +25,7 @@ pub(crate) struct PutRequest {
     pub cluster_n: Option<u8>,
     pub expires_at: Instant,
     /// This is true if another node may have executed the put, for example one of an earlier release that has not answered an offer.
-    pub may_be_done: bool,
+    pub may_be_applied: bool,
     /// Whether the node has read the key from the other homes for this change, or has begun to.
     pub has_read: bool,
     /// Whether the node has let the values of the key expire to make room for this put.
@@ -41,7 +42,7 @@ impl PutRequest {
             needs,
             cluster_n: None,
             expires_at,
-            may_be_done: false,
+            may_be_applied: false,
             has_read: false,
             has_expired_values: false,
             is_last_resort: false,
@@ -67,7 +68,7 @@ impl PutRequest {
     /// Returns `error`, unless it would wrongly tell the client that nothing was done. The client would not check the key then.
     pub fn unless_in_doubt(&self, error: ClientError) -> ClientError {
         let is_open = matches!(error, ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. });
-        if self.may_be_done && !is_open { self.timeout() } else { error }
+        if self.may_be_applied && !is_open { self.timeout() } else { error }
     }
 
     /// Returns the error for a put that needs more nodes, or more homes, than this node [can reach](Cx::is_unreachable).
@@ -103,7 +104,7 @@ impl PutRequest {
     ) -> Update {
         let write = match self.write.value {
             WriteContent::Changed(_) if cx.env.config.compares_clocks => {
-                Arc::new(self.write.with_expired_until(cx.cluster_time().for_deletes()))
+                Arc::new(self.write.with_expiry_cutoff(ExpiryCutoff(cx.cluster_time().for_deletes())))
             }
             _ => Arc::clone(&self.write),
         };
@@ -111,7 +112,7 @@ impl PutRequest {
             write,
             made,
             mint: cx.mint_actor(),
-            continuous_since: cx.env.continuous_since(),
+            continuous_since: cx.continuous_since(),
             past_entries_max: past_entries_max(cx, &self.key, &self.write.value),
             owed: hint_home,
             policy,

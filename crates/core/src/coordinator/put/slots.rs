@@ -1,7 +1,9 @@
 //! Tracks the slots of a put, one for each home. A slot records which node must store the write for the home, and
 //! whether it has done so.
 
+mod hint_limits;
 mod planted_bugs;
+mod resending;
 
 use alloc::vec::Vec;
 
@@ -95,106 +97,8 @@ impl Slots {
         others.map(|slot| (slot.node, (slot.node != slot.home).then_some(slot.home))).collect()
     }
 
-    /// Adds those of `nodes` as fallbacks that this put does not know yet.
-    pub fn add_fallbacks(&mut self, me: NodeId, nodes: &[NodeId]) {
-        for &node in nodes {
-            if node != me && !self.is_home(node) && !self.was_asked(node) && !self.fallbacks.contains(&node) {
-                self.fallbacks.push(node);
-            }
-        }
-    }
-
-    /// Returns whether so many fallbacks have failed that the order of the preference list is no guide any more.
-    pub fn has_tried_many(&self) -> bool {
-        self.nodes_asked.len() >= 2 * self.slots.len() + 2
-    }
-
-    /// Replaces the fallbacks that were not asked yet.
-    pub fn set_fallbacks(&mut self, me: NodeId, nodes: &[NodeId]) {
-        self.fallbacks.clear();
-        self.add_fallbacks(me, nodes);
-    }
-
     pub fn homes_without_copy(&self) -> impl Iterator<Item = NodeId> {
         self.slots.iter().filter(|slot| slot.voter != Some(slot.home)).map(|slot| slot.home)
-    }
-
-    /// Returns whether a slot is settled without the vote of its home.
-    pub fn has_replaced_home(&self) -> bool {
-        self.slots.iter().any(|slot| slot.is_settled && slot.voter != Some(slot.home))
-    }
-
-    /// Returns the available nodes that could still add a vote, as [`Self::writes_to_send`] does. These are the homes that have
-    /// not voted. For a slot without any vote, they are also the fallbacks that were asked for it, and one more.
-    pub fn writes_to_repeat(
-        &mut self,
-        me: NodeId,
-        suspected: impl Fn(NodeId) -> bool,
-    ) -> Vec<(NodeId, Option<NodeId>)> {
-        let mut writes = Vec::new();
-        for at in 0..self.slots.len() {
-            let Slot { home, voter, is_settled, .. } = self.slots[at];
-            if voter == Some(home) || !is_settled {
-                continue;
-            }
-            if home != me && !suspected(home) {
-                writes.push((home, None));
-                if !self.was_asked(home) {
-                    self.nodes_asked.push((home, home));
-                }
-            }
-            if voter.is_none() {
-                let further = self.take_fallback(&suspected);
-                self.nodes_asked.extend(further.map(|fallback| (fallback, home)));
-                let fallbacks = self.nodes_asked.iter().filter(|(node, of)| *of == home && *node != home);
-                let available = fallbacks.filter(|(node, _)| *node != me && !suspected(*node));
-                let hint_home = |node| (!self.full_fallbacks.contains(node)).then_some(home);
-                writes.extend(available.map(|(node, _)| (*node, hint_home(node))));
-            }
-        }
-        writes
-    }
-
-    /// Returns whether a home has no vote and no fallback, while one was used up for a home that has then voted itself.
-    pub fn has_misplaced_fallback(&self, suspected: impl Fn(NodeId) -> bool) -> bool {
-        let is_spare = |&(node, home): &(NodeId, NodeId)| {
-            let is_available = !suspected(node) && !self.has_refused(node);
-            node != home && is_available && self.slots.iter().any(|slot| slot.voter == Some(home))
-        };
-        self.slots.iter().any(|slot| slot.is_settled && slot.voter.is_none())
-            && self.fallbacks.iter().all(|node| suspected(*node))
-            && self.nodes_asked.iter().any(is_spare)
-    }
-
-    /// Returns all nodes that have not answered, if those that have would give `total` votes with a slot each.
-    pub fn nodes_to_do_without(&self, total: u8) -> Option<Vec<NodeId>> {
-        let votes = |node: &NodeId| self.slots.iter().any(|slot| slot.voter == Some(*node));
-        let has_answered = |node: &NodeId| {
-            votes(node) || self.holding_fallbacks.contains(node) || self.full_fallbacks.contains(node)
-        };
-        let is_spare = |(node, home): &&(NodeId, NodeId)| {
-            has_answered(node)
-                && !votes(node)
-                && self.slots.iter().any(|slot| slot.home == *home && slot.voter.is_some())
-        };
-        let voters = self.slots.iter().filter(|slot| slot.voter.is_some()).count();
-        let spares = self.nodes_asked.iter().filter(is_spare).count();
-        let involved = self.nodes_asked.iter().flat_map(|(node, home)| [*node, *home]);
-        (self.are_settled() && (voters + 1..=voters + spares).contains(&usize::from(total)))
-            .then(|| involved.filter(|node| !has_answered(node)).collect())
-    }
-
-    /// Returns the homes that have not voted, and the fallbacks that have not voted for them.
-    pub fn silent_nodes(&self) -> Vec<NodeId> {
-        let open = self.slots.iter().filter(|slot| slot.voter != Some(slot.home));
-        let silent_of = |slot: &Slot| {
-            let asked = self
-                .nodes_asked
-                .iter()
-                .filter(|(node, home)| *home == slot.home && slot.voter != Some(*node));
-            asked.map(|(node, _)| *node).chain([slot.home]).collect::<Vec<_>>()
-        };
-        open.flat_map(silent_of).collect()
     }
 
     /// Returns `Some` if `node` still has to store the write. It contains the home for which `node` must store a hint,
@@ -298,42 +202,6 @@ impl Slots {
         }
     }
 
-    /// Records that `node` has too much work, or too many hints to store another one.
-    pub fn record_overload(&mut self, node: NodeId) {
-        if self.pending_write(node).flatten().is_some()
-            || !(self.is_home(node) || self.full_fallbacks.contains(&node))
-        {
-            self.hint_refusals.push(node);
-            self.full_fallbacks.push(node);
-        }
-    }
-
-    /// Returns a fallback that must store the write without a hint, because `total` votes are not possible otherwise. It
-    /// has refused the write with a hint, and gets its slot back.
-    pub fn next_without_hint(&mut self, total: u8) -> Option<NodeId> {
-        let may_vote = |slot: &&Slot| {
-            let is_asked = self.nodes_asked.contains(&(slot.node, slot.home));
-            slot.voter.is_some() || (is_asked && !slot.is_settled)
-        };
-        let misses_votes = |other_set: HomeSet| {
-            let mut slots = self.slots.iter().filter(|slot| slot.sets != other_set).peekable();
-            slots.peek().is_some() && slots.filter(may_vote).count() < usize::from(total)
-        };
-        if self.hint_refusals.is_empty() || !(misses_votes(HomeSet::Second) || misses_votes(HomeSet::First)) {
-            return None;
-        }
-        while let Some(node) = self.hint_refusals.pop() {
-            if let Some(slot) = self.slot_of(node).filter(|slot| slot.voter.is_none()) {
-                slot.node = node;
-                slot.omits_hint = true;
-                slot.is_settled = false;
-                slot.has_replied = false;
-                return Some(node);
-            }
-        }
-        None
-    }
-
     pub fn homes_waiting_for(&self, node: NodeId) -> Vec<NodeId> {
         let waiting = self.slots.iter().filter(|slot| slot.node == node && !slot.is_settled);
         waiting.map(|slot| slot.home).collect()
@@ -364,11 +232,6 @@ impl Slots {
     /// Returns whether every home holds the write or has a durable hint.
     pub fn are_settled(&self) -> bool {
         self.slots.iter().all(|slot| slot.is_settled)
-    }
-
-    /// Returns whether `node` has refused the write. A fallback that had no room for a hint has not.
-    pub fn has_refused(&self, node: NodeId) -> bool {
-        self.refusals.contains(&node) && !self.full_fallbacks.contains(&node)
     }
 
     /// Returns true if each slot has a reply, from its home or from the last fallback that was asked for it.

@@ -53,9 +53,9 @@ impl Reaper {
         }
         if !self.drops.is_empty() && gossip.has_saved_reaping(cx.env) {
             self.release_drops(cx);
-            self.resume(cx, gossip);
+            self.resume(cx);
         }
-        if !gossip.is_ready() {
+        if !cx.startup.is_serving() {
             return;
         }
         self.start_updates(cx);
@@ -66,13 +66,13 @@ impl Reaper {
             gossip.raise_fence(cx, own.fence);
         }
         if self.store_keeps_up(cx) {
-            self.read_for_questions(cx, |fence| gossip.agree_to_fence(fence));
+            self.read_for_questions(cx, |fence| gossip.has_saved_fence(fence));
         }
     }
 
     /// Continues the work that has paused for the store.
-    fn resume(&mut self, cx: &mut Cx, gossip: &Gossip) {
-        if gossip.is_ready() {
+    fn resume(&mut self, cx: &mut Cx) {
+        if cx.startup.is_serving() {
             self.proceed(cx);
         }
     }
@@ -87,9 +87,10 @@ impl Reaper {
     }
 
     /// Asks the store for the keys of each question whose fence `is_saved`.
-    pub(super) fn read_for_questions(&mut self, cx: &mut Cx, mut is_saved: impl FnMut(u64) -> bool) {
+    pub(super) fn read_for_questions(&mut self, cx: &mut Cx, is_saved: impl Fn(u64) -> bool) {
         let ready = self.questions.extract_if(.., |_, question| is_saved(question.fence));
         for (from, Question { op, keys, fence }) in ready {
+            cx.startup.on_fence_agreed(fence);
             let names: Vec<Key> = keys.iter().map(|(key, _)| key.clone()).collect();
             cx.env.write_barrier.raise(&cx.env.cluster, &names, fence, cx.now.monotonic);
             cx.storage(StorageOp::Names { keys: names }, Waiter::ReapAnswer { from, op, keys });
@@ -152,8 +153,8 @@ impl Reaper {
     }
 
     /// Notes that the store has finished a deletion or a stamp, with or without success.
-    pub fn on_update_ended(&mut self, cx: &mut Cx, gossip: &Gossip) {
+    pub fn on_update_ended(&mut self, cx: &mut Cx) {
         self.updates_running -= 1;
-        self.resume(cx, gossip);
+        self.resume(cx);
     }
 }

@@ -29,7 +29,7 @@ impl Record {
             WriteContent::Value(value) => self.version_of_value(write, value, how)?,
             WriteContent::Changed(mutation) => {
                 // The change must not give a new life to a value that has expired, but is still stored.
-                self.siblings = self.siblings.expired(write.expired_until());
+                self.siblings = self.siblings.expired(write.expiry_cutoff().0);
                 self.version_of_change(write, mutation, how)?
             }
         };
@@ -98,13 +98,8 @@ impl Record {
         let past = past.with_newest_attempt(write.request, &self.siblings);
         let past = with_newest_retries(past, how.past_entries_max, how.limits);
 
-        let edit = Edit {
-            mutation,
-            dot,
-            request: write.request,
-            retries: past.attempt_entries(),
-            limits: how.limits,
-        };
+        let edit =
+            Edit { mutation, dot, request: write.request, retries: past.attempts(), limits: how.limits };
         let value = Value::DataType(Arc::new(held.updated(edit).map_err(UpdateError::Mutation)?));
         Ok(Version {
             dot,
@@ -179,8 +174,7 @@ impl Record {
     /// stored version may then have read `write` already, as a version from another coordinator. A write that came
     /// directly from its client is always new.
     fn may_be_outdated(&self, write: &Write) -> bool {
-        let is_forwarded = write.context.forwarded_time() == Some(write.written_at);
-        is_forwarded && self.siblings.latest_time() >= Some(write.written_at)
+        write.was_forwarded() && self.siblings.latest_time() >= Some(write.written_at)
     }
 
     /// Returns the time of the version that `write` creates. In a bucket that shows one value, a write must be later

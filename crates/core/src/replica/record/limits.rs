@@ -21,7 +21,7 @@ pub(super) fn check_growth(
     bytes_max: u64,
 ) -> Result<(), UpdateError> {
     if let WriteContent::Changed(mutation) = &write.value {
-        let before = &before.expired(write.expired_until());
+        let before = &before.expired(write.expiry_cutoff().0);
         return check_data_type(mutation.op.kind(), before, after, bytes_max).map_err(UpdateError::Mutation);
     }
     let count = before.versions().len();

@@ -5,9 +5,11 @@ use alloc::sync::Arc;
 use alloc::vec;
 
 use super::*;
+use crate::id::{NodeId, StoreId};
 use crate::internal::{Record, Update};
 use crate::replica::Write;
 use crate::time::WallTime;
+use crate::version::Actor;
 use crate::version::{Expiry, Policy};
 
 fn coordinate(record: &mut Record, node: u64, request: usize, context: Context, policy: Policy) {

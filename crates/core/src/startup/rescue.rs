@@ -10,11 +10,15 @@
 //!
 //! A rescue changes nothing on the disk. After a crash, the next boot does it again.
 
+mod order;
+
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
+use self::order::RescueOrder;
+use crate::compat::rescued_write;
 use crate::cx::Cx;
 use crate::id::{NodeId, OpId, StoreId};
 use crate::internal::{Message, StorageOp};
@@ -27,25 +31,8 @@ use crate::pending_storage::Waiter;
 use crate::replica::transfer_time;
 use crate::ring::Partition;
 use crate::storage::{Page, StorageError};
-use crate::time::{Instant, WallTime};
+use crate::time::Instant;
 use crate::version::{Dot, Siblings, Version};
-
-/// Says which writes to rescue, and where to.
-#[derive(Debug)]
-pub(crate) struct RescueOrder {
-    /// The writes of this boot of the store and of all later ones are newer than the copy.
-    pub first_boot: Option<u64>,
-    /// The same for records with hints. It can be an earlier boot, whose other writes may have been deleted and reaped.
-    pub first_hinted_boot: Option<u64>,
-    /// This is true if a bucket has one home, whose records must all be rescued.
-    pub has_single_homes: bool,
-    /// A damaged store sends the records that its node has written at this time or later.
-    pub written_since: Option<WallTime>,
-    /// The cluster's state as the peers know it.
-    pub cluster: Arc<Cluster>,
-    /// The members that take part and answer.
-    pub receivers: Vec<NodeId>,
-}
 
 #[derive(Debug, Default)]
 pub(crate) struct Rescue {
@@ -80,12 +67,6 @@ enum Step {
 }
 
 impl Rescue {
-    /// Checks whether a former member has sent a rescued write, and removes its mark: a hint for the sender itself.
-    pub fn accept(from: NodeId, message: &mut Message) -> bool {
-        let Message::Replica(ReplicaMessage::Write { owed, .. }) = message else { return false };
-        owed.take_if(|home| *home == from).is_some()
-    }
-
     /// Takes the next step, if one is due, and returns whether other nodes hold all writes. The store must have no updates to
     /// work on.
     pub fn advance(&mut self, cx: &mut Cx, order: &RescueOrder) -> bool {
@@ -128,7 +109,7 @@ impl Rescue {
         let Ok(Page { records, next }) = result else { return false };
         let mut unacknowledged = BTreeSet::new();
         let mut bytes = 0;
-        let owed = Some(cx.me()).filter(|me| order.cluster.is_gone(*me));
+        let owed = rescued_write::mark(&order.cluster, cx.me());
         let first_boot = match self.parts.last() {
             Some(Part::Hints(_)) => order.first_hinted_boot,
             _ => order.first_boot,
@@ -210,19 +191,6 @@ impl Rescue {
                 assert!(!unacknowledged.is_empty(), "a finished page of a rescue is still open");
             }
         }
-    }
-}
-
-impl RescueOrder {
-    fn needs_partitions(&self) -> bool {
-        self.first_boot.is_some() || self.has_single_homes || self.written_since.is_some()
-    }
-
-    /// Returns the homes of `key` that answer, or else any one receiver. That one hands the record over to the homes.
-    fn receivers_of(&self, key: &Key) -> Vec<NodeId> {
-        let mut homes = self.cluster.ring.placement(key.token(), self.cluster.homes_per_key()).homes();
-        homes.retain(|home| self.receivers.contains(home));
-        if homes.is_empty() { self.receivers.iter().take(1).copied().collect() } else { homes }
     }
 }
 

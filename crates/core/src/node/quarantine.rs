@@ -1,32 +1,38 @@
-//! Puts an old copy of the disk aside, once the other members can do without it and hold the writes that were made on it.
+//! Quarantines a stale disk, once the other members can do without it and have the writes that were made on it.
 
 use alloc::vec::Vec;
 
 use super::Machines;
 use crate::cx::Cx;
 use crate::id::OpId;
+use crate::internal::Output;
 use crate::key::Key;
+use crate::startup::Verdict;
 use crate::storage::{Page, StorageError};
 use crate::version::Siblings;
 
 impl Machines {
     /// Call this after each answer of a peer, and after each step of the rescue.
-    pub(super) fn start_over_when_safe(&mut self, cx: &mut Cx) {
-        let Some(seen) = self.gossip.decide_to_start_over(cx) else { return };
-        if let Some(order) = self.gossip.rescue_order(cx) {
+    pub(super) fn quarantine_when_safe(&mut self, cx: &mut Cx) {
+        cx.startup.note_if_data_is_needed(cx.env, cx.now.monotonic);
+        if cx.startup.verdict_on_stale_disk(cx.env, cx.time()) != Verdict::Quarantine {
+            return;
+        }
+        if let Some(order) = cx.startup.rescue_order(cx.env, cx.now) {
             // A put that has responded may still store a hint.
             let is_writing = cx.env.pending_storage.busy_since().is_some() || self.puts.has_responded_puts();
             if is_writing || !self.rescue.advance(cx, &order) {
                 return;
             }
         }
-        cx.start_over(seen);
+        let seen = cx.startup.stop();
+        cx.out.push(Output::StartOver { seen, number: cx.env.boot.number });
     }
 
     pub(super) fn on_rescue_page(&mut self, cx: &mut Cx, result: Result<Page, StorageError>) {
-        let order = self.gossip.rescue_order(cx);
+        let order = cx.startup.rescue_order(cx.env, cx.now);
         if self.rescue.on_page(cx, order.as_ref(), result) {
-            self.start_over_when_safe(cx);
+            self.quarantine_when_safe(cx);
         }
     }
 
@@ -44,7 +50,7 @@ impl Machines {
 
     pub(super) fn on_write_rescued(&mut self, cx: &mut Cx, op: OpId) {
         if self.rescue.on_acknowledged(cx, op) {
-            self.start_over_when_safe(cx);
+            self.quarantine_when_safe(cx);
         }
     }
 }

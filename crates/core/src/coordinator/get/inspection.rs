@@ -1,15 +1,42 @@
-//! States what is true of gets between two inputs.
+//! Read-only queries about running gets, and their invariants.
 
-use super::{Get, Gets};
+use super::{Get, GetCaller, Gets};
+use crate::coordinator::PutRequest;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
 use crate::id::OpId;
 use crate::invariants::{Inspection, are_distinct, ends};
+use crate::key::Key;
 use crate::peer_requests::Requester;
+use crate::ring::RingVersion;
 
 impl Gets {
+    pub fn running(&self) -> usize {
+        self.running.len()
+    }
+
     pub fn contains(&self, op: OpId) -> bool {
         self.running.contains_key(&op)
+    }
+
+    pub fn key_of(&self, op: OpId) -> Option<Key> {
+        self.running.get(&op).map(|get| get.key.clone())
+    }
+
+    /// Returns whether a get of `key` is running. One that has responded counts, because it may still repair a home.
+    pub fn is_running(&self, key: &Key) -> bool {
+        self.running.values().any(|get| get.key == *key)
+    }
+
+    /// Returns the oldest version of the ring that a get without a response uses.
+    pub fn oldest_ring(&self) -> Option<RingVersion> {
+        self.running.values().filter(|get| get.caller.is_some()).map(|get| get.ring).min()
+    }
+
+    pub fn conditional_puts(&self) -> impl Iterator<Item = &PutRequest> {
+        self.running.values().filter_map(|get| {
+            if let GetCaller::Condition(waiting) = get.caller.as_ref()? { Some(&waiting.put) } else { None }
+        })
     }
 
     pub fn check_invariants(&self, node: &Inspection) {
@@ -21,18 +48,18 @@ impl Gets {
 
 impl Get {
     fn check_invariants(&self, node: &Inspection, op: OpId) {
-        assert!(node.has_timer(self.timer_at, Timer::Get(op)), "a get has no timer");
+        assert!(node.has_timer(self.timing.timer_at, Timer::Get(op)), "a get has no timer");
         assert!(node.routes_replies(op, Requester::Gets), "replies do not reach a get");
-        if let Some(at) = self.hedge_at {
+        if let Some(at) = self.hedging.timer_at {
             assert!(node.has_timer(at, Timer::Hedge(op)), "a delayed read has no timer");
         }
-        if let Some(at) = self.state_due_at {
+        if let Some(at) = self.digests.timer_at {
             assert!(node.has_timer(at, Timer::GetState(op)), "a request for a state has no timer");
         }
         if self.caller.is_none() {
             assert!(
                 self.reads.iter().any(|read| read.reply.is_none()),
-                "a get goes on after its response and all replies"
+                "a get continues after its response and all replies"
             );
         }
         if !node.has(Flaw::ClaimIgnoresWrap) {

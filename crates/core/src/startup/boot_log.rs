@@ -8,12 +8,10 @@
 
 use alloc::vec::Vec;
 
-use super::cluster::Cluster;
-use super::history::BOOT_LOG_PREFIX;
-use super::metadata::MetadataValue;
-use super::register::Register;
 use crate::config::Boot;
-use crate::id::{NodeId, StoreId};
+use crate::cx::Env;
+use crate::id::NodeId;
+use crate::membership::{Cluster, Register};
 
 /// A log forgets its oldest boots beyond this number.
 const BOOTS_MAX: usize = 64;
@@ -24,17 +22,17 @@ const MEMBERS_MAX: usize = 8;
 const COUNTS_PER_EPOCH: u64 = 1 << 24;
 
 /// A boot in which a store has served as a member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct LoggedBoot {
-    number: u64,
-    life: u64,
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct LoggedBoot {
+    pub number: u64,
+    pub life: u64,
     /// The fence at which the boot began to serve.
-    fence: u64,
+    pub fence: u64,
 }
 
-/// The latest boots of one store, oldest first, as an entry of the cluster's [`Metadata`](super::Metadata).
+/// The latest boots of one store, oldest first.
 #[derive(Clone, Debug, Default)]
-pub(super) struct BootLog(Register<Option<MetadataValue>>);
+pub(crate) struct BootLog(pub Register<Vec<LoggedBoot>>);
 
 /// The point at which a copy of a disk was made, as far as the logs tell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,8 +45,8 @@ pub(super) struct Fork {
 
 /// The other members that a copy names, as they are today.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum PeersOfCopy {
-    /// While one of them was silent, the copy has recorded its [lone writes](super::LoneWrites).
+enum PeersOfCopy {
+    /// While one of them was silent, the copy has recorded its [unreplicated writes](super::unreplicated).
     SomeRemain,
     /// The copy had no reason to doubt its disk, so every boot in doubt counts as new.
     NoneRemain,
@@ -59,18 +57,12 @@ impl BootLog {
         self.0.merge(&other.0);
     }
 
-    fn boots(&self) -> Vec<LoggedBoot> {
-        let bytes = self.0.value.as_ref().map_or(&[][..], |value| &value.0);
-        let (boots, _) = bytes.as_chunks::<8>().0.as_chunks::<3>();
-        let decode = |words: &[[u8; 8]; 3]| {
-            let [number, life, fence] = words.map(u64::from_be_bytes);
-            LoggedBoot { number, life, fence }
-        };
-        boots.iter().map(decode).collect()
+    fn boots(&self) -> &[LoggedBoot] {
+        &self.0.value
     }
 
     /// Compares the log of a copy with that of its `original`. Returns `None` if no boot counts as new.
-    pub fn fork_from(&self, original: &Self, peers: PeersOfCopy) -> Option<Fork> {
+    fn fork_from(&self, original: &Self, peers: PeersOfCopy) -> Option<Fork> {
         let boots = self.boots();
         let known = original.boots();
         let shared = boots.iter().rposition(|boot| known.contains(boot));
@@ -88,36 +80,32 @@ impl BootLog {
 }
 
 impl Cluster {
-    pub(super) fn boot_log(&self, store: StoreId) -> BootLog {
-        BootLog(self.metadata.get(&entry_name(store)[..]).cloned().unwrap_or_default())
-    }
-
     /// Records that the member `node` serves in `boot` under the present ring.
-    pub(super) fn log_boot(&mut self, node: NodeId, boot: &Boot) {
-        let log = self.boot_log(boot.store);
-        let mut boots = log.boots();
+    pub(crate) fn log_boot(&mut self, node: NodeId, boot: &Boot) {
+        let BootLog(Register { count, value: mut boots, .. }) = self.boot_log(boot.store);
         if !self.is_active(node) || (boots.is_empty() && self.active().count() > MEMBERS_MAX) {
             return;
         }
         let count_min = self.ring.epoch().0.saturating_mul(COUNTS_PER_EPOCH);
         if !boots.iter().any(|logged| (logged.number, logged.life) == (boot.number, boot.life())) {
             boots.push(LoggedBoot { number: boot.number, life: boot.life(), fence: self.fence });
-        } else if log.0.count >= count_min {
+        } else if count >= count_min {
             return;
         }
-        let latest = &boots[boots.len().saturating_sub(BOOTS_MAX)..];
-        let words = latest.iter().flat_map(|boot| [boot.number, boot.life, boot.fence]);
-        let value = Some(MetadataValue(words.flat_map(u64::to_be_bytes).collect()));
-        let count = log.0.count.saturating_add(1).max(count_min);
-        self.metadata.insert(entry_name(boot.store).into(), Register { count, by: node, value });
+        boots.drain(..boots.len().saturating_sub(BOOTS_MAX));
+        let count = count.saturating_add(1).max(count_min);
+        self.set_boot_log(boot.store, &BootLog(Register { count, by: node, value: boots }));
     }
 }
 
-fn entry_name(store: StoreId) -> [u8; 16] {
-    let mut name = [0; 16];
-    name[..8].copy_from_slice(&BOOT_LOG_PREFIX);
-    name[8..].copy_from_slice(&store.0.to_be_bytes());
-    name
+/// Compares the boots of this disk with those that the members of `latest` know.
+pub(super) fn find_fork(env: &Env, latest: &Cluster, original: &BootLog) -> Option<Fork> {
+    let peers = if env.cluster.active().any(|node| node != env.config.node && !latest.is_gone(node)) {
+        PeersOfCopy::SomeRemain
+    } else {
+        PeersOfCopy::NoneRemain
+    };
+    env.cluster.boot_log(env.boot.store).fork_from(original, peers)
 }
 
 #[cfg(test)]
@@ -126,6 +114,7 @@ mod tests {
     use core::ops::RangeInclusive;
 
     use super::*;
+    use crate::id::StoreId;
     use crate::ring::Ring;
 
     const N1: NodeId = NodeId(1);

@@ -1,43 +1,42 @@
-//! Decides when a node on an empty disk may found a cluster.
+//! Decides when a node on an empty disk may bootstrap a cluster.
 //!
-//! The disk may replace a lost one. Several founders ask each other. A lone founder has nobody to ask, but if its cluster has grown,
-//! the other members keep calling it. So it listens first.
+//! The disk may be the replacement of a lost one. Several founding members can ask each other. A sole founder has nobody to ask, but if its cluster has grown, the other members keep contacting it. So it listens first.
 
 use core::time::Duration;
 
-use super::Gossip;
+use super::Startup;
 use crate::NodeConfig;
-use crate::cx::{Cx, Env};
+use crate::cx::Env;
 use crate::id::NodeId;
 use crate::internal::Message;
 use crate::membership::Cluster;
+use crate::time::Instant;
 
-impl Gossip {
-    pub(super) fn may_found(&self, cx: &Cx) -> bool {
-        may_found(&cx.env.config, &cx.env.cluster, cx.time().since(self.quiet_since))
+impl Startup {
+    pub(super) fn may_bootstrap(&self, env: &Env, now: Instant) -> bool {
+        may_bootstrap(&env.config, &env.cluster, now.since(self.quiet_since))
     }
 
-    /// New nodes send only gossip until they are known. An unknown node that sends anything else takes this one for a member. A lone
-    /// founder then asks it for its state, and founds nothing while such calls go on.
-    pub fn note_caller(&mut self, cx: &Cx, from: NodeId, message: &Message) {
-        if !self.is_ready()
-            && is_lone_founder(cx.env)
+    /// Postpones the bootstrap if `message` shows that an unknown node treats this one as a member. Joining nodes send nothing but gossip. Returns `true` if `from` must be asked for its cluster state.
+    pub fn note_caller(&mut self, env: &Env, now: Instant, from: NodeId, message: &Message) -> bool {
+        let is_former_peer = !self.is_serving()
+            && is_sole_founder(env)
             && !matches!(message, Message::Membership(_))
-            && !cx.env.cluster.members.contains_key(&from)
-        {
-            self.quiet_since = cx.time();
-            self.peers_to_greet.insert(from);
+            && !env.cluster.members.contains_key(&from);
+        if is_former_peer {
+            self.quiet_since = now;
         }
+        is_former_peer
     }
 }
 
-/// Checks whether this node has started without a state of the cluster, and lists only itself.
-pub(super) fn is_lone_founder(env: &Env) -> bool {
+/// Returns whether this node has started without a cluster state, and its configuration lists only itself.
+pub(crate) fn is_sole_founder(env: &Env) -> bool {
     env.boot.cluster.is_none() && env.config.founders == [env.config.node]
 }
 
-/// More than half of the founders must have announced themselves. `quiet` is the time in which no former peer has called.
-fn may_found(config: &NodeConfig, cluster: &Cluster, quiet: Duration) -> bool {
+/// More than half of the founding members must have announced themselves. `quiet` is how long no former peer has been in contact.
+fn may_bootstrap(config: &NodeConfig, cluster: &Cluster, quiet: Duration) -> bool {
     let founders = &config.founders;
     let is_known = |node: &&NodeId| cluster.members.get(node).is_some_and(|member| !member.boots.is_empty());
     founders.contains(&config.node)
@@ -62,11 +61,13 @@ mod tests {
         let ring = Ring::new(&founders, 8, 1).unwrap();
         let mut cluster = Cluster::founded(&founders, ring.clone(), 1, &[].into());
         for node in heard {
-            cluster.members.update(NodeId(*node), |it| _ = it.boots.insert(StoreId(1), LastBoot::new(1, 1)));
+            cluster
+                .members
+                .update(NodeId(*node), |member| _ = member.boots.insert(StoreId(1), LastBoot::new(1, 1)));
         }
         let mut config = NodeConfig::from(Config::new(NodeId(*me), ring));
         config.founding_wait = Duration::from_secs(wait_s.into());
-        may_found(&config, &cluster, Duration::from_secs(quiet_s.into()))
+        may_bootstrap(&config, &cluster, Duration::from_secs(quiet_s.into()))
     }
 
     cartwheel_laws::laws! {
@@ -75,7 +76,7 @@ mod tests {
             [left, right].iter().any(|group| !founds(founders % 8 + 1, group, 0, 0))
         }
 
-        fn only_a_lone_founder_waits(wait_s: u8, quiet_s: u8) -> bool {
+        fn only_a_sole_founder_waits(wait_s: u8, quiet_s: u8) -> bool {
             founds(1, &[0], wait_s, quiet_s) == (quiet_s >= wait_s) && founds(3, &[0, 1], wait_s, quiet_s)
         }
     }

@@ -1,0 +1,119 @@
+//! Puts whose write the local store fails to apply, or rejects.
+
+use alloc::vec::Vec;
+
+use super::running::{NewState, Put};
+use super::{PutRequest, Puts, answer_caller};
+use crate::boundary::{ClientError, QuorumKind};
+use crate::coordinator::Caller;
+use crate::cx::Cx;
+use crate::datatype::Refusal;
+use crate::id::OpId;
+use crate::internal::{Event, Update};
+use crate::pending_storage::Waiter;
+use crate::version::SIBLINGS_MAX;
+
+impl Puts {
+    /// Handles an update that the local store could not apply or sync.
+    ///
+    /// If it was not applied, nothing has been stored or sent, so this returns the requests for another node to coordinate. If only the sync failed, the new state has already been sent. A fallback then replaces this node, and the others may meet W without it.
+    pub fn on_local_failure(&mut self, cx: &mut Cx, op: OpId) -> Vec<(Caller, PutRequest)> {
+        let me = cx.me();
+        let Some(put) = self.running.get_mut(&op) else { return Vec::new() };
+        if put.new_state.is_some() {
+            put.slots.record_refusal(me);
+            put.replace_node(cx, op, me);
+            self.advance(cx, op);
+            return Vec::new();
+        }
+        // A retry stays with the node that knows its dot, unless that node's disk hangs.
+        if put.earlier_dot.is_some() && !put.local_write.is_stalled {
+            self.refuse(cx, op, ClientError::StorageFailed);
+            return Vec::new();
+        }
+        put.request.may_be_applied = put.is_in_doubt();
+        let returned = put.take_callers(|caller| matches!(caller, Caller::Client(_)));
+        // A peer that forwarded the put tries the next node itself.
+        put.fail(cx, &ClientError::StorageFailed);
+        self.finish(cx, op);
+        returned
+    }
+
+    /// Handles a change that the local copy of a data type has rejected, such as the removal of a missing element.
+    ///
+    /// If another home may have what the change needs, returns the requests, which must be started again after a get.
+    pub fn on_refused(&mut self, cx: &mut Cx, op: OpId, refusal: Refusal) -> Vec<(Caller, PutRequest)> {
+        let Some(put) = self.running.get_mut(&op) else { return Vec::new() };
+        let is_final =
+            put.request.has_read || matches!(refusal, Refusal::TooDeep { .. } | Refusal::TooLarge { .. });
+        if is_final || !put.slots.is_home(cx.me()) {
+            // A fallback cannot know which elements the homes have.
+            let is_guess = !is_final && matches!(refusal, Refusal::NoElement(_) | Refusal::NoField(_));
+            let unread = ClientError::QuorumUnmet { quorum: QuorumKind::Pr, needed: 1, got: 0 };
+            self.refuse(cx, op, if is_guess { unread } else { ClientError::Refused(refusal) });
+            return Vec::new();
+        }
+        put.request.has_read = true;
+        let returned = put.take_callers(|_| true);
+        self.finish(cx, op);
+        returned
+    }
+
+    /// Handles a put that would take the siblings of its key over a limit. The store may still count expired values, so the put is tried once more after those are removed.
+    pub fn on_siblings_too_large(&mut self, cx: &mut Cx, op: OpId, bytes: u64) {
+        let Some(put) = self.running.get_mut(&op) else { return };
+        let key = put.request.key.clone();
+        if !put.request.has_expired_values && cx.storage_has_room() {
+            let expire = Update::Expire { now: cx.cluster_time().for_deletes(), policy: put.policy };
+            cx.apply(key, expire, Waiter::Ignored);
+            put.request.has_expired_values = true;
+            let requests = put.take_callers(|_| true);
+            self.finish(cx, op);
+            return requests.into_iter().for_each(|(caller, request)| self.start(cx, caller, request));
+        }
+        cx.event(Event::SiblingRefused { key: key.clone(), bytes });
+        let limit = cx.env.config.siblings_bytes_max.unwrap_or(u64::MAX);
+        self.refuse(cx, op, ClientError::SiblingsTooLarge { key, bytes, limit });
+    }
+
+    fn refuse(&mut self, cx: &mut Cx, op: OpId, error: ClientError) {
+        if let Some(put) = self.running.get_mut(&op) {
+            let error = if put.is_in_doubt() { put.timeout() } else { error };
+            put.fail(cx, &error);
+            self.finish(cx, op);
+        }
+    }
+}
+
+impl Put {
+    /// Removes the selected callers, and returns a request for each of them.
+    pub fn take_callers(&mut self, is_selected: impl Fn(Caller) -> bool) -> Vec<(Caller, PutRequest)> {
+        let taken = self.callers.extract_if(.., |waiting| is_selected(waiting.caller));
+        let request = |expires_at, needs| PutRequest { needs, expires_at, ..self.request.clone() };
+        taken.map(|waiting| (waiting.caller, request(waiting.expires_at, waiting.needs))).collect()
+    }
+
+    fn fail(&mut self, cx: &mut Cx, error: &ClientError) {
+        for waiting in self.callers.drain(..) {
+            answer_caller(cx, waiting.caller, Err(error.clone()));
+        }
+    }
+
+    fn timeout(&self) -> ClientError {
+        let (_, needed, got) = self.tally.missed(QuorumKind::W, QuorumKind::Pw);
+        ClientError::Timeout { needed, got }
+    }
+
+    pub fn report_large_siblings(&self, cx: &mut Cx) {
+        /// The event is reported when the siblings exceed one of their limits divided by this number.
+        const REPORT_DIVISOR: u8 = 4;
+        let Some(NewState { siblings, .. }) = &self.new_state else { return };
+        if let Some(max) = cx.env.config.siblings_bytes_max
+            && (siblings.outgrows(0, max / u64::from(REPORT_DIVISOR))
+                || siblings.outnumbers(0, SIBLINGS_MAX / usize::from(REPORT_DIVISOR)))
+        {
+            let bytes = siblings.value_bytes();
+            cx.event(Event::SiblingsLarge { key: self.request.key.clone(), bytes });
+        }
+    }
+}

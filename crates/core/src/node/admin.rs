@@ -1,0 +1,60 @@
+//! Operators' requests.
+
+use super::Machines;
+use crate::boundary::{AdminOp, AdminRequest};
+use crate::cx::Cx;
+use crate::flaw::Flaw;
+use crate::id::NodeId;
+use crate::membership::{self, Cluster, Plan, PlanError};
+
+impl Machines {
+    pub(super) fn on_admin(&mut self, cx: &mut Cx, AdminRequest { call, op }: AdminRequest) {
+        if !self.gossip.serves(cx.env, cx.startup) {
+            return membership::admin_reply(cx, call, Err(PlanError::NotAMember));
+        }
+        let is_kept =
+            !matches!(op, AdminOp::Stage { .. } | AdminOp::StageN { .. } | AdminOp::Clear | AdminOp::Plan);
+        let me = cx.me();
+        let flaw = cx.env.config.flaw;
+        match self.gossip.change(cx, |cluster| administer(cluster, me, op, flaw)) {
+            Ok(plan) if is_kept => self.gossip.answer_when_saved(cx, call, plan),
+            result => membership::admin_reply(cx, call, result),
+        }
+    }
+}
+
+/// Returns a plan only for the operations that stage, show or commit membership changes.
+fn administer(
+    cluster: &mut Cluster,
+    me: NodeId,
+    op: AdminOp,
+    flaw: Option<Flaw>,
+) -> Result<Option<Plan>, PlanError> {
+    match op {
+        AdminOp::Stage { node, change } => {
+            cluster.stage(me, node, change)?;
+            return Ok(cluster.plan().ok());
+        }
+        AdminOp::StageN { n } => {
+            cluster.stage_n(me, n)?;
+            return Ok(cluster.plan().ok());
+        }
+        AdminOp::Cancel { dead } => cluster.cancel(&dead)?,
+        AdminOp::Clear => cluster.clear(me),
+        AdminOp::Plan => return cluster.plan().map(Some),
+        AdminOp::Commit { shown } => return cluster.commit(me, shown.as_ref(), flaw).map(Some),
+        AdminOp::SetProps { bucket, props } => cluster.set_props(me, bucket, props)?,
+        AdminOp::ResetProps { bucket } => cluster.reset_props(me, &bucket),
+        AdminOp::CreateType { name, props } => {
+            cluster.create_type(me, name, props).map_err(PlanError::Type)?;
+        }
+        AdminOp::ActivateType { name } => cluster.activate_type(&name).map_err(PlanError::Type)?,
+        AdminOp::SetTypeProps { name, props } => {
+            cluster.set_type_props(me, &name, props).map_err(PlanError::Type)?;
+        }
+        AdminOp::SetMetadata { changes } => {
+            cluster.set_metadata(me, changes).map_err(PlanError::Metadata)?;
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,100 @@
+//! Admission control: which client requests this node serves now, queues, passes on or rejects.
+
+use super::Machines;
+use crate::boundary::{ClientError, ClientRequest};
+use crate::coordinator::{Caller, PutRequest, SloppyReads, answer_caller};
+use crate::cx::Cx;
+use crate::membership::Cluster;
+use crate::overload::Work;
+use crate::startup::Stage;
+use crate::time::Instant;
+
+/// A client's request that this node has admitted.
+#[derive(Debug)]
+pub(super) struct ClientCall {
+    pub request: ClientRequest,
+    pub sloppy_reads: SloppyReads,
+    pub expires_at: Instant,
+}
+
+impl Machines {
+    pub(super) fn requests_running(&self) -> usize {
+        let waiting = self.offers.waiting() + self.waiting_clients.len();
+        self.gets.running() + self.puts.running() + self.forwards.running() + waiting
+    }
+
+    pub(super) fn admit(&self, cx: &Cx) -> Result<(), ClientError> {
+        let config = &cx.env.config;
+        if self.requests_running() >= config.requests_max as usize {
+            Err(ClientError::Overloaded { limit: config.requests_max })
+        } else if !cx.storage_has_room() {
+            Err(ClientError::Overloaded { limit: config.storage_inflight_max })
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Serves a request, or queues it if this node is about to be able to.
+    pub(super) fn serve_or_queue(&mut self, cx: &mut Cx, client: ClientCall) {
+        let serves = self.gossip.serves(cx.env, cx.startup);
+        if serves && !self.wait_for_clocks(cx, &client.request, client.expires_at) {
+            self.serve(cx, client);
+        } else if serves || (cx.startup.stage() == Stage::Checking && cx.env.cluster.is_active(cx.me())) {
+            self.waiting_clients.push(client);
+        } else {
+            cx.reply(client.request.call, Err(ClientError::NotAMember));
+        }
+    }
+
+    /// Serves the queued requests if this node now can, and times out those that have expired.
+    pub(super) fn serve_waiting_clients(&mut self, cx: &mut Cx) {
+        let now = cx.time();
+        for client in self.waiting_clients.extract_if(.., |client| client.expires_at <= now) {
+            cx.reply(client.request.call, Err(ClientError::Timeout { needed: 1, got: 0 }));
+        }
+        if !self.waiting_clients.is_empty() && self.gossip.serves(cx.env, cx.startup) {
+            for client in core::mem::take(&mut self.waiting_clients) {
+                if self.wait_for_clocks(cx, &client.request, client.expires_at) {
+                    self.waiting_clients.push(client);
+                } else {
+                    self.serve(cx, client);
+                }
+            }
+        }
+    }
+
+    /// Rejects the queued requests if users or grants have changed since `known`. The driver authorized them under the old ones, and a node on a new disk, for example, starts without any users.
+    pub(super) fn reject_waiting_clients(&mut self, cx: &mut Cx, known: &Cluster) {
+        if !self.waiting_clients.is_empty() && !cx.env.cluster.has_same_driver_metadata(known) {
+            for client in self.waiting_clients.drain(..) {
+                cx.reply(client.request.call, Err(ClientError::NotAMember));
+            }
+        }
+    }
+
+    /// Returns whether this node has memory for the put, and a store that keeps up. A retry of a put that it knows needs neither.
+    pub(super) fn may_coordinate(&self, cx: &Cx, put: &PutRequest) -> bool {
+        let keeps_up = !cx.storage_is_stalled() && cx.admits_update(&put.key, Work::New);
+        (cx.storage_has_room_for_values() && keeps_up) || self.puts.knows(put)
+    }
+
+    /// Forwards a put that this node would rather not coordinate itself.
+    pub(super) fn coordinate_elsewhere_first(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
+        let returned_put = self.forwards.start_elsewhere_first(cx, caller, put);
+        self.coordinate_returned_put(cx, returned_put);
+    }
+
+    /// Coordinates a put that no other node has accepted, unless this node is far behind.
+    pub(super) fn coordinate_returned_put(
+        &mut self,
+        cx: &mut Cx,
+        returned_put: Option<(Caller, PutRequest)>,
+    ) {
+        let Some((caller, put)) = returned_put else { return };
+        if (cx.storage_is_far_behind() || !cx.admits_update(&put.key, Work::New)) && !self.puts.knows(&put) {
+            let error = put.unless_in_doubt(cx.too_many_values());
+            return answer_caller(cx, caller, Err(error));
+        }
+        self.coordinate(cx, caller, put);
+    }
+}

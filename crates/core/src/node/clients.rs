@@ -1,0 +1,145 @@
+//! Turns a client's request into a get or a put, and decides which node coordinates it.
+
+use alloc::sync::Arc;
+
+use super::Machines;
+use super::admission::ClientCall;
+use crate::boundary::{ClientError, ClientOp, ClientRequest, InvalidRequest};
+use crate::coordinator::quorum::{GetNeeds, Needs};
+use crate::coordinator::{Caller, ConditionalPut, GetCaller, PutRequest, ReadPurpose, SloppyReads};
+use crate::cx::Cx;
+use crate::datatype::{Mutation, Op};
+use crate::id::RequestId;
+use crate::membership::Feature;
+use crate::replica::{Write, WriteContent};
+use crate::version::{Context, Policy, Value};
+
+impl Machines {
+    pub(super) fn on_client(&mut self, cx: &mut Cx, request: ClientRequest, sloppy_reads: SloppyReads) {
+        cx.foreground_request();
+        let expires_at = cx.expiry(request.timeout.unwrap_or(cx.env.config.request_timeout));
+        if request.timeout.is_some() {
+            cx.env.calls_with_timeout.insert(request.call);
+        }
+        if let Err(error) = self.admit(cx) {
+            return cx.reply(request.call, Err(error));
+        }
+        self.serve_or_queue(cx, ClientCall { request, sloppy_reads, expires_at });
+    }
+
+    pub(super) fn serve(&mut self, cx: &mut Cx, client: ClientCall) {
+        let call = client.request.call;
+        if let Err(error) = self.start_request(cx, client) {
+            cx.reply(call, Err(error));
+        }
+    }
+
+    fn start_request(&mut self, cx: &mut Cx, client: ClientCall) -> Result<(), ClientError> {
+        let ClientCall { request: ClientRequest { call, request, key, op, .. }, sloppy_reads, expires_at } =
+            client;
+        if !cx.env.cluster.has_type(key.bucket_type()) {
+            return Err(ClientError::NoType);
+        }
+        let caller = Caller::Client(call);
+        let props = cx.effective_props(&key);
+        let (write, options) = match op {
+            ClientOp::Get(options) => {
+                let needs = GetNeeds::of(&options, &cx.props_of_get(&key))?;
+                self.gets.admit(cx, &key, needs.needs)?;
+                self.gets.start(cx, GetCaller::Client(call, sloppy_reads), key, needs, expires_at);
+                return Ok(());
+            }
+            ClientOp::Put { context, value, options } => {
+                // Earlier releases never prune the attempts in the history of a data type.
+                let feature =
+                    if props.datatype.is_some() { Feature::Leases } else { Feature::NumberedAttempts };
+                let ttl = options.ttl.unwrap_or(props.ttl);
+                (
+                    write_of_value(
+                        cx,
+                        request,
+                        without_unsupported_attempt(cx, context, request, feature),
+                        value,
+                        ttl,
+                    ),
+                    options,
+                )
+            }
+            ClientOp::Update { op, context, options } => {
+                (write_of_change(cx, request, context, op, options.ttl.unwrap_or(props.ttl)), options)
+            }
+            ClientOp::Merge { siblings, options } => {
+                let import =
+                    PutRequest::of_import(cx, request, key, Needs::of_write(&options, &props)?, expires_at);
+                return self.puts.merge(cx, caller, import, siblings);
+            }
+        };
+        let needs = Needs::of_write(&options, &props)?;
+        let put = PutRequest {
+            cluster_n: Some(cx.n()),
+            ..PutRequest::new(key, Arc::new(write), needs, expires_at)
+        };
+        check_data_type(cx, &put)?;
+        if let Some(condition) = options.condition.filter(|_| !self.puts.knows(&put)) {
+            let waiting = ConditionalPut::new(caller, ReadPurpose::Condition(condition), put);
+            return self.read_for_put(cx, waiting, expires_at);
+        }
+        self.coordinate_or_forward(cx, caller, put);
+        Ok(())
+    }
+
+    /// Coordinates the put if this node is one of the key's homes and is not overloaded. Otherwise forwards it to a home.
+    pub(super) fn coordinate_or_forward(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
+        let is_home = cx.read_homes(&put.key, put.needs.n).contains(&cx.me());
+        if !is_home {
+            let returned_put = self.forwards.start(cx, caller, put);
+            self.coordinate_returned_put(cx, returned_put);
+        } else if self.may_coordinate(cx, &put) {
+            self.coordinate(cx, caller, put);
+        } else {
+            self.coordinate_elsewhere_first(cx, caller, put);
+        }
+    }
+
+    /// Coordinates a put on this node.
+    pub(super) fn coordinate(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
+        if !self.catch_up_before_change(cx, caller, &put) {
+            self.puts.start(cx, caller, put);
+        }
+    }
+}
+
+fn write_of_value(cx: &Cx, request: RequestId, context: Context, value: Value, ttl: u32) -> Write {
+    let written_at = context.write_time(cx.now.wall);
+    let expiry = cx.expiry_after(if matches!(value, Value::Tombstone) { 0 } else { ttl });
+    Write { request, context, value: value.into(), written_at, expiry }
+}
+
+fn write_of_change(cx: &Cx, request: RequestId, context: Option<Context>, op: Op, ttl: u32) -> Write {
+    let (context, attempt) = Context::split_attempt(context, request);
+    let is_useful = |_: &Context| op.has_increment() && cx.env.cluster.has_feature(Feature::Leases);
+    let attempt = attempt.filter(is_useful).unwrap_or_default();
+    let value = WriteContent::Changed(Arc::new(Mutation { op, context }));
+    // A coordinator of an earlier release expires the stored value as of this time.
+    let written_at = cx.cluster_time().for_reads;
+    Write { request, context: attempt, value, written_at, expiry: cx.expiry_after(ttl) }
+}
+
+/// Removes the number of a retry from `context`, unless all members have `feature`.
+fn without_unsupported_attempt(cx: &Cx, context: Context, request: RequestId, feature: Feature) -> Context {
+    if context.0.attempt_of(request) > 0 && !cx.env.cluster.has_feature(feature) {
+        context.without_attempt(request)
+    } else {
+        context
+    }
+}
+
+/// Rejects a change of a data type in a bucket that drops siblings, because such a bucket would lose concurrent changes.
+pub(super) fn check_data_type(cx: &Cx, put: &PutRequest) -> Result<(), InvalidRequest> {
+    match put.write.value {
+        WriteContent::Changed(_) if cx.policy(&put.key) != Policy::KeepSiblings => {
+            Err(InvalidRequest::OneValue)
+        }
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,84 @@
+//! Passes each message from a peer to its state machine.
+
+use alloc::sync::Arc;
+
+use super::Machines;
+use crate::anti_entropy::ExchangeServer;
+use crate::compat::rescued_write;
+use crate::cx::Cx;
+use crate::id::NodeId;
+use crate::internal::Message;
+use crate::message::{AntiEntropyMessage, LivenessMessage, MembershipMessage, ReapMessage};
+use crate::transit::LinkMessage;
+
+impl Machines {
+    pub(super) fn on_peer(&mut self, cx: &mut Cx, from: NodeId, mut message: Message) {
+        self.gossip.note_caller(cx, from, &message);
+        // Former members are ignored, because their data may include values that have since been deleted and reaped. If this node has left, it must not store anything, because it could not hand it off.
+        let cluster = &cx.env.cluster;
+        let is_gone = (cluster.is_gone(from) && !rescued_write::take_mark(from, &mut message))
+            || cluster.is_gone(cx.me());
+        if is_gone && !matches!(message, Message::Membership(_)) {
+            return;
+        }
+        // These reports do not come from the peer, so they are no sign of life.
+        if !matches!(message, Message::Link(LinkMessage::RoundTrip(_) | LinkMessage::Connected(_))) {
+            cx.end_suspicion(from);
+        }
+        match message {
+            Message::Link(LinkMessage::RoundTrip(time)) => cx.env.liveness.set_round_trip(from, time),
+            Message::Link(LinkMessage::Connected(is_connected)) => cx.on_connected(from, is_connected),
+            Message::Link(LinkMessage::InTransit { ops }) => {
+                ops.into_iter().for_each(|op| self.on_in_transit(cx, from, op));
+            }
+            Message::Swim(payload) => self.failure_detector.on_message(cx, from, &payload),
+            Message::Replica(message) => self.on_replica(cx, from, message),
+            Message::Forward(message) => self.on_forward(cx, from, message),
+            // While this store may be stale, a recovering home gets no reply: it must not catch up without the writes that only this store may have.
+            Message::AntiEntropy(message) => {
+                if cx.startup.is_serving() && self.gossip.has_compared_with(cx, from) {
+                    self.on_anti_entropy(cx, from, message);
+                }
+            }
+            Message::Membership(message) => self.on_membership(cx, from, message),
+            Message::Liveness(LivenessMessage::Ping) => {
+                cx.send(from, Message::Liveness(LivenessMessage::Pong));
+            }
+            Message::Reap(message) if cx.startup.is_serving() => self.on_reap(cx, from, message),
+            Message::Lease(message) if cx.startup.is_serving() => self.on_lease(cx, from, message),
+            Message::Reap(_) | Message::Lease(_) | Message::Liveness(LivenessMessage::Pong) => {}
+            Message::Coverage(message) => self.on_listing_message(cx, from, message),
+        }
+    }
+
+    fn on_membership(&mut self, cx: &mut Cx, from: NodeId, message: MembershipMessage) {
+        let known = Arc::clone(&cx.env.cluster);
+        let was_compared = cx.startup.is_compared_with(cx.env, from);
+        self.gossip.on_message(cx, from, message);
+        if !was_compared && cx.startup.is_compared_with(cx.env, from) {
+            self.gets.read_again_from(cx, from);
+        }
+        self.quarantine_when_safe(cx);
+        self.reject_waiting_clients(cx, &known);
+        self.serve_waiting_clients(cx);
+    }
+
+    fn on_anti_entropy(&mut self, cx: &mut Cx, from: NodeId, message: AntiEntropyMessage) {
+        match message {
+            AntiEntropyMessage::Differ { op, nodes } => self.exchanges.on_differ(cx, from, op, &nodes),
+            AntiEntropyMessage::KeysDiffer { op, keys } => self.exchanges.on_keys_differ(cx, from, op, keys),
+            question => ExchangeServer::on_question(cx, from, question),
+        }
+    }
+
+    fn on_reap(&mut self, cx: &mut Cx, from: NodeId, message: ReapMessage) {
+        match message {
+            ReapMessage::Ask { op, keys, fence } => {
+                self.gossip.adopt_fence(cx, from, fence);
+                self.reaper.on_ask(cx, from, op, keys, fence);
+            }
+            ReapMessage::Agree { op, keys, fence } => self.reaper.on_agree(cx, from, op, &keys, fence),
+            ReapMessage::Drop { keys } => self.reaper.on_drop(cx, keys),
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! Reads and writes between nodes: requests go to the [`ReplicaServer`], and replies to the state machine that asked.
+
+use super::Machines;
+use crate::cx::Cx;
+use crate::flaw::UNFENCED;
+use crate::id::{NodeId, OpId};
+use crate::message::{ReplicaError, ReplicaMessage};
+use crate::peer_requests::Requester;
+use crate::replica::ReplicaServer;
+use crate::version::Siblings;
+
+impl Machines {
+    pub(super) fn on_replica(&mut self, cx: &mut Cx, from: NodeId, message: ReplicaMessage) {
+        // Anti-entropy sends `Read`, and handoff sends `Confirm`. A client's write cannot be told from a hint or a repair.
+        if matches!(message, ReplicaMessage::ReadDigest { .. } | ReplicaMessage::Write { .. }) {
+            cx.foreground_request();
+        }
+        if let ReplicaMessage::ReadReply { result: Err(ReplicaError::Overloaded), .. }
+        | ReplicaMessage::WriteReply { result: Err(ReplicaError::Overloaded), .. } = message
+        {
+            cx.env.retry_budget.on_refusal(cx.now.monotonic, cx.env.config.storage_wait_max);
+        }
+        let is_serving = cx.startup.is_serving();
+        match message {
+            // Until this node knows that its disk is not stale, its data must not count towards a quorum, and new data could end up in quarantine.
+            ReplicaMessage::Read { op, .. } | ReplicaMessage::ReadDigest { op, .. }
+                if !is_serving || !self.gossip.has_compared_with(cx, from) =>
+            {
+                ReplicaServer::read_reply(cx, from, op, Err(cx.startup.reason_against_reads()));
+            }
+            ReplicaMessage::Write { op, .. } | ReplicaMessage::Confirm { op, .. } if !is_serving => {
+                ReplicaServer::write_reply(cx, from, op, Err(ReplicaError::Overloaded));
+            }
+            ReplicaMessage::Read { op, key } => ReplicaServer::on_read(cx, from, op, key, None),
+            ReplicaMessage::ReadDigest { op, key, digest_reply_bytes_min } => {
+                // Earlier releases lack this setting and treat the message as a `Read`. Their recordings must replay with the same outputs.
+                let sends_digests = cx.env.config.digest_reply_bytes_min.is_some();
+                let bytes_min = sends_digests.then_some(digest_reply_bytes_min);
+                ReplicaServer::on_read(cx, from, op, key, bytes_min);
+            }
+            ReplicaMessage::Write { op, ref key, fence, .. }
+                if ReplicaServer::is_fenced(cx, from, op, key, fence) => {}
+            ReplicaMessage::Write { op, key, siblings, owed: hint_home, fence } => {
+                if fence != UNFENCED {
+                    self.gossip.adopt_fence(cx, from, fence);
+                }
+                if hint_home.is_none() && !cx.is_home(&key) {
+                    let partition = cx.env.cluster.ring.partition(key.token());
+                    self.handoff.schedule_check(cx, partition);
+                }
+                self.puts.record_remote(cx, &key, &siblings);
+                ReplicaServer::on_write(cx, from, op, key, siblings, hint_home);
+            }
+            ReplicaMessage::Confirm { op, key, digest } => {
+                ReplicaServer::on_confirm(cx, from, op, key, digest);
+            }
+            // The peer's reply would make this node's value look current, although it may have been deleted and reaped.
+            ReplicaMessage::ReadReply { op, result: Ok(_) } | ReplicaMessage::DigestReply { op, .. }
+                if !self.gossip.has_compared_with(cx, from) && self.gets.contains(op) => {}
+            ReplicaMessage::ReadReply { op, result } => self.on_read_reply(cx, from, op, result),
+            ReplicaMessage::DigestReply { op, digest } => {
+                let checked = self.gets.on_digest_reply(cx, from, op, digest);
+                self.on_put_checked(cx, checked);
+            }
+            ReplicaMessage::WriteReply { op, result } => self.on_write_reply(cx, from, op, result),
+            ReplicaMessage::Held { op, mark } => {
+                self.gossip.note_mark(from, mark);
+                self.on_write_reply(cx, from, op, Ok(()));
+            }
+        }
+    }
+
+    fn on_read_reply(&mut self, cx: &mut Cx, from: NodeId, op: OpId, result: Result<Siblings, ReplicaError>) {
+        match cx.env.peer_requests.on_reply(op) {
+            Some(Requester::Gets) => {
+                let checked = self.gets.on_read_reply(cx, from, op, result);
+                self.on_put_checked(cx, checked);
+            }
+            Some(Requester::Forwards) => {
+                let orphan = result.ok().and_then(|state| self.forwards.on_read_reply(cx, from, op, state));
+                if let Some((caller, put, state, dot)) = orphan {
+                    self.puts.adopt(cx, caller, put, state, dot);
+                }
+            }
+            Some(Requester::Exchanges) => self.exchanges.on_read_reply(cx, op, result),
+            Some(Requester::Rebuilder) => self.rebuilder.on_read_reply(cx, from, op, result),
+            None => self.gets.on_late_reply(cx, from),
+            _ => {}
+        }
+    }
+
+    fn on_write_reply(&mut self, cx: &mut Cx, from: NodeId, op: OpId, result: Result<(), ReplicaError>) {
+        if let Err(ReplicaError::Fenced(fence)) = result {
+            self.gossip.adopt_fence(cx, from, fence);
+        }
+        match cx.env.peer_requests.on_reply(op) {
+            Some(Requester::Puts) => self.puts.on_write_reply(cx, from, op, result),
+            Some(Requester::Hints(home)) => self.hints.on_write_reply(cx, home, op, result),
+            Some(Requester::Exchanges) => self.exchanges.on_write_reply(cx, op),
+            Some(Requester::Handoff) => self.handoff.on_write_reply(cx, from, op, result),
+            Some(Requester::Rescue) if result.is_ok() => self.on_write_rescued(cx, op),
+            _ => {}
+        }
+    }
+}

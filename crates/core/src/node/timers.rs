@@ -1,0 +1,96 @@
+//! Passes each expired timer to its state machine.
+
+use super::Machines;
+use crate::cx::Cx;
+use crate::deadlines::Timer;
+use crate::listing::ListingError;
+use crate::membership::{self, WorkInProgress};
+use crate::replica::Sweeper;
+use crate::ring::RingVersion;
+
+impl Machines {
+    pub(super) fn on_timeout(&mut self, cx: &mut Cx) {
+        while let Some(timer) = cx.env.deadlines.pop_due(cx.now.monotonic) {
+            self.on_timer(cx, timer);
+        }
+    }
+
+    pub(super) fn on_timer(&mut self, cx: &mut Cx, timer: Timer) {
+        match timer {
+            Timer::Hints(_)
+            | Timer::AntiEntropy
+            | Timer::Handoff
+            | Timer::Reap
+            | Timer::ReapMore
+            | Timer::Rebuild
+            | Timer::Expiry
+                if !cx.startup.is_serving() =>
+            {
+                self.postponed.push(timer);
+            }
+            Timer::Get(op) => {
+                let checked = self.gets.on_timer(cx, op);
+                self.on_put_checked(cx, checked);
+            }
+            Timer::Hedge(op) => self.gets.on_hedge(cx, op),
+            Timer::GetState(op) => {
+                let checked = self.gets.on_late_state(cx, op);
+                self.on_put_checked(cx, checked);
+            }
+            Timer::Put(op) => {
+                for (caller, put) in self.puts.on_timer(cx, op) {
+                    self.coordinate_elsewhere_first(cx, caller, put);
+                }
+            }
+            Timer::Offer(ticket) => drop(self.offers.remove(cx, ticket)),
+            Timer::Forward(op) => {
+                let returned_put = self.forwards.on_timer(cx, op);
+                self.coordinate_returned_put(cx, returned_put);
+            }
+            Timer::Hints(home) => self.hints.on_timer(cx, home),
+            Timer::AntiEntropy => self.exchanges.on_timer(cx),
+            Timer::Swim(timer) => self.failure_detector.on_timer(cx, timer),
+            Timer::Handoff => self.handoff.on_timer(cx),
+            Timer::Reap => self.reaper.on_timer(cx),
+            Timer::ReapMore => self.reaper.on_budget(cx),
+            Timer::Expiry => Sweeper::on_timer(cx),
+            Timer::Clocks => {
+                self.clocks_timer_at = None;
+                self.serve_waiting_clients(cx);
+            }
+            Timer::Rebuild => self.rebuilder.on_timer(cx),
+            Timer::Gossip => self.on_gossip_timer(cx),
+            Timer::Probe => membership::on_probe_timer(cx),
+            Timer::Listing(call) => self.listings.end(cx, call, ListingError::Timeout),
+            Timer::ListingPage(op) => self.listings.on_page_timeout(cx, op),
+        }
+    }
+
+    fn on_gossip_timer(&mut self, cx: &mut Cx) {
+        let has_handed_over = self.handoff.is_idle() && cx.env.hint_totals.totals().is_empty();
+        cx.env.may_lack_hints &= !has_handed_over;
+        let work = WorkInProgress {
+            oldest_ring: self
+                .has_put_of_other_n(cx)
+                .then(RingVersion::default)
+                .or_else(|| self.oldest_ring()),
+            has_puts: self.puts.running() + self.forwards.running() + self.offers.waiting() > 0
+                || self.gets.conditional_puts().next().is_some(),
+            is_drained: has_handed_over && cx.env.pending_storage.has_only_routine_scans(),
+        };
+        self.gossip.on_timer(cx, work);
+        self.serve_waiting_clients(cx);
+    }
+
+    /// Returns the oldest ring version that an unanswered request uses.
+    pub(super) fn oldest_ring(&self) -> Option<RingVersion> {
+        [self.gets.oldest_ring(), self.puts.oldest_ring()].into_iter().flatten().min()
+    }
+
+    /// A put moves to a new ring but keeps its quorum, so it must finish before the cluster relies on a different N.
+    fn has_put_of_other_n(&self, cx: &Cx) -> bool {
+        let mut puts =
+            self.puts.unanswered().chain(self.forwards.requests()).chain(self.gets.conditional_puts());
+        puts.any(|put| put.cluster_n.is_some_and(|n| n != cx.n()))
+    }
+}
