@@ -81,7 +81,7 @@ fn choose(names: &[String], settings: &Settings, old: &Path) -> Result<Vec<Bucke
         let _bar = spinner("looking for the buckets");
         cartwheel_node::preview_read_back(settings, old, |key, _| {
             present.insert((key.bucket_type().to_vec(), key.bucket().to_vec()));
-        })?;
+        }).map_err(|error| error.to_string())?;
     }
     let matching = |meant: &Bucket| -> Vec<Bucket> {
         let all = present

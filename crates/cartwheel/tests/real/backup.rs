@@ -55,14 +55,14 @@ fn a_whole_cluster_can_be_restored_from_its_backups() {
         assert_private(&node.backup("monday"));
     }
     let again = cluster.nodes[0].cluster_command(&["backup", "monday"]);
-    assert!(String::from_utf8_lossy(&again.stderr).contains("monday is there already"), "{again:?}");
+    assert!(String::from_utf8_lossy(&again.stderr).contains("monday already exists"), "{again:?}");
     let odd = cluster.nodes[0].cluster_command(&["backup", "../monday"]);
-    assert!(String::from_utf8_lossy(&odd.stderr).contains("allowed are"), "{odd:?}");
+    assert!(String::from_utf8_lossy(&odd.stderr).contains("expected 1 to 128"), "{odd:?}");
     write_all(&cluster, "lost");
 
     let refused = restore(&cluster, 0, "monday");
     assert_eq!(refused.status.code(), Some(2));
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("there is data in its place"), "{refused:?}");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("it already contains data"), "{refused:?}");
     for node in &mut cluster.nodes {
         node.kill();
         node.lose_disk();
@@ -94,7 +94,7 @@ fn a_backup_that_is_restored_on_one_node_only_is_merged() {
     cluster.nodes[1].lose_disk();
     assert!(restore(&cluster, 1, "old").status.success());
     cluster.nodes[1].start();
-    wait_until("the stale copy is detected", || cluster.nodes[1].log().contains("it is an old copy"));
+    wait_until("the stale copy is detected", || cluster.nodes[1].log().contains("it is a stale copy"));
     wait_until("n2 has caught up", || {
         let status = cluster.nodes[1].get_page::<serde_json::Value>("status");
         status["recovering"] == 0 && status["fetches"] == 0 && status["serves"] == true
@@ -216,7 +216,7 @@ fn a_backup_to_a_read_only_folder_names_the_setting() {
     let refused = node.cluster_command(&["backup", "monday"]);
     assert_eq!(refused.status.code(), Some(1));
     assert!(
-        String::from_utf8_lossy(&refused.stderr).contains("with `backups` in its configuration"),
+        String::from_utf8_lossy(&refused.stderr).contains("set `backups` in the node's configuration"),
         "{refused:?}"
     );
 }

@@ -85,7 +85,7 @@ fn two_nodes_with_the_only_copies_fill_each_others_gaps_and_serve_their_other_ke
         assert!((1..=2).contains(&node.status()["recovering"].as_u64().expect("a number")));
     }
     let backup = cluster.nodes[0].cluster_command(&["backup", "monday"]);
-    assert!(String::from_utf8_lossy(&backup.stderr).contains("no backup now"), "{backup:?}");
+    assert!(String::from_utf8_lossy(&backup.stderr).contains("cannot back up yet"), "{backup:?}");
     let read = |key: usize| get(cluster.http(0), &path(key)).expect("answered");
     wait_until("all keys are read without n3", || KEYS.map(read).all(|response| response.status == 200));
     cluster.nodes[2].start();
@@ -129,7 +129,7 @@ fn security_stays_on_whichever_files_with_the_clusters_state_are_lost() {
             wait_until("the node is ready", || {
                 get(node.http, "/ready").is_ok_and(|ready| ready.status == 200)
             });
-            assert_eq!((status(node), node.log().contains("has lost the users")), (Some(426), !has_users));
+            assert_eq!((status(node), node.log().contains("has lost the cluster's users")), (Some(426), !has_users));
         }
     }
 }

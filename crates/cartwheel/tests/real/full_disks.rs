@@ -177,7 +177,7 @@ fn assert_reserve_holds(write: impl Fn(&Node, usize) -> Option<String>) {
         check_reserve();
         write(&node, paths.len()).is_some()
     });
-    assert!(!node.log().contains("state cannot be kept"));
+    assert!(!node.log().contains("state cannot be saved"));
 }
 
 fn free_bytes(path: &Path) -> u64 {

@@ -69,7 +69,7 @@ fn one_node_becomes_three_with_three_copies_and_then_five_under_load() {
     wait_until_ok("each key has three copies", || check_placement(&cluster, KEYS + 4));
     assert!(refusal(&cluster.nodes[0], &["raise-n", "2"]).contains('3'));
     cluster.nodes[0].kill();
-    assert!(cluster.nodes[0].log().contains("would found another cluster"));
+    assert!(cluster.nodes[0].log().contains("would bootstrap a new cluster"));
     cluster.nodes[0].configure("test", &[("n2", cluster.nodes[1].peer)]);
     cluster.nodes[0].lose_disk();
     cluster.nodes[0].start();
@@ -90,7 +90,7 @@ fn a_join_that_cannot_finish_is_refused_or_cancelled_and_the_name_joins_again() 
     let operator = |cluster: &Cluster, words: &[&str]| cluster.nodes[0].cluster_command_output(words);
     operator(&cluster, &["join", "n4"]);
     wait_until("n4 is unreachable", || cluster.nodes[0].log().contains("no connection; trying again peer=\"n4\""));
-    assert!(refusal(&cluster.nodes[0], &["commit"]).contains("cannot end without n4"));
+    assert!(refusal(&cluster.nodes[0], &["commit"]).contains("cannot finish without n4"));
     operator(&cluster, &["commit", "--force"]);
     wait_until("`transfers` reports what it waits for", || {
         operator(&cluster, &["transfers"]).contains("waiting: n4 does not answer")
@@ -182,7 +182,7 @@ fn configurations_and_commands_keep_the_name_of_a_sole_founding_member_that_has_
     cluster.nodes[1].lose_disk();
     wait_long_before_founding(&cluster.nodes[1]);
     cluster.nodes[1].start();
-    assert!(refusal(&cluster.nodes[1], &["ready"]).contains("listens for former peers"));
+    assert!(refusal(&cluster.nodes[1], &["ready"]).contains("listening for former peers"));
     cluster.nodes[0].start();
     wait_until("n1 is back", || get(cluster.http(1), path).is_ok_and(|response| response.body == "milk"));
 

@@ -111,7 +111,7 @@ fn health_and_ready_distinguish_a_running_node_from_a_serving_one() {
     assert_eq!(not_ready.status, 503);
     assert!(not_ready.body.starts_with("takes no requests: it is "), "{not_ready:?}");
     wait_until("the node explains how to join it", || {
-        probe("/ready").body.contains("it is not a member yet; let it join with `cartwheel cluster join n4`")
+        probe("/ready").body.contains("it is not a member yet; add it with `cartwheel cluster join n4`")
     });
     let refused = send(cluster.http(0), "POST", "/metrics", &[], "").expect("answered");
     assert_eq!(refused.status, 405);
@@ -128,7 +128,7 @@ fn a_waiting_founding_member_reports_who_is_missing() {
     let waits = get(nodes[0].http, "/ready").expect("answered");
     assert_eq!(waits.status, 503);
     assert!(
-        waits.body.contains("waits until most founders have started; it has not heard from n2, n3 yet"),
+        waits.body.contains("is waiting for most founding members to start; it has not heard from n2, n3 yet"),
         "{waits:?}"
     );
     let checked = nodes[0].cluster_command(&["ready"]);

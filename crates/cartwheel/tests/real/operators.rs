@@ -30,7 +30,7 @@ fn refused_commands_print_one_line_with_a_solution() {
     assert_refused(
         node.cluster_command(&["join", "n9"]),
         1,
-        "n9 has not made itself known to this cluster; known are n1 n2 n3",
+        "n9 has not contacted this cluster; known nodes are n1 n2 n3",
     );
     assert_refused(node.cluster_command(&["join", "n2"]), 1, "n2 is member; it must be joining");
     assert_refused(node.cluster_command(&["set", "n2"]), 2, "nothing to set; specify --weight, --zone or both");
@@ -136,11 +136,11 @@ fn requests_that_a_web_page_can_send_are_refused() {
     let leave = r#"{"node":"n2","change":"leave"}"#;
     let json = [("Content-Type", "application/json")];
     for (method, path, headers, body, status, words) in [
-        ("POST", stage, &[("Content-Type", "text/plain")][..], leave, 400, "allowed is application/json"),
+        ("POST", stage, &[("Content-Type", "text/plain")][..], leave, 400, "expected application/json"),
         ("POST", stage, &json[..], r#"{"node":"n2"}"#, 400, "missing field `change`"),
         ("POST", stage, &json[..], &"x".repeat(1 << 17), 400, "body too large"),
-        ("GET", stage, &[][..], "", 405, "allowed is POST"),
-        ("DELETE", "/cartwheel/cluster", &[][..], "", 405, "allowed is GET"),
+        ("GET", stage, &[][..], "", 405, "use POST"),
+        ("DELETE", "/cartwheel/cluster", &[][..], "", 405, "use GET"),
         ("GET", "/cartwheel/ring", &[][..], "", 404, "there is no such page"),
     ] {
         let response = send(node, method, path, headers, body).expect("answered");

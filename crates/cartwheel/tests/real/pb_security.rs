@@ -109,7 +109,7 @@ fn wrong_passwords_and_early_requests_end_the_connection() {
     }
     assert!(client.has_hung_up());
     for logged in [
-        "wrong password of user \"alice\"",
+        "wrong password for user \"alice\"",
         "unknown user \"mallory\"",
         "user \"bob\" needs a certificate, but sent none",
     ] {

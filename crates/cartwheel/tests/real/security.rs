@@ -95,7 +95,7 @@ fn users_can_only_do_what_they_have_permissions_for() {
     assert_eq!(plain.body, expected);
     for (client, method, path, credentials, status, reason) in [
         (&anybody, "GET", path, None, 401, "no credentials"),
-        (&anybody, "GET", path, Some("alice:bread"), 401, "wrong password of user \"alice\""),
+        (&anybody, "GET", path, Some("alice:bread"), 401, "wrong password for user \"alice\""),
         (&anybody, "GET", path, Some("mallory:milk"), 401, "unknown user \"mallory\""),
         (&anybody, "GET", path, Some("bob:milk"), 401, "user \"bob\" needs a certificate, but sent none"),
         (

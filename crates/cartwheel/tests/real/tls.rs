@@ -91,7 +91,7 @@ fn a_cluster_with_tls_rejects_unauthenticated_peers_and_both_sides_log_the_reaso
         });
     }
     assert!(client.read_first_byte(n1.peer, "n1").is_err());
-    wait_until("n1 has logged the missing certificate", || has_logged(n1, "has shown no certificate"));
+    wait_until("n1 has logged the missing certificate", || has_logged(n1, "presented no certificate"));
     assert!(n1.status()["strangers"]["peers_refused"].as_u64().is_some_and(|refused| refused >= 6));
 }
 

@@ -31,7 +31,7 @@ impl From<String> for StartFailure {
 impl TestNode {
     pub async fn start(config: ConfigFile) -> Result<Self, StartFailure> {
         let name = config.node.clone();
-        let settings = Settings::new(config)?;
+        let settings = Settings::new(config).map_err(|error| error.to_string())?;
         let runtime = Builder::new_multi_thread().worker_threads(1).thread_name(name).enable_all().build();
         let runtime = runtime.map_err(|error| error.to_string())?;
         let (stop, stopped) = oneshot::channel();

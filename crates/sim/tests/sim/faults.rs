@@ -40,10 +40,10 @@ fn a_fault_that_cannot_be_injected_is_reported_and_not_counted() {
     let aimed = format!("after = {{ at = '1s', event = 'reported_ring', then = [{crash}] }}");
     for (fault, counter, reason) in [
         ("leave = { at = '1s', node = 1 }", Counter::Leaves, "fewer than N members"),
-        ("remove = { at = '1s', node = 4 }", Counter::Removals, "no member"),
+        ("remove = { at = '1s', node = 4 }", Counter::Removals, "not a member"),
         ("remove = { at = '1s', node = 1 }", Counter::Crashes, "fewer than N members"),
-        ("replace = { at = '1s', node = 1, with = 2 }", Counter::Replacements, "no unused spare"),
-        ("join = { at = '1s', node = 1 }", Counter::Joins, "no unused spare"),
+        ("replace = { at = '1s', node = 1, with = 2 }", Counter::Replacements, "not an unused spare"),
+        ("join = { at = '1s', node = 1 }", Counter::Joins, "not an unused spare"),
         ("wipe_disk = { at = '1s', lasts = '1s', node = 4 }", Counter::DiskWipes, "not been started"),
         ("wipe_key = { at = '0s', node = 1, keys = [0] }", Counter::KeyWipes, "did not hold"),
         ("partition = { at = '1s', lasts = '1s', side = [1, 2, 3] }", Counter::Partitions, "no link"),

@@ -175,7 +175,7 @@ fn a_run_that_does_not_converge_claims_nothing_about_its_writes() {
 fn what_the_design_does_not_model_is_refused_by_name() {
     for (setting, start) in [
         ("n = 1", "a.toml:8: cluster.n: 1; allowed with"),
-        ("w = 1", "a.toml:8: cluster.w: this is no majority of 3"),
+        ("w = 1", "a.toml:8: cluster.w: this is not a majority of 3"),
         ("election_timeout = '0s'", "a.toml:8: cluster.election_timeout: 0s; allowed: 1ms or more"),
         ("last_write_wins = true", "a.toml:8: cluster.last_write_wins: the simulator does not model this"),
         ("[listing]\nevery = '1s'", "a.toml:8: listing: the simulator does not model this"),

@@ -115,7 +115,7 @@ fn the_scenario_and_the_swarm_find_a_coordinator_that_reuses_dots() {
     assert!(!found.failures.is_empty(), "the cart scenario does not detect the flaw");
     let is_explained = |report: &Report| {
         !report.expectations_hold
-            && report.lost.first().is_some_and(|lost| lost.contains("whose writer had never been shown it"))
+            && report.lost.first().is_some_and(|lost| lost.contains("whose writer had never seen it"))
     };
     let swarm = fuzz(
         0..400,

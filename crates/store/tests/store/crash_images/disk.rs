@@ -134,7 +134,7 @@ impl Disk {
             if node.is_folder {
                 self.add_files(&path.join(name), *node, files)
             } else {
-                drop(files.insert(path.join(name), self.content(*node)))
+                files.insert(path.join(name), self.content(*node));
             }
         }
     }
