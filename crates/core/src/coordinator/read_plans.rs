@@ -4,6 +4,7 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::fmt;
+use core::panic::AssertUnwindSafe;
 use core::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_64;
@@ -29,7 +30,8 @@ pub(crate) struct ReadPlanner {
 
 /// This node's instance of a policy with state.
 struct Instance {
-    policy: Box<dyn StatefulReadPolicy>,
+    /// A released `Node` is unwind safe, which must not depend on a policy that it may not have.
+    policy: AssertUnwindSafe<Box<dyn StatefulReadPolicy>>,
     /// The reads whose end the policy has yet to hear of, with the times at which they were sent.
     outstanding: BTreeMap<(OpId, NodeId), Instant>,
     loads: BTreeMap<NodeId, ReplicaLoad>,
@@ -69,7 +71,7 @@ impl ReadPlanner {
     pub fn new(config: &NodeConfig) -> Self {
         let instance = match config.read_policy {
             ReadPolicy::Stateful(named) => Some(Box::new(Instance {
-                policy: (named.new)(),
+                policy: AssertUnwindSafe((named.new)()),
                 outstanding: BTreeMap::new(),
                 loads: BTreeMap::new(),
             })),

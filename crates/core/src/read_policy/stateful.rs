@@ -29,11 +29,19 @@ pub trait StatefulReadPolicy: Send + Sync {
 
 /// A [`StatefulReadPolicy`] with its name. Two are equal if their names are.
 #[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
 pub struct NamedPolicy {
     /// The name by which a scenario selects the policy.
     pub name: &'static str,
     /// Creates the instance of one node.
     pub new: fn() -> Box<dyn StatefulReadPolicy>,
+}
+
+impl NamedPolicy {
+    /// Returns the policy `P` under `name`. Each node starts with `P::default()`.
+    pub fn of<P: StatefulReadPolicy + Default + 'static>(name: &'static str) -> Self {
+        Self { name, new: || Box::new(P::default()) }
+    }
 }
 
 impl PartialEq for NamedPolicy {

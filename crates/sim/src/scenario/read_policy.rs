@@ -28,7 +28,7 @@ pub enum ReadPolicySpec {
 pub fn register_read_policy<P: StatefulReadPolicy + Default + 'static>(name: &'static str) {
     let is_taken = ReadPolicySpec::all().iter().any(|policy| policy.name() == name);
     assert!(!is_taken, "there is already a read policy named `{name}`");
-    registered().push(NamedPolicy { name, new: || Box::new(P::default()) });
+    registered().push(NamedPolicy::of::<P>(name));
 }
 
 fn registered() -> MutexGuard<'static, Vec<NamedPolicy>> {
