@@ -48,7 +48,7 @@ pub fn run(Args { old, config, bucket, dry_run }: &Args) -> CommandResult {
         }
         true
     };
-    let unreadable = if dry_run {
+    let unreadable = if *dry_run {
         cartwheel_node::preview_read_back(&settings, old, |key, novelty| _ = takes(key, novelty))?
     } else {
         cartwheel_node::read_back(&settings, old, takes)?
