@@ -200,7 +200,8 @@ impl Application for Run<'_> {
                 );
             }
             AppInput::Converged
-                if self.definition.has_check && self.tallies.get(SETUP).is_none_or(|tally| tally.done > 0) =>
+                if self.definition.has_check
+                    && self.tallies.get(SETUP).is_none_or(|tally| tally.done > 0) =>
             {
                 self.begin(cluster, once(CHECK));
                 self.held.take().into_iter().flatten().for_each(|input| self.handle(cluster, input));

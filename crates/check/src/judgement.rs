@@ -293,7 +293,8 @@ impl Judgement {
 
     /// Returns the verdicts for the guarantees, followed by those for the service guarantees.
     pub fn rulings(&self) -> impl Iterator<Item = (Judge, &Ruling)> {
-        let guarantees = self.guarantees.iter().map(|(guarantee, ruling)| (Judge::Guarantee(*guarantee), ruling));
+        let guarantees =
+            self.guarantees.iter().map(|(guarantee, ruling)| (Judge::Guarantee(*guarantee), ruling));
         guarantees.chain(self.service.iter().map(|(service, ruling)| (Judge::Service(*service), ruling)))
     }
 

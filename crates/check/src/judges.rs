@@ -23,7 +23,9 @@ pub fn judge_guarantees(observations: &Observations) -> Judgement {
     let mut checker = Checker { observations, tallies: Default::default(), judgement: Judgement::default() };
     for key in &observations.keys {
         match key.kind {
-            KeyKind::Siblings | KeyKind::OneValue(_) | KeyKind::Register => versions::check(&mut checker, key),
+            KeyKind::Siblings | KeyKind::OneValue(_) | KeyKind::Register => {
+                versions::check(&mut checker, key);
+            }
             KeyKind::Counter => data_types::check_counter(&mut checker, key),
             KeyKind::Set => data_types::check_set(&mut checker, key),
             KeyKind::Opaque => {}
@@ -50,12 +52,7 @@ struct Tally {
 }
 
 impl Tally {
-    fn report(
-        &mut self,
-        judge: impl std::fmt::Display,
-        facts: Violation,
-        sentence: impl FnOnce() -> String,
-    ) {
+    fn report(&mut self, judge: impl std::fmt::Display, facts: Violation, sentence: impl FnOnce() -> String) {
         self.violations += 1;
         if self.examples.len() < Ruling::EXAMPLES_MAX {
             self.examples.push(facts.found_by(judge, sentence()));

@@ -117,7 +117,9 @@ pub fn check(history: &[Operation]) -> Result<(), Anomaly> {
         blocks.extend(block(history, &mut clusters, history[head].access.value())?);
     }
     // Anything left is a cycle of compare-and-sets that expect each other's values.
-    if let Some(index) = clusters.values().filter(|cluster| !cluster.is_in_block).find_map(|cluster| cluster.write) {
+    if let Some(index) =
+        clusters.values().filter(|cluster| !cluster.is_in_block).find_map(|cluster| cluster.write)
+    {
         return Err(Anomaly::Unwritten(index));
     }
     blocks.sort_by_key(|block| block.first_end);
@@ -207,7 +209,9 @@ fn check_order(blocks: &[Block]) -> Result<(), Anomaly> {
             let proof = Some((old.first_end.1, new.last_begin.1));
             return Err(Anomaly::Stale { stale: old.last_begin.1, newer: new.first_end.1, proof });
         }
-        latest.push(latest.last().copied().filter(|previous| previous.last_begin > block.last_begin).unwrap_or(block));
+        latest.push(
+            latest.last().copied().filter(|previous| previous.last_begin > block.last_begin).unwrap_or(block),
+        );
     }
     Ok(())
 }

@@ -76,7 +76,12 @@ impl Call {
     }
 
     pub fn without_body(code: u8) -> Self {
-        Self { frame: encode_empty(code).freeze(), encode_retry: None, retry: RetryPolicy::Read, timeout: None }
+        Self {
+            frame: encode_empty(code).freeze(),
+            encode_retry: None,
+            retry: RetryPolicy::Read,
+            timeout: None,
+        }
     }
 
     /// Returns the fate of an attempt that was sent but got no response.

@@ -175,9 +175,12 @@ impl Connection {
             }
             Err(error) if error.kind() == io::ErrorKind::TimedOut => Err(error),
             // A node may reject a request and close the connection before it has received all of it.
-            Err(error) => {
-                self.receive(patience).await.ok().filter(|response| response.code == code::ERROR_RESP).ok_or(error)
-            }
+            Err(error) => self
+                .receive(patience)
+                .await
+                .ok()
+                .filter(|response| response.code == code::ERROR_RESP)
+                .ok_or(error),
         }
     }
 

@@ -308,8 +308,7 @@ impl<K: Kind> DataType<K> {
         let pending = std::mem::take(&mut self.pending);
         let id = self.pending_id.take();
         // Set this before sending, because the caller may drop this future before the response arrives.
-        let resend =
-            DtUpdateReq { attempt: message.request_id.is_some().then_some(1), ..message.clone() };
+        let resend = DtUpdateReq { attempt: message.request_id.is_some().then_some(1), ..message.clone() };
         self.unconfirmed = (retry != RetryPolicy::Never).then_some((resend, retry));
         self.send(client, &message, retry).await.inspect_err(|error| {
             if error.fate() == Fate::NotDone {

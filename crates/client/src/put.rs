@@ -123,7 +123,9 @@ impl Put {
     async fn is_still_deleted(&self) -> Result<bool, Error> {
         let Some(key) = self.message.key.clone() else { return Ok(false) };
         match self.bucket.get(key).head().without_sloppy_read().await {
-            Ok(found) => Ok(!found.is_found() && found.context.map(|context| context.0) == self.message.vclock),
+            Ok(found) => {
+                Ok(!found.is_found() && found.context.map(|context| context.0) == self.message.vclock)
+            }
             Err(Error::Denied(_)) => Ok(false),
             Err(error) => Err(error),
         }

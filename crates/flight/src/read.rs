@@ -59,7 +59,15 @@ impl Segment {
         let (head, offset) = head(path, &bytes)?;
         let values = (!bytes.starts_with(&MAGIC_1)).then(ReadValues::default);
         let amendments = AmendmentReader::default();
-        Ok(Self { head, path: path.to_owned(), bytes, offset, values, amendments, remaining: VecDeque::new() })
+        Ok(Self {
+            head,
+            path: path.to_owned(),
+            bytes,
+            offset,
+            values,
+            amendments,
+            remaining: VecDeque::new(),
+        })
     }
 }
 

@@ -90,7 +90,10 @@ fn encode_losses(DamageReport { damaged, lost_segments, .. }: &DamageReport) -> 
     let segments = lost_segments.iter().take(KNOWN_SEGMENTS_MAX);
     let mut bytes = Vec::from([ranges.len() as u8, segments.len() as u8]);
     bytes.extend(
-        ranges.flat_map(|(from, through)| [from, through]).chain(segments).flat_map(|number| number.to_le_bytes()),
+        ranges
+            .flat_map(|(from, through)| [from, through])
+            .chain(segments)
+            .flat_map(|number| number.to_le_bytes()),
     );
     [&crc32c::crc32c(&bytes).to_le_bytes()[..], &bytes].concat()
 }
@@ -174,7 +177,8 @@ pub fn frame_headers(segment: &[u8], salt: u32) -> Vec<(usize, FrameHeader)> {
     let pages = (0..).step_by(PAGE_BYTES).zip(segment.chunks(PAGE_BYTES));
     for (at, page) in pages.skip(FRAMES_BEGIN / PAGE_BYTES) {
         found.extend(FrameHeader::read(page, salt).map(|head| (at, head)));
-        let second = page.get(PAGE_BYTES - FRAME_HEADER_BYTES..).and_then(|tail| FrameHeader::read(tail, salt));
+        let second =
+            page.get(PAGE_BYTES - FRAME_HEADER_BYTES..).and_then(|tail| FrameHeader::read(tail, salt));
         found
             .extend(second.and_then(|head| Some(((at + PAGE_BYTES).checked_sub(head.frame_bytes())?, head))));
     }

@@ -86,7 +86,11 @@ pub fn replay(files: &impl Files, mut take: impl FnMut(u64, &[u8])) -> Result<Re
         newest,
         oldest: span.map(|span| span.oldest).or(present.first().copied()).unwrap_or(newest + 1),
         bytes: 0,
-        known_losses: headers.iter().rev().find_map(|(_, header)| header.known_losses.clone()).unwrap_or_default(),
+        known_losses: headers
+            .iter()
+            .rev()
+            .find_map(|(_, header)| header.known_losses.clone())
+            .unwrap_or_default(),
         report,
     };
     for (index, (segment, header)) in headers.iter().enumerate() {

@@ -7,7 +7,11 @@ use crate::index::Kind;
 pub enum IndexEntryError {
     #[error("index {} has no known type", String::from_utf8_lossy(.0))]
     Field(Vec<u8>),
-    #[error("{} is not a valid value for index {}", String::from_utf8_lossy(value), String::from_utf8_lossy(field))]
+    #[error(
+        "{} is not a valid value for index {}",
+        String::from_utf8_lossy(value),
+        String::from_utf8_lossy(field)
+    )]
     Value { field: Vec<u8>, value: Vec<u8> },
 }
 

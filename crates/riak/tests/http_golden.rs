@@ -77,7 +77,10 @@ fn unrecorded_cases_follow_riaks_source_code() {
     assert_eq!((listed.status().as_u16(), text(&listed).lines().next()), (300, Some("Siblings:")));
     let any = "{\"Content-Type\":\"application/json\",\"Accept\":\"*/*\"}";
     let whole = request("PUT", "/buckets/s/keys/k?returnbody=true", any, "3");
-    assert!(header(&whole, "content-type").is_some_and(|value| value.starts_with("multipart/mixed")), "{whole:?}");
+    assert!(
+        header(&whole, "content-type").is_some_and(|value| value.starts_with("multipart/mixed")),
+        "{whole:?}"
+    );
     assert_eq!(request("GET", "/buckets/s/keys/k", json, "").status(), 406, "a read may be refused");
     // Only `true` requests the body. Other values are ignored, without an error.
     assert_eq!(request("PUT", "/buckets/s/keys/l?returnbody=1", json, "1").status(), 204);

@@ -185,7 +185,9 @@ impl History {
         let between = self.writes_between(one, other);
         // Nodes remember a request ID for longer once they have a numbered attempt. A node with only the first attempt does not know to do so.
         let has_number = |id: Id| {
-            [one, other].iter().any(|&write| self.writes[write].attempt > 0 && self.writes[id].base.contains(write))
+            [one, other]
+                .iter()
+                .any(|&write| self.writes[write].attempt > 0 && self.writes[id].base.contains(write))
         };
         let is_kept_longer =
             self.is_retry_remembered(one, &between) || self.is_retry_remembered(other, &between);

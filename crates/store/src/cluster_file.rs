@@ -45,7 +45,8 @@ fn read_file(path: PathBuf) -> Result<Option<Cluster>, OpenError> {
     {
         return Err(OpenError::NewerFormat { path, found: (*found).into(), known: FORMAT.into() });
     }
-    let log = |reason: &String| tracing::error!(path = %path.display(), reason, "a cluster state file is damaged");
+    let log =
+        |reason: &String| tracing::error!(path = %path.display(), reason, "a cluster state file is damaged");
     Ok(decode(&bytes).inspect_err(log).ok())
 }
 

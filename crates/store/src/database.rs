@@ -325,11 +325,17 @@ impl Database {
         &'a self,
         tokens: &'a [Tokens],
     ) -> impl Iterator<Item = Result<Slice, EngineError>> + 'a {
-        let removals =
-            self.shared.removals.entries().filter(|removal| gaps::contains(tokens, gaps::token_of(&removal.key)));
+        let removals = self
+            .shared
+            .removals
+            .entries()
+            .filter(|removal| gaps::contains(tokens, gaps::token_of(&removal.key)));
         let uncovered = removals.map(|Removal { sequence, key }| {
             let view = self.shared.view().clone();
-            let recent = view.generations.iter().find_map(|generation| generation.read().latest(Keyspace::Records, &key));
+            let recent = view
+                .generations
+                .iter()
+                .find_map(|generation| generation.read().latest(Keyspace::Records, &key));
             let latest = match recent {
                 None => view.tables[Keyspace::Records as usize]
                     .latest(&key)?

@@ -75,7 +75,8 @@ impl DiskSpace {
         let reserve = self.reserve();
         let now = Instant::now();
         let needed = reserve.saturating_add(pending_bytes);
-        let is_ample = |(checked_at, free)| now - checked_at < AMPLE_SPAN && free > needed.saturating_add(AMPLE_BYTES);
+        let is_ample =
+            |(checked_at, free)| now - checked_at < AMPLE_SPAN && free > needed.saturating_add(AMPLE_BYTES);
         if lock(&self.last_check).is_some_and(is_ample) {
             return AllowedUpdates::Everything;
         }

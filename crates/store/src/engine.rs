@@ -400,9 +400,9 @@ impl Engine {
         }
         if changes.values().any(|change| change.is_damaged) {
             // The size of a damaged record is unknown, so the totals cannot be adjusted. The next start recounts the hints.
-            batch.remove(Keyspace::Meta, HINT_TOTALS)
+            batch.remove(Keyspace::Meta, HINT_TOTALS);
         } else {
-            self.update_hint_totals(&mut batch, changes)?
+            self.update_hint_totals(&mut batch, changes)?;
         }
         let commits = self.commits() + 1;
         batch.insert(Keyspace::Meta, COMMITS, commits.to_be_bytes());
@@ -459,7 +459,8 @@ impl Engine {
     }
 
     pub fn tamper(&self, keyspace: &str, change: impl FnOnce(&mut BTreeMap<Vec<u8>, Vec<u8>>)) {
-        let keyspace = KEYSPACES.into_iter().find(|candidate| candidate.name() == keyspace).expect("a keyspace");
+        let keyspace =
+            KEYSPACES.into_iter().find(|candidate| candidate.name() == keyspace).expect("a keyspace");
         let entries = self.db.snapshot().iter(keyspace).map(|entry| entry.expect("readable"));
         let before: BTreeMap<_, _> = entries.map(|(key, value)| (key.to_vec(), value.to_vec())).collect();
         let mut now = before.clone();

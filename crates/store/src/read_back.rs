@@ -114,7 +114,8 @@ impl Store {
         for entry in remains.records() {
             let (disk_key, _, encoded) = entry?;
             let mut held = Siblings::default();
-            while let Some(entry) = own.next_if(|next| !next.as_ref().is_ok_and(|(key, ..)| *key > disk_key)) {
+            while let Some(entry) = own.next_if(|next| !next.as_ref().is_ok_and(|(key, ..)| *key > disk_key))
+            {
                 let (own_key, _, encoded) = entry?;
                 if own_key == disk_key
                     && let Some((_, siblings)) = decode(&own_key, encoded)

@@ -27,7 +27,8 @@ impl Store {
     /// Reads all of `backup` without modifying it. `progress` is called with the number of records read so far.
     pub fn verify(backup: &Path, progress: impl Fn(u64)) -> Result<VerifiedBackup, OpenError> {
         DirectoryLock::check_unused(backup)?;
-        let missing = |name: &str| OpenError::Damaged { path: backup.join(name), reason: "it is missing".into() };
+        let missing =
+            |name: &str| OpenError::Damaged { path: backup.join(name), reason: "it is missing".into() };
         let (owner, _) = Identity::read(backup)?.ok_or_else(|| missing("identity"))?;
         BootFile::read(backup)?.ok_or_else(|| missing("boot"))?;
         let has_cluster_state = cluster_file::check(backup)?;

@@ -56,7 +56,8 @@ fn with_large_values(state: &Siblings, values: &[(Dot, Arc<DataType>)]) -> Sibli
 }
 
 fn encode_difference(value: &DataType, base: &DataType) -> Option<large_value::Form> {
-    let difference = value.difference_from(base).filter(|difference| difference.removed.len() <= DEFERRED_REMOVALS_MAX)?;
+    let difference =
+        value.difference_from(base).filter(|difference| difference.removed.len() <= DEFERRED_REMOVALS_MAX)?;
     Some(large_value::Form::Difference((&difference).into()))
 }
 

@@ -73,9 +73,9 @@ impl SplitMessage {
         encode_key(tag, WireType::LengthDelimited, &mut self.bytes);
         encode_varint(data.len() as u64, &mut self.bytes);
         if data.len() >= VALUE_BYTES_MIN {
-            self.leave_out(data, stored_as)
+            self.leave_out(data, stored_as);
         } else {
-            self.bytes.extend_from_slice(&data)
+            self.bytes.extend_from_slice(&data);
         }
     }
 

@@ -120,9 +120,7 @@ impl<'a, S: 'static> Executor<'a, S> {
                     // No fault excuses these: the application misinterpreted what the store returned.
                     Error::Siblings { .. } | Error::Value(_) => "a value",
                     // The client detects these itself, so the gateway never sees them.
-                    Error::Setup(_) | Error::WrongType(_) if !allows_invalid_requests => {
-                        "a client call"
-                    }
+                    Error::Setup(_) | Error::WrongType(_) if !allows_invalid_requests => "a client call",
                     _ => return Ending::Error(error.to_string()),
                 };
                 return Ending::Failed(Mistake { place: place.into(), message: error.to_string() });

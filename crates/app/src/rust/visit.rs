@@ -84,7 +84,8 @@ impl Visit {
 
     /// Waits for `duration` of simulated time. Timers from `tokio::time` also work, but can be up to 1% late.
     pub async fn sleep(&self, duration: Duration) {
-        let [now_ns, ns] = [self.now(), duration].map(|span| u64::try_from(span.as_nanos()).unwrap_or(u64::MAX));
+        let [now_ns, ns] =
+            [self.now(), duration].map(|span| u64::try_from(span.as_nanos()).unwrap_or(u64::MAX));
         self.outbox.push(tick(now_ns, now_ns.saturating_add(ns)));
         tokio::time::sleep(duration).await;
     }

@@ -52,7 +52,12 @@ impl Args {
     pub fn client_without_user(&self) -> Result<Client, String> {
         let identity = self.certificate.as_deref().zip(self.key.as_deref());
         let mut node = self.node.clone();
-        node.tls = self.ca.as_deref().map(|ca| CallerTls::new(ca, identity)).transpose().map_err(|error| error.to_string())?;
+        node.tls = self
+            .ca
+            .as_deref()
+            .map(|ca| CallerTls::new(ca, identity))
+            .transpose()
+            .map_err(|error| error.to_string())?;
         Ok(node)
     }
 }

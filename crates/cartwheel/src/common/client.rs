@@ -188,7 +188,9 @@ impl Client {
         let mut result = send().await;
         if self.retries_while_opening && result.as_ref().is_ok_and(has_no_store) {
             let mut attempts = 0..OPENING_ATTEMPTS_MAX;
-            while !result.as_ref().is_ok_and(|response| response.status().is_success()) && attempts.next().is_some() {
+            while !result.as_ref().is_ok_and(|response| response.status().is_success())
+                && attempts.next().is_some()
+            {
                 tokio::time::sleep(OPENING_PAUSE).await;
                 result = send().await;
             }

@@ -177,10 +177,7 @@ pub fn check_plot(path: &Path) -> Result<(), String> {
 /// Validates the path given for `option` before any work starts.
 pub fn check_output(option: &str, path: &Path, extension: &str) -> Result<(), String> {
     if !path.extension().is_some_and(|found| found.eq_ignore_ascii_case(extension)) {
-        return Err(format!(
-            "{option} {}: unknown file extension; expected .{extension}",
-            path.display()
-        ));
+        return Err(format!("{option} {}: unknown file extension; expected .{extension}", path.display()));
     }
     let created = fs::create_dir_all(directory(path)).and_then(|()| temporary_for(path, Readers::Anyone));
     let writable = if path.is_dir() { Err(ErrorKind::IsADirectory.into()) } else { created.map(drop) };

@@ -36,9 +36,9 @@ pub fn as_text(message: &impl Display) -> String {
     let mut text = String::new();
     for letter in message.to_string().replace("\r\n", "\n").chars() {
         if letter.is_control() && !matches!(letter, '\n' | '\t') {
-            text += &format!("\\u{:04x}", u32::from(letter))
+            text += &format!("\\u{:04x}", u32::from(letter));
         } else {
-            text.push(letter)
+            text.push(letter);
         }
     }
     text

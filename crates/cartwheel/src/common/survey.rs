@@ -74,6 +74,8 @@ pub async fn members(client: &Client) -> Result<Vec<NodeSurvey>, String> {
     let mut client = client.clone();
     client.response_timeout = STATUS_TIMEOUT;
     let Survey { cluster, mut nodes } = survey(&client).await?;
-    nodes.retain(|node| cluster.members.iter().any(|member| member.name == node.name && member.status != "joining"));
+    nodes.retain(|node| {
+        cluster.members.iter().any(|member| member.name == node.name && member.status != "joining")
+    });
     Ok(nodes)
 }

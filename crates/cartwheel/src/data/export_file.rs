@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tempfile::TempPath;
 
 use crate::common::files::{
-    Readers, resolve_links, cannot_write, directory, is_replaceable, open_in_place, temporary_for,
+    Readers, cannot_write, directory, is_replaceable, open_in_place, resolve_links, temporary_for,
 };
 
 const FORMAT: u64 = 1;
@@ -133,9 +133,7 @@ impl Reader {
                 (0, None) if self.has_header => return Ok(None),
                 (0, None) => return Err(format!("{} is empty", self.name)),
                 (0, Some(_)) => {
-                    return Err(
-                        self.at(self.line, "the file is truncated: it ends without `exported_keys`")
-                    );
+                    return Err(self.at(self.line, "the file is truncated: it ends without `exported_keys`"));
                 }
                 _ => {}
             }
@@ -199,9 +197,8 @@ fn check_header(text: &[u8]) -> Result<(), String> {
         (
             _,
             [0x1f, 0x8b, ..] | [0x28, 0xb5, 0x2f, 0xfd, ..] | [0xfd, b'7', b'z', ..] | [b'P', b'K', 3, ..],
-        ) => {
-            "the file is compressed; decompress it, for example with `zcat FILE | cartwheel import -`".to_owned()
-        }
+        ) => "the file is compressed; decompress it, for example with `zcat FILE | cartwheel import -`"
+            .to_owned(),
         (_, b"{") => "each JSON object must be on one line; reformat the file with `jq -c .`".to_owned(),
         (_, [b'{', ..]) if text.contains(&b'\r') => {
             "the lines end with a bare CR; expected LF or CRLF".to_owned()

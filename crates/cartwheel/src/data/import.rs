@@ -152,7 +152,9 @@ impl Import<'_> {
             Some(bucket) => format!("bucket {}", bucket_name(&line.bucket_type, bucket)),
             None => format!("bucket type {}", line.bucket_type),
         };
-        let own = known.iter().rfind(|entry| (&entry.bucket_type, &entry.bucket) == (&line.bucket_type, &line.bucket));
+        let own = known
+            .iter()
+            .rfind(|entry| (&entry.bucket_type, &entry.bucket) == (&line.bucket_type, &line.bucket));
         let refuse = |why: String| Stop::BadLine(self.file.at(self.file.line, &format!("{owner}: {why}")));
         let needs_activation = line.active == Some(true) && own.is_none_or(|own| own.active == Some(false));
         let needs_change = own.is_none() || needs_activation;

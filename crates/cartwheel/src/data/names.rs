@@ -153,8 +153,9 @@ impl Bucket {
             return Ok(found);
         }
         let response = client.send(Method::GET, "/cartwheel/props", bytes::Bytes::new()).await?;
-        let is_own =
-            |line: &PropsLine| line.bucket_type == self.bucket_type && line.bucket.as_ref() == Some(&self.name);
+        let is_own = |line: &PropsLine| {
+            line.bucket_type == self.bucket_type && line.bucket.as_ref() == Some(&self.name)
+        };
         let has_props = response.status() != 403 && client.decode::<Vec<_>>(&response)?.iter().any(is_own);
         Ok(if has_props { Presence::Present } else { found })
     }

@@ -94,9 +94,7 @@ impl KeyArgs {
         if self.names.reading.is_none() && found != self.literal() {
             let key = &found.name;
             let bucket = found.bucket.in_words();
-            warn(&format!(
-                "the names are read as printed: {key} in {bucket}; use --names to override"
-            ));
+            warn(&format!("the names are read as printed: {key} in {bucket}; use --names to override"));
         }
         found
     }
@@ -108,7 +106,11 @@ impl KeyArgs {
             && matches!(typed.presence(client).await, Ok(Presence::Absent | Presence::Present))
             && bucket.presence(client).await == Ok(Presence::Absent)
         {
-            warn(&format!("this creates {}; --names printed selects {}", bucket.in_words(), typed.in_words()));
+            warn(&format!(
+                "this creates {}; --names printed selects {}",
+                bucket.in_words(),
+                typed.in_words()
+            ));
         }
     }
 }

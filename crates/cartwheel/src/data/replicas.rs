@@ -77,8 +77,10 @@ fn text(report: &ObjectReport) -> String {
         let state = if version.is_current { "current" } else { "replaced" };
         versions.row(&[&format!("v{number}"), &state, dot, &list(past), written_at, bytes, &value(version)]);
     }
-    let errors =
-        report.replicas.iter().filter_map(|replica| Some(format!("\n  {}: {}", replica.node, replica.error.as_ref()?)));
+    let errors = report
+        .replicas
+        .iter()
+        .filter_map(|replica| Some(format!("\n  {}: {}", replica.node, replica.error.as_ref()?)));
     let versions = if versions.is_empty() { String::new() } else { format!("{versions}\n\n") };
     format!("{key}, partition {partition}\n\n{replicas}\n\n{versions}{verdict}{}", errors.collect::<String>())
 }

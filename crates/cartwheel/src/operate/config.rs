@@ -58,7 +58,9 @@ fn check(path: &Path) -> Result<String, String> {
     let cluster = &file.cluster;
     let founders = file.members.len();
     let role = if file.is_founder() { "a founding member" } else { "a joining node" };
-    Ok(format!("{path}: good; node {node}, {role} of cluster {cluster}, which has {founders} founding members"))
+    Ok(format!(
+        "{path}: good; node {node}, {role} of cluster {cluster}, which has {founders} founding members"
+    ))
 }
 
 /// Returns the example file from the documentation.

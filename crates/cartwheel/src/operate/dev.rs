@@ -171,7 +171,11 @@ impl Cluster<'_> {
     async fn watch_exits(&mut self, restart: bool) {
         while let Some(Exit { index, pid, description }) = self.next_exit().await {
             let node = &self.nodes[index];
-            print_line(&format!("{} (pid {pid}) {description}; its log is {}", node.name, node.log.display()));
+            print_line(&format!(
+                "{} (pid {pid}) {description}; its log is {}",
+                node.name,
+                node.log.display()
+            ));
             if !restart {
                 print_line(&format!("  start it again with: {}", node.command()));
                 continue;

@@ -95,11 +95,12 @@ async fn serve(settings: Settings, stop_with_input: bool) -> ExitCode {
                 tracing::info!(node, http = %running.http, https, pb, peer = %running.peer, "started");
                 match running.run_until(stop.as_mut()).await {
                     Ok(()) => break,
-                    Err(RunError::Outdated { seen, number }) => match quarantine_data(&settings, seen, number)
-                    {
-                        Ok(()) => continue,
-                        Err(error) => return stopped_with_error(&node, &error),
-                    },
+                    Err(RunError::Outdated { seen, number }) => {
+                        match quarantine_data(&settings, seen, number) {
+                            Ok(()) => continue,
+                            Err(error) => return stopped_with_error(&node, &error),
+                        }
+                    }
                     Err(RunError::Gone { name, members }) => match cartwheel_node::set_aside(&settings) {
                         Ok(old) => {
                             tracing::info!(node, name, old = %old.display(), "this name has left the cluster; requesting to join as a new member");

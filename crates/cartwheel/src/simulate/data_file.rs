@@ -9,7 +9,7 @@ use tempfile::NamedTempFile;
 
 use self::frame::{Cell, Column, Frame, Metadata};
 use crate::common::files::{
-    Readers, resolve_links, cannot_write, check_is_not_input, directory, temporary_for,
+    Readers, cannot_write, check_is_not_input, directory, resolve_links, temporary_for,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -59,7 +59,8 @@ pub fn run(args: Args) -> CommandResult {
         let recorded = scenario.run_recorded(seed);
         (listed.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), recorded)
     });
-    let faults = listed.fault.iter().map(|fault| json!({ "name": fault_name(fault), "at": fault.at().ns() / 1_000 }));
+    let faults =
+        listed.fault.iter().map(|fault| json!({ "name": fault_name(fault), "at": fault.at().ns() / 1_000 }));
     let mut page = Vec::new();
     Page {
         window: &format!("{}, seed {seed}", report.scenario),

@@ -142,7 +142,9 @@ pub fn run(args: &Args) -> CommandResult {
         _ if args.json => print_line(&to_json(&serde_json::json!({ "papers": comparisons }))),
         _ => print_line(&comparisons.iter().map(text).collect::<Vec<_>>().join("\n\n")),
     }
-    for (path, comparison) in args.plot.iter().flat_map(|path| comparisons.iter().map(move |comparison| (path, comparison))) {
+    for (path, comparison) in
+        args.plot.iter().flat_map(|path| comparisons.iter().map(move |comparison| (path, comparison)))
+    {
         files::write_plot(&plot_file(path, comparison.name), &comparison.figure)?;
     }
     Ok(ExitCode::from(u8::from(!comparisons.iter().all(Comparison::is_explained))))

@@ -19,9 +19,7 @@ use crate::common::files::{name_of_run, protect_scenario};
 use crate::common::output::{CommandResult, print_progress, print_report};
 
 #[derive(clap::Args)]
-#[command(
-    after_help = "Exit status: 0 if all runs pass, 1 if any fails, 2 if a scenario could not be run."
-)]
+#[command(after_help = "Exit status: 0 if all runs pass, 1 if any fails, 2 if a scenario could not be run.")]
 pub struct Args {
     /// Scenario files (TOML) or names of built-in scenarios, run one after another.
     #[arg(required = true)]
@@ -109,7 +107,8 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
         }
         Some(dir) => dir.clone(),
         None => {
-            let created = tempfile::tempdir().map_err(|error| format!("cannot create a temporary directory: {error}"))?;
+            let created = tempfile::tempdir()
+                .map_err(|error| format!("cannot create a temporary directory: {error}"))?;
             temporary.insert(created).path().to_owned()
         }
     };

@@ -55,7 +55,8 @@ fn wrap(line: &str, indent: &str, columns: usize) -> String {
 /// Splits `line` at spaces, but keeps a number together with its unit or noun.
 fn words(line: &str) -> Box<dyn Iterator<Item = Word<'_>> + '_> {
     let is_number = |word: &str| {
-        word.ends_with(|letter: char| letter.is_ascii_digit()) && word.trim_start_matches('(').parse::<f64>().is_ok()
+        word.ends_with(|letter: char| letter.is_ascii_digit())
+            && word.trim_start_matches('(').parse::<f64>().is_ok()
     };
     let mut start = 0;
     let mut end = 0;

@@ -12,7 +12,7 @@ use cartwheel_sim::scenario::{Origin, PlantedBug};
 use serde::Serialize;
 
 use super::arguments::{SwarmArgs, flaw_option, flaws, refuse_leader};
-use super::rows::{print_command, print_row, print_rows, print_explanation};
+use super::rows::{print_command, print_explanation, print_row, print_rows};
 use super::why::WhyArgs;
 use super::{rerun, scenario, watch};
 use crate::common::build::warn_if_slow;
@@ -103,9 +103,7 @@ pub fn shrink_within(scenario: &Scenario, seed: u64, budget: Duration) -> Option
     });
     bar.finish_and_clear();
     if let Some(signal) = watch::signal() {
-        print_progress(&format!(
-            "shrinking was stopped by {signal}; writing the smallest scenario so far"
-        ));
+        print_progress(&format!("shrinking was stopped by {signal}; writing the smallest scenario so far"));
     }
     Some(Shrunk { run: run?, is_cut_short: is_cut_short.get() })
 }

@@ -14,7 +14,7 @@ use cartwheel_sim::{OperationRow, Report};
 
 use super::arguments::{SwarmArgs, flaw_option, flaws, refuse_leader};
 use super::record::{Trace, TraceArgs, write_file};
-use super::rows::{print_command, print_rows, print_explanation};
+use super::rows::{print_command, print_explanation, print_rows};
 use super::why::WhyArgs;
 use super::{history, operations, scenario, timeline};
 use crate::common::files;
@@ -158,7 +158,10 @@ fn run_scenario(scenario: Scenario, seed: u64, subcommand: &str, output: &Output
     let explain = || output.why.explain(&scenario, &report);
     let cause = if output.json {
         let cause = (output.why.why_seeds.is_some() || output.report.is_some()).then(explain).flatten();
-        print_line(&to_json(&Explained { report: &report, why: cause.as_ref().map(|cause| &cause.sentences[..]) }));
+        print_line(&to_json(&Explained {
+            report: &report,
+            why: cause.as_ref().map(|cause| &cause.sentences[..]),
+        }));
         cause
     } else {
         // Finding the cause can take seconds, so print the verdict first.

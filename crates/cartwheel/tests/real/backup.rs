@@ -79,7 +79,10 @@ fn a_whole_cluster_can_be_restored_from_its_backups() {
         assert_eq!(kept.values(), ["kept"], "{}", path(key));
     }
     write_all(&cluster, "after");
-    assert!(!cluster.nodes.iter().any(Node::has_quarantined_data), "no restored node is mistaken for a stale copy");
+    assert!(
+        !cluster.nodes.iter().any(Node::has_quarantined_data),
+        "no restored node is mistaken for a stale copy"
+    );
 }
 
 #[test]

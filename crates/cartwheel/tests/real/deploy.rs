@@ -40,16 +40,20 @@ fn the_configurations_for_containers_are_valid() {
     for node in ["n1", "n2", "n3"] {
         let output = check(&deploy("docker/node.toml"), node, None);
         assert!(
-            output
-                .contains(&format!("good; node {node}, a founding member of cluster compose, which has 3 founding members")),
+            output.contains(&format!(
+                "good; node {node}, a founding member of cluster compose, which has 3 founding members"
+            )),
             "{output}"
         );
     }
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("node.toml");
     fs::write(&file, kubernetes_configuration()).expect("written");
-    let nodes =
-        [("cartwheel-0", "a founding member"), ("cartwheel-7", "a joining node"), ("cartwheel-b-0", "a joining node")];
+    let nodes = [
+        ("cartwheel-0", "a founding member"),
+        ("cartwheel-7", "a joining node"),
+        ("cartwheel-b-0", "a joining node"),
+    ];
     for (node, role) in nodes {
         let output = check(&file, node, Some(&format!("{node}.cartwheel-peers:8099")));
         assert!(output.contains(&format!("node {node}, {role} of cluster cartwheel")), "{output}");

@@ -22,7 +22,12 @@ pub fn cluster_report(node: &Node) -> ClusterReport {
 }
 
 pub fn member_status(report: &ClusterReport, name: &str) -> String {
-    report.members.iter().find(|member| member.name == name).map(|member| member.status.clone()).unwrap_or_default()
+    report
+        .members
+        .iter()
+        .find(|member| member.name == name)
+        .map(|member| member.status.clone())
+        .unwrap_or_default()
 }
 
 impl Cluster {
@@ -163,6 +168,7 @@ fn assert_removed_member_is_refused(cluster: &mut Cluster) {
     assert_eq!(refused.status.code(), Some(1));
     let again = cluster.nodes[0].cluster_command(&["join", "n2"]);
     let why = String::from_utf8_lossy(&again.stderr).into_owned();
-    let expected = "n2 is removed; it must be joining; restart the node, with an empty data directory if it was removed";
+    let expected =
+        "n2 is removed; it must be joining; restart the node, with an empty data directory if it was removed";
     assert!(why.contains(expected), "{why}");
 }

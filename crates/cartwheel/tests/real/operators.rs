@@ -33,7 +33,11 @@ fn refused_commands_print_one_line_with_a_solution() {
         "n9 has not contacted this cluster; known nodes are n1 n2 n3",
     );
     assert_refused(node.cluster_command(&["join", "n2"]), 1, "n2 is member; it must be joining");
-    assert_refused(node.cluster_command(&["set", "n2"]), 2, "nothing to set; specify --weight, --zone or both");
+    assert_refused(
+        node.cluster_command(&["set", "n2"]),
+        2,
+        "nothing to set; specify --weight, --zone or both",
+    );
     assert_refused(node.cluster_command(&["commit"]), 1, "nothing is prepared");
     let nobody = free_address().to_string();
     let output = cartwheel().args(["cluster", "status", "--node", &nobody]).output().expect("the binary");

@@ -109,7 +109,9 @@ fn thousands_of_half_open_connections_do_not_stop_clients() {
             });
         }
     }
-    wait_until("HTTP, which shares the connection limit, is served too", || http::get(node.http, "/ping").is_ok());
+    wait_until("HTTP, which shares the connection limit, is served too", || {
+        http::get(node.http, "/ping").is_ok()
+    });
     assert!(node.memory() < before + (100 << 20), "{} bytes, {before} before", node.memory());
     let refused = node.status()["strangers"]["clients_refused"].as_u64().expect("a number");
     assert!(refused >= 1_700, "{refused} connections were evicted");

@@ -120,9 +120,12 @@ fn certificates_are_replaced_while_the_node_runs() {
     assert_eq!(ping(&old).expect("answered").status, 200);
 
     std::fs::copy(other.join("n1.pem"), n1.dir().join("n1.pem")).expect("copied");
-    wait_until("the new certificate is presented", || ping(&new).is_ok_and(|response| response.status == 200));
+    wait_until("the new certificate is presented", || {
+        ping(&new).is_ok_and(|response| response.status == 200)
+    });
     assert!(ping(&old).is_err());
-    let shown_to = |status: &serde_json::Value, index: usize| status["certificates"][index]["shown_to"].clone();
+    let shown_to =
+        |status: &serde_json::Value, index: usize| status["certificates"][index]["shown_to"].clone();
     let status = n1.status();
     assert_eq!((shown_to(&status, 0), shown_to(&status, 1)), ("peers".into(), "clients".into()));
     assert!(status["certificates"][0]["days_left"].as_i64().is_some_and(|days| days > 300));

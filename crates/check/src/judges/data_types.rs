@@ -176,7 +176,9 @@ fn check_removes(
     element: &str,
 ) {
     let acked = history.removes.iter().filter(|remove| checker.lasting_outcome(remove) == Outcome::Acked);
-    let ([add], Some(remove)) = (&history.adds[..], acked.min_by_key(|remove| checker.undo_exemption(remove))) else {
+    let ([add], Some(remove)) =
+        (&history.adds[..], acked.min_by_key(|remove| checker.undo_exemption(remove)))
+    else {
         return;
     };
     checker.count(Guarantee::StaysDeleted, 1);

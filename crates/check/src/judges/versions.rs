@@ -159,13 +159,16 @@ impl<'a> Lineage<'a> {
             _ => writes[index].outcome() == Outcome::Acked,
         };
         let acked = self.successors(is_acked);
-        let lasting = self.successors(|index| is_acked(index) && checker.undo_exemption(&writes[index]).is_none());
+        let lasting =
+            self.successors(|index| is_acked(index) && checker.undo_exemption(&writes[index]).is_none());
         checker.count(Guarantee::StaysDeleted, lasting.iter().flatten().count());
         for read in &self.key.final_reads {
             for index in self.shown(read) {
                 if let Some(successor) = lasting[index] {
                     self.returns[index] = Some((successor, read));
-                } else if let Some(exemption) = acked[index].and_then(|by| checker.undo_exemption(&writes[by])) {
+                } else if let Some(exemption) =
+                    acked[index].and_then(|by| checker.undo_exemption(&writes[by]))
+                {
                     checker.exempt(exemption);
                 }
             }

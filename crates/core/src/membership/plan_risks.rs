@@ -85,7 +85,7 @@ mod tests {
     fn staged() -> Cluster {
         let mut cluster = Cluster::founded(&[FOUNDER], Ring::new(&[FOUNDER], 8, 1).unwrap(), 1, &[].into());
         (0..4).for_each(|node| {
-            cluster.set_contact(NodeId(node), &Contact::default().announcing(Capabilities::WITHOUT_FEATURES))
+            cluster.set_contact(NodeId(node), &Contact::default().announcing(Capabilities::WITHOUT_FEATURES));
         });
         (1..3).for_each(|node| cluster.stage(FOUNDER, NodeId(node), Change::Join(Share::default())).unwrap());
         cluster.stage_n(FOUNDER, 3).unwrap();

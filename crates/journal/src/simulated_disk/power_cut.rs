@@ -53,7 +53,12 @@ impl PowerCut {
     pub(super) fn surviving(self, changes: &[Change]) -> Vec<Change> {
         let last = changes.len().saturating_sub(1);
         let select = |survives: &dyn Fn(usize) -> bool| {
-            changes.iter().enumerate().filter(|(index, _)| survives(*index)).map(|(_, change)| change.clone()).collect()
+            changes
+                .iter()
+                .enumerate()
+                .filter(|(index, _)| survives(*index))
+                .map(|(_, change)| change.clone())
+                .collect()
         };
         match self {
             Self::All => changes.to_vec(),

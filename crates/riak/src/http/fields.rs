@@ -113,7 +113,9 @@ fn indexes(headers: &HeaderMap) -> Result<Vec<Pair>, Refusal> {
 /// one value.
 fn split_values(mut values: &[u8]) -> Vec<&[u8]> {
     let mut parts = Vec::new();
-    while let Some(comma) = values.windows(2).position(|pair| pair[0] == b',' && pair[1].is_ascii_whitespace()) {
+    while let Some(comma) =
+        values.windows(2).position(|pair| pair[0] == b',' && pair[1].is_ascii_whitespace())
+    {
         parts.push(&values[..comma]);
         values = &values[comma + 2..];
     }

@@ -94,7 +94,8 @@ impl Index {
 
     pub fn whole(&self, entries: &[Entry]) -> Response {
         let continuation = self.continuation(entries.len(), entries.last());
-        let continuation = continuation.map(|token| format!("\"continuation\":\"{token}\",")).unwrap_or_default();
+        let continuation =
+            continuation.map(|token| format!("\"continuation\":\"{token}\",")).unwrap_or_default();
         response::json(StatusCode::OK, format!("{{{continuation}{}}}", self.json_field(entries.iter())))
     }
 

@@ -36,11 +36,17 @@ impl<'a> Query<'a> {
     }
 
     pub fn text(&self, name: &str) -> Option<&str> {
-        self.parameters.iter().find(|parameter| parameter.name == name).map(|parameter| parameter.text.as_str())
+        self.parameters
+            .iter()
+            .find(|parameter| parameter.name == name)
+            .map(|parameter| parameter.text.as_str())
     }
 
     pub fn bytes(&self, name: &str) -> Option<Vec<u8>> {
-        self.parameters.iter().find(|parameter| parameter.name == name).map(|parameter| parameter.bytes.clone())
+        self.parameters
+            .iter()
+            .find(|parameter| parameter.name == name)
+            .map(|parameter| parameter.bytes.clone())
     }
 
     pub fn invalid_bytes(&self) -> InvalidBytes {

@@ -62,10 +62,14 @@ impl Checkpoint {
             matches!(event, Event::Deliver { .. } | Event::Request { .. } | Event::Storage { .. })
         };
         let arrivals = run.agenda.iter().filter(|(_, event)| is_in_flight(event)).map(|(due_ns, _)| due_ns);
-        let waits =
-            run.nodes.iter().map(|process| process.downtime.paused_until_ns.max(process.disk_errors.stalled_until(None)));
+        let waits = run
+            .nodes
+            .iter()
+            .map(|process| process.downtime.paused_until_ns.max(process.disk_errors.stalled_until(None)));
         let mut states: BTreeMap<&Key, Vec<&Siblings>> = BTreeMap::new();
-        for (key, state) in run.nodes.iter().flat_map(|process| process.disks()).flat_map(|disk| disk.states()) {
+        for (key, state) in
+            run.nodes.iter().flat_map(|process| process.disks()).flat_map(|disk| disk.states())
+        {
             states.entry(key).or_default().push(state);
         }
         let mut checkpoint = Self {
@@ -108,8 +112,11 @@ impl Checkpoint {
         let now_ns = run.agenda.now();
         // A node that is paused before a request times out resumes that request afterwards.
         if now_ns <= self.quiet_ns.saturating_add(timeout_ns) {
-            self.quiet_ns =
-                run.nodes.iter().map(|process| process.downtime.paused_until_ns).fold(self.quiet_ns, u64::max);
+            self.quiet_ns = run
+                .nodes
+                .iter()
+                .map(|process| process.downtime.paused_until_ns)
+                .fold(self.quiet_ns, u64::max);
         }
         let due_ns = self.quiet_ns.saturating_add(timeout_ns + MARGIN_NS);
         if now_ns < due_ns.max(self.at_ns + every_ns) || run.clients.waits_for_any(&self.requests_begun) {
@@ -275,9 +282,11 @@ fn has_begun(requests_begun: &[u64], RequestId(id): RequestId) -> bool {
 /// Returns the cases, violations and exemptions that are in `whole` but not in `part`.
 fn difference(whole: &Judgement, part: &Judgement) -> Judgement {
     let mut rest = Judgement::default();
-    rest.violations.extend(whole.violations.iter().filter(|violation| !part.violations.contains(violation)).cloned());
+    rest.violations
+        .extend(whole.violations.iter().filter(|violation| !part.violations.contains(violation)).cloned());
     for ((guarantee, whole), part) in whole.guarantees.iter().zip(part.guarantees.values()) {
-        let examples = whole.examples().iter().filter(|example| !part.examples().contains(example)).cloned().collect();
+        let examples =
+            whole.examples().iter().filter(|example| !part.examples().contains(example)).cloned().collect();
         let violations = Violations { count: whole.violations().saturating_sub(part.violations()), examples };
         let ruling: Ruling = violations.ruling(whole.cases().saturating_sub(part.cases()), "");
         rest.guarantees.insert(*guarantee, ruling);

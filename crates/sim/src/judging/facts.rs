@@ -89,13 +89,17 @@ impl Facts {
     }
 
     pub fn had_disk_fault(&self, since_ns: u64, node: NodeIndex) -> bool {
-        self.disk_faults.iter().any(|outage| outage.part == Part::Node(node.number()) && *outage.period.end() >= since_ns)
+        self.disk_faults
+            .iter()
+            .any(|outage| outage.part == Part::Node(node.number()) && *outage.period.end() >= since_ns)
     }
 
     /// Returns the start of a stall whose backlog the disk may still be processing, or `now_ns` if there is none.
     pub fn stall_began_ns(&self, now_ns: u64, node: NodeIndex) -> u64 {
         let stall = self.nodes[node.position()].stall.as_ref();
-        stall.filter(|stall| stall.end.saturating_add(self.hang_ns) >= now_ns).map_or(now_ns, |stall| stall.start)
+        stall
+            .filter(|stall| stall.end.saturating_add(self.hang_ns) >= now_ns)
+            .map_or(now_ns, |stall| stall.start)
     }
 
     pub fn was_recovering(&self, since_ns: u64, node: NodeIndex) -> bool {
@@ -161,8 +165,9 @@ impl Facts {
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) {
         let now_ns = snapshot.at_ns;
         let is_disturbed = snapshot.processes.iter().filter(|process| !process.is_gone()).any(|process| {
-            let moves_data =
-                process.status().is_some_and(|status| status.recovering() > 0 || status.cluster().ring.phase().is_some());
+            let moves_data = process
+                .status()
+                .is_some_and(|status| status.recovering() > 0 || status.cluster().ring.phase().is_some());
             moves_data || process.up_since(now_ns).is_none() || !process.takes_part(now_ns)
         });
         if is_disturbed && self.service.has_had_fault() {
@@ -258,8 +263,9 @@ impl Facts {
         internals.suspicions = self.suspicions.clone();
         let all = || NodeIndex::all(self.nodes.len());
         for (node, facts) in all().zip(&self.nodes) {
-            let lasting =
-                |(peer, peer_facts): (_, &PeerFacts)| Some(suspicion(node, peer, peer_facts.suspected_since_ns?, now_ns));
+            let lasting = |(peer, peer_facts): (_, &PeerFacts)| {
+                Some(suspicion(node, peer, peer_facts.suspected_since_ns?, now_ns))
+            };
             internals.suspicions.extend(all().zip(&facts.peers).filter_map(lasting));
         }
         self.queues.add_to(now_ns, &mut internals);

@@ -209,7 +209,12 @@ impl Scenario {
             )?;
         }
         let visits: BTreeSet<_> = self.visit.iter().map(|visit| (visit.at, visit.client)).collect();
-        match workload.requests.listed.iter().position(|unusual| !visits.contains(&(unusual.at, unusual.client))) {
+        match workload
+            .requests
+            .listed
+            .iter()
+            .position(|unusual| !visits.contains(&(unusual.at, unusual.client)))
+        {
             Some(index) => {
                 let key = format!("workload.{}.requests.listed[{index}]", workload.kind.name());
                 Err((key, "no `[[visit]]` has this `at` and this `client`".into()))

@@ -107,7 +107,9 @@ impl ClusterSpec {
         // The cluster would immediately rebalance to give such a member its share.
         let listed: BTreeSet<&u32> = homes.iter().flatten().collect();
         if let Some(node) = (1..=nodes).find(|node| !homes.is_empty() && !listed.contains(node)) {
-            return wrong(format!("node {node} is in no list; allowed: each founding member in at least one"));
+            return wrong(format!(
+                "node {node} is in no list; allowed: each founding member in at least one"
+            ));
         }
         if homes.len() > partitions as usize {
             return wrong(format!(

@@ -80,7 +80,8 @@ impl Latency {
             }
             Self::Histogram { buckets } => {
                 let falls = buckets.windows(2).find(|pair| pair[1].up_to <= pair[0].up_to)?;
-                let message = format!("{} after {}; allowed: ascending order", falls[1].up_to, falls[0].up_to);
+                let message =
+                    format!("{} after {}; allowed: ascending order", falls[1].up_to, falls[0].up_to);
                 Some(("buckets", message))
             }
             _ => None,

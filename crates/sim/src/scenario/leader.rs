@@ -95,9 +95,13 @@ impl Scenario {
         if let Some((key, _)) =
             [("cluster.r", self.cluster.r), ("cluster.w", self.cluster.w)].into_iter().find(is_no_majority)
         {
-            return Err((key.into(), format!("this is not a majority of {n}; allowed {WITH_LEADER}: quorum")));
+            return Err((
+                key.into(),
+                format!("this is not a majority of {n}; allowed {WITH_LEADER}: quorum"),
+            ));
         }
-        let listed = self.fault.iter().enumerate().map(|(index, fault)| (format!("fault[{index}]"), fault.name()));
+        let listed =
+            self.fault.iter().enumerate().map(|(index, fault)| (format!("fault[{index}]"), fault.name()));
         let weights =
             self.nemesis.iter().flat_map(|nemesis| nemesis.weights()).filter(|(.., weight)| *weight > 0);
         let mut faults = listed.chain(weights.map(|(_, name, _)| (format!("nemesis.{name}"), name)));

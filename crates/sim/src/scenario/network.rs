@@ -81,8 +81,9 @@ impl NetworkSpec {
             ("client", self.client.as_ref()),
             ("reordering_delay", Some(&self.reordering_delay)),
         ];
-        let check =
-            |(key, latency): (&str, Option<&Latency>)| latency.map(|latency| latency.check(&format!("network.{key}")));
+        let check = |(key, latency): (&str, Option<&Latency>)| {
+            latency.map(|latency| latency.check(&format!("network.{key}")))
+        };
         latencies.into_iter().filter_map(check).collect()
     }
 }

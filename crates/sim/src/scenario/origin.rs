@@ -100,7 +100,9 @@ fn build(text: &str) -> (Option<String>, Option<String>) {
 
 /// Returns the first word of `text`. It may end up in a shell command, so it never contains shell metacharacters.
 fn word(text: &str) -> Option<String> {
-    let end = text.find(|letter: char| !letter.is_ascii_alphanumeric() && !".-+".contains(letter)).unwrap_or(text.len());
+    let end = text
+        .find(|letter: char| !letter.is_ascii_alphanumeric() && !".-+".contains(letter))
+        .unwrap_or(text.len());
     Some(text[..end].trim_matches(['.', '-']).to_owned()).filter(|word| !word.is_empty())
 }
 

@@ -99,7 +99,9 @@ impl Scenario {
         let mut routes = BTreeMap::new();
         for (from, zone) in self.zone.iter().enumerate() {
             for (name, latency) in &zone.latency_to {
-                routes.extend(names.iter().position(|other| other == name).map(|to| ((from, to), latency.clone())));
+                routes.extend(
+                    names.iter().position(|other| other == name).map(|to| ((from, to), latency.clone())),
+                );
             }
         }
         Sites { names, of_node, of_client, founders, neighbours, between_zones, routes }

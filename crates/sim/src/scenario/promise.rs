@@ -145,9 +145,7 @@ impl Promise {
             Self::ContextTruth => {
                 "A response tells its client the wrong versions, so the client's next write can replace too much or too little"
             }
-            Self::HintsSuffice => {
-                "Without anti-entropy, a write did not reach all of its replicas"
-            }
+            Self::HintsSuffice => "Without anti-entropy, a write did not reach all of its replicas",
             Self::NewHomesWhole => "Gets switched to a new home that lacks data of the old ones",
             Self::Expires => "A value expired too early or too late, or came back after it had expired",
             Self::LinksFlow => "The link between two nodes delayed or dropped a message unnecessarily",

@@ -105,9 +105,9 @@ impl Simulator<'_> {
         self.nodes[node].client_requests += 1;
         let is_ledger_get = matches!(request.op, ClientOp::Get(_)) && self.ledger.awaits(request.call);
         if is_ledger_get || self.host.as_mut().is_some_and(|host| host.gets_for_write.remove(&request.call)) {
-            self.handle(node, Input::GetForWrite(request))
+            self.handle(node, Input::GetForWrite(request));
         } else {
-            self.handle(node, Input::Client(request))
+            self.handle(node, Input::Client(request));
         }
     }
 

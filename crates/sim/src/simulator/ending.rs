@@ -251,7 +251,10 @@ impl Simulator<'_> {
             judgement,
             build: crate::BUILD.into(),
             missed_faults: self.faults.log.missed_faults(),
-            oracles: Promise::ALL.iter().map(|promise| (promise.to_string(), findings.ruling(*promise))).collect(),
+            oracles: Promise::ALL
+                .iter()
+                .map(|promise| (promise.to_string(), findings.ruling(*promise)))
+                .collect(),
             scenario: self.scenario.name.clone(),
             seed,
             flaw: self.bug.map(|bug| bug.to_string()),

@@ -204,7 +204,10 @@ impl<'a> Run<'a> {
     fn open_groups(&self) -> impl Iterator<Item = usize> {
         (0..self.groups.len()).filter(|group| {
             let replica = |home: &NodeIndex| self.nodes[home.position()].replicas.get(group);
-            !self.groups[*group].homes.iter().all(|home| replica(home).is_some_and(|replica| replica.store.is_sealed))
+            !self.groups[*group]
+                .homes
+                .iter()
+                .all(|home| replica(home).is_some_and(|replica| replica.store.is_sealed))
         })
     }
 

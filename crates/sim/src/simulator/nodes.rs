@@ -153,8 +153,9 @@ impl Nodes {
     }
 
     pub fn homes_agree_on(&self, ring: &Ring, key: &Key) -> bool {
-        let status =
-            self.repairs_only_n_val.then(|| self.iter().filter(|process| !process.is_gone()).find_map(Process::status));
+        let status = self
+            .repairs_only_n_val
+            .then(|| self.iter().filter(|process| !process.is_gone()).find_map(Process::status));
         let homes = status.flatten().map_or(u8::MAX, |status| status.effective_props_of_key(key).n);
         let mut states = self.home_states(ring, key).take(homes.into()).map(|(_, state)| state);
         states.next().is_none_or(|first| states.all(|state| first.is_same_set(state)))

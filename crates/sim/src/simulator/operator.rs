@@ -139,8 +139,10 @@ impl Simulator<'_> {
         let nodes = &self.nodes;
         let serving = self.nodes.serving();
         let is_free = |node: &NodeIndex| {
-            let is_known =
-                serving.iter().filter_map(|member| nodes[*member].status()).all(|status| status.cluster().is_gone(node.id()));
+            let is_known = serving
+                .iter()
+                .filter_map(|member| nodes[*member].status())
+                .all(|status| status.cluster().is_gone(node.id()));
             is_known && !serving.is_empty() && nodes[*node].is_gone() && nodes.names.heir(*node).is_none()
         };
         let Some(gone) = nodes.indexes().find(is_free) else { return };
@@ -158,7 +160,8 @@ impl Simulator<'_> {
     }
 
     pub fn request_bucket_ttls(&mut self) {
-        let Some(ttl) = self.scenario.expiry.as_ref().map(|expiry| expiry.bucket_ttl).filter(|ttl| *ttl > 0) else {
+        let Some(ttl) = self.scenario.expiry.as_ref().map(|expiry| expiry.bucket_ttl).filter(|ttl| *ttl > 0)
+        else {
             return;
         };
         for number in 0..self.scenario.workload.buckets {

@@ -31,8 +31,9 @@ pub fn check_empty_key(
     let record_bytes = encode_record(&tombstones).unwrap().len();
     if record_bytes > (TOMBSTONES_MAX + unread_deletes) * (TOMBSTONE_BYTES + context_max) {
         let versions = tombstones.siblings.versions().iter();
-        let dots: Vec<String> =
-            versions.map(|version| format!("{} after {} actors", version.dot, version.past.entries().len())).collect();
+        let dots: Vec<String> = versions
+            .map(|version| format!("{} after {} actors", version.dot, version.past.entries().len()))
+            .collect();
         return Err(format!("after {starts} starts, the record has {record_bytes} bytes: {dots:?}"));
     }
     Ok(())

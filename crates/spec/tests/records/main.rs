@@ -17,7 +17,10 @@ use self::world::{Failure, World};
 
 fn run(setup: &Setup, steps: &[Step]) -> Result<(), (usize, Failure)> {
     let mut world = World::new(setup.clone());
-    steps.iter().enumerate().try_for_each(|(index, step)| world.play(step).map_err(|failure| (index, failure)))
+    steps
+        .iter()
+        .enumerate()
+        .try_for_each(|(index, step)| world.play(step).map_err(|failure| (index, failure)))
 }
 
 /// Removes progressively shorter runs of steps, as long as the history still fails in the same way.

@@ -66,7 +66,8 @@ pub struct World {
 impl World {
     pub fn new(setup: Setup) -> Self {
         let mut history = History::default();
-        history.has_one_value = matches!(setup.subject, Subject::Values(policy) if policy != Policy::KeepSiblings);
+        history.has_one_value =
+            matches!(setup.subject, Subject::Values(policy) if policy != Policy::KeepSiblings);
         history.names_remembered = setup.names_max;
         history.retries_remembered = setup.retries_max;
         Self {

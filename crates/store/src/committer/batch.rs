@@ -49,10 +49,11 @@ impl<'a> Batch<'a> {
             Err(refused) => return Ok(Err(refused)),
         };
         if now != record.now {
-            let encode = |now| match record.before.as_ref().and_then(|before| encode_record_amendment(before, now)) {
-                Some(delta) => Ok(delta.into()),
-                None => encode_or_log(key, &disk_key, now),
-            };
+            let encode =
+                |now| match record.before.as_ref().and_then(|before| encode_record_amendment(before, now)) {
+                    Some(delta) => Ok(delta.into()),
+                    None => encode_or_log(key, &disk_key, now),
+                };
             let encoded = now.as_ref().map(encode).transpose()?;
             self.record_bytes -= bytes(record);
             record.encoded = encoded;
@@ -72,7 +73,10 @@ impl<'a> Batch<'a> {
 
     /// Returns whether the batch holds just a delta for `key`.
     pub fn has_delta(&self, key: &Key) -> bool {
-        self.records.get(&encode_key(key)).and_then(|record| record.encoded.as_deref()).is_some_and(is_amendment)
+        self.records
+            .get(&encode_key(key))
+            .and_then(|record| record.encoded.as_deref())
+            .is_some_and(is_amendment)
     }
 
     pub fn record_bytes(&self) -> u64 {

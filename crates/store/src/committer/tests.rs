@@ -185,7 +185,11 @@ fn a_failed_commit_leaves_its_batch_in_doubt_and_fails_all_that_follow() {
     let (_dir, opened) = new_store(directory());
     opened.faults().fail_commits();
     let done = run_committer(&opened, vec![(key("alice"), put(1, b"milk")), (key("bob"), put(2, b"bread"))]);
-    assert!(done[..2].iter().all(|completion| matches!(completion, StorageCompletion::Applied { result: Ok(Ok(_)), .. })));
+    assert!(
+        done[..2]
+            .iter()
+            .all(|completion| matches!(completion, StorageCompletion::Applied { result: Ok(Ok(_)), .. }))
+    );
     assert_eq!(done[2..], [StorageCompletion::SyncFailed], "neither refused nor durable");
     assert_eq!(run_committer(&opened, vec![(key("alice"), put(3, b"milk"))]), [failed(1)]);
 }

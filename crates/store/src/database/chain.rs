@@ -71,8 +71,9 @@ impl StoredValue {
             Self::Full(value) => return value,
             Self::Chain(chain) => chain,
         };
-        let record =
-            chain.decode().inspect_err(|damage| tracing::error!(%damage, "a record's delta chain is corrupt"));
+        let record = chain
+            .decode()
+            .inspect_err(|damage| tracing::error!(%damage, "a record's delta chain is corrupt"));
         let encoded = record.ok().and_then(|record| encode_with_checksum(&chain.pieces.key, &record).ok());
         Bytes::from(encoded.unwrap_or_default()).into()
     }

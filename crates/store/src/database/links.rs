@@ -68,8 +68,7 @@ impl Links {
         let mut links = Vec::new();
         while let Some((base, rest)) = bytes.split_first_chunk() {
             let (length, rest) = rest.split_first_chunk()?;
-            let (delta, rest) =
-                rest.split_at_checked(usize::try_from(u32::from_le_bytes(*length)).ok()?)?;
+            let (delta, rest) = rest.split_at_checked(usize::try_from(u32::from_le_bytes(*length)).ok()?)?;
             links.push(Link { base: u64::from_le_bytes(*base), delta: delta.into() });
             bytes = rest;
         }

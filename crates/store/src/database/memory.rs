@@ -146,7 +146,12 @@ impl Maps {
     }
 
     /// Applies the links of batch `sequence` that follow the stored record. Returns `false` if none do.
-    pub fn apply_links(&mut self, sequence: u64, Links { key, links }: Links, last_snapshot: Option<u64>) -> bool {
+    pub fn apply_links(
+        &mut self,
+        sequence: u64,
+        Links { key, links }: Links,
+        last_snapshot: Option<u64>,
+    ) -> bool {
         let Some((written, Some(stored))) = self.latest(Keyspace::Records, &key) else { return false };
         let Some(first) = links.iter().position(|link| link.base == written) else { return false };
         // A snapshot that keeps the earlier value shares it with the new one.
@@ -206,7 +211,8 @@ impl Maps {
         if is_empty(range) {
             return Vec::new();
         }
-        let visible = |key: &Slice, versions: &Versions| Some((key.clone(), versions.as_of(sequence)?.clone()));
+        let visible =
+            |key: &Slice, versions: &Versions| Some((key.clone(), versions.as_of(sequence)?.clone()));
         self.keyspaces[keyspace as usize].range(range, entries_max, visible)
     }
 }

@@ -143,10 +143,7 @@ impl<'a> Opening<'a> {
 
     /// Replaces a keyspace other than the records with an empty one.
     fn replace_tree(&mut self, keyspace: Keyspace) -> Result<Tree, EngineError> {
-        tracing::error!(
-            keyspace = keyspace.name(),
-            "an index is damaged; rebuilding it from the records"
-        );
+        tracing::error!(keyspace = keyspace.name(), "an index is damaged; rebuilding it from the records");
         self.repairs += 1;
         if keyspace == Keyspace::Meta {
             // The commit count, by which peers recognize this store, is lost.
@@ -223,7 +220,9 @@ pub fn read_journal(path: &Path, in_tables: [u64; KEYSPACES.len()]) -> Result<Re
     let (journal, found) = Journal::open(Directory::new(path), flushed, salt()?, take)?;
     match unreadable {
         // The batch's checksum is valid, so this is not ordinary journal damage.
-        Some(sequence) => Err(EngineError::damaged(path, format!("batch {sequence} of its journal is malformed"))),
+        Some(sequence) => {
+            Err(EngineError::damaged(path, format!("batch {sequence} of its journal is malformed")))
+        }
         None => Ok(Replay { recent, journal, found, removals, has_lost_base }),
     }
 }

@@ -201,7 +201,8 @@ impl Removals {
     ) -> Result<(), EngineError> {
         let old_bytes = self.header().file_bytes;
         let entries = entries(Box::new(read_entries(&self.path, old_bytes)));
-        let within = |removal: Removal| Removal { sequence: removal.sequence.min(last.saturating_add(1)), ..removal };
+        let within =
+            |removal: Removal| Removal { sequence: removal.sequence.min(last.saturating_add(1)), ..removal };
         let mut file = write_temporary(&self.path, entries.map(|entry| entry.map(within)))?;
         let mut header = lock(&self.header);
         if header.file_bytes > old_bytes {

@@ -100,7 +100,8 @@ impl Engine {
         RecordChange { key, before, now, .. }: &RecordChange,
     ) {
         // If only the hints have changed, the index entries stay the same.
-        let [old, new] = [before, now].map(|record| record.as_ref().map(|record| (&record.siblings, record.stamp)));
+        let [old, new] =
+            [before, now].map(|record| record.as_ref().map(|record| (&record.siblings, record.stamp)));
         if old == new {
             return;
         }

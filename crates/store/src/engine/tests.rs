@@ -121,8 +121,9 @@ fn damaged_blocks_are_found_soon_after_the_start_and_only_their_records_are_lost
         let (dir, store) = create_damaged_directory(record, "records", places);
         let opened = Store::open(dir.path(), &identity()).expect("opening does not read data blocks");
         let (sender, done) = mpsc::channel();
-        let store_that_fails =
-            opened.start(PARTITIONS, move |done| done.into_iter().for_each(|completion| drop(sender.send(completion))));
+        let store_that_fails = opened.start(PARTITIONS, move |done| {
+            done.into_iter().for_each(|completion| drop(sender.send(completion)));
+        });
         let is_reported = done.iter().any(|completion| completion == StorageCompletion::SyncFailed);
         assert!(is_reported, "the scrub finds damage that no request has read");
         drop(store_that_fails);
@@ -161,8 +162,9 @@ fn check_that_deleted_values_stay_deleted(is_flushed: bool, damage: impl Fn(&Pat
     let open = || Store::open(dir.path(), &identity());
     let opened =
         open().or_else(|_| Store::rebuild(dir.path(), &identity()).and_then(|_| open())).expect("repaired");
-    let is_found =
-        |n: &u64| opened.engine.read(&key(*n)).expect("readable").is_some_and(|record| record.siblings.is_found());
+    let is_found = |n: &u64| {
+        opened.engine.read(&key(*n)).expect("readable").is_some_and(|record| record.siblings.is_found())
+    };
     assert_eq!(
         Vec::from_iter((0..40).filter(is_found)),
         Vec::from_iter([11, 13, 15, 17].into_iter().chain(19..40))
@@ -276,7 +278,8 @@ fn a_start_looks_for_damage_that_a_commit_has_hit() {
     let disk_key = encode_key(&key(1)).to_vec();
     opened.tamper("records", |records| records.get_mut(&disk_key).expect("stored")[20] ^= 1);
     let (sender, done) = mpsc::channel();
-    let store = opened.start(PARTITIONS, move |done| done.into_iter().for_each(|completion| drop(sender.send(completion))));
+    let store = opened
+        .start(PARTITIONS, move |done| done.into_iter().for_each(|completion| drop(sender.send(completion))));
     let store = store.expect("threads");
     let update = Update::Salvage { siblings: Siblings::default(), policy: Policy::KeepSiblings };
     store.submit(StorageRequest { ticket: Ticket(1), op: StorageOp::Apply { key: key(1), update } });

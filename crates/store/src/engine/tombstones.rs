@@ -28,7 +28,9 @@ impl Engine {
         match self.build_tombstones() {
             Ok(0) => {}
             Ok(found) => tracing::info!(found, "built the tombstone index"),
-            Err(error) => tracing::error!(%error, "the tombstone index is incomplete; unindexed tombstones are kept"),
+            Err(error) => {
+                tracing::error!(%error, "the tombstone index is incomplete; unindexed tombstones are kept");
+            }
         }
     }
 

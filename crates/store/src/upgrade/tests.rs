@@ -69,7 +69,8 @@ fn tables_and_journal_are_converted() {
 /// Returns the last file of the old journal, and the length of its content.
 fn last_journal_file(database: &Path) -> (PathBuf, usize) {
     let files = fs::read_dir(database).expect("a directory").map(|entry| entry.expect("an entry").path());
-    let journal = files.filter(|path| path.extension().is_some_and(|extension| extension == "jnl")).max().expect("one");
+    let journal =
+        files.filter(|path| path.extension().is_some_and(|extension| extension == "jnl")).max().expect("one");
     let bytes = fs::read(&journal).expect("readable");
     (journal, bytes.iter().rposition(|byte| *byte != 0).expect("written") + 1)
 }

@@ -75,7 +75,8 @@ fn try_images(
     require_strace();
     // If the test fails, its log shows what damage the store found.
     _ = tracing_subscriber::fmt().with_test_writer().with_max_level(tracing::Level::WARN).try_init();
-    let images = std::env::var("CARTWHEEL_CRASH_IMAGES").map_or(IMAGES, |value| value.parse().expect("a number"));
+    let images =
+        std::env::var("CARTWHEEL_CRASH_IMAGES").map_or(IMAGES, |value| value.parse().expect("a number"));
     let mut last: Option<Image> = None;
     for round in 0..images.div_ceil(images_per_recording) {
         let mut random = RandomSource(round as u64 ^ 1 << 32);

@@ -27,7 +27,8 @@ fn find_in_journal(dir: &Path, text: &str) -> Vec<(PathBuf, usize)> {
     let mut found = Vec::new();
     for file in files.filter(|file| file.extension().is_some_and(|extension| extension == "wal")) {
         let bytes = fs::read(&file).expect("readable");
-        let positions = bytes.windows(text.len()).enumerate().filter(|(_, window)| *window == text.as_bytes());
+        let positions =
+            bytes.windows(text.len()).enumerate().filter(|(_, window)| *window == text.as_bytes());
         found.extend(positions.map(|(at, _)| (file.clone(), at)));
     }
     found.sort();

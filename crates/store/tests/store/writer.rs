@@ -110,12 +110,15 @@ impl Promises {
                 }
                 let siblings = store.read(&key(&name)).expect("readable");
                 let expected = if is_delete(ticket) { vec![] } else { vec![name.clone()] };
-                assert!(!siblings.is_empty() && values(&siblings) == expected, "{name} of {through} is missing");
+                assert!(
+                    !siblings.is_empty() && values(&siblings) == expected,
+                    "{name} of {through} is missing"
+                );
             }
             let candidates = (1..=through + IN_FLIGHT).map(|ticket| key(&name(*boot, ticket)));
-            tombstones.extend(
-                candidates.filter(|key| store.read(key).is_ok_and(|siblings| !siblings.is_empty() && !siblings.is_found())),
-            );
+            tombstones.extend(candidates.filter(|key| {
+                store.read(key).is_ok_and(|siblings| !siblings.is_empty() && !siblings.is_found())
+            }));
         }
         tombstones.sort();
         let all_tombstones = store.tombstones();

@@ -46,7 +46,8 @@ pub fn encode_record_amendment(before: &Record, now: &Record) -> Option<Vec<u8>>
 pub fn decode_amended_record(before: &Record, delta: &Bytes) -> Result<Record, DecodeError> {
     let (rest, values) = decode_delta(delta)?;
     let bases = || large_values(&before.siblings).map(|(_, base)| base);
-    let values: Vec<_> = values.into_iter().map(|value| decode_value(value, bases())).collect::<Result<_, _>>()?;
+    let values: Vec<_> =
+        values.into_iter().map(|value| decode_value(value, bases())).collect::<Result<_, _>>()?;
     let record = decode_record(rest)?;
     Ok(Record { siblings: with_large_values(&record.siblings, &values), ..record })
 }

@@ -11,8 +11,8 @@ use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
 use cartwheel_core::version::{Actor, Dot, Siblings};
 
 use super::{
-    decode_delta, decode_value, encode_difference, has_large_value, is_amendment, large_values,
-    put_delta, with_large_values, without_large_values,
+    decode_delta, decode_value, encode_difference, has_large_value, is_amendment, large_values, put_delta,
+    with_large_values, without_large_values,
 };
 use crate::error::DecodeError;
 use crate::large_cache::LargeCache;

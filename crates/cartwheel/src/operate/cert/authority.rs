@@ -201,13 +201,23 @@ mod tests {
             (foreign_authority(|params| params.not_after = params.not_before), "a", "has expired"),
             (foreign_authority(|params| params.not_before = params.not_after), "a", "not valid yet"),
             (foreign_authority(|params| params.is_ca = IsCa::ExplicitNoCa), "a", "may not sign"),
-            (foreign_authority(|params| params.key_usages = vec![KeyUsagePurpose::CrlSign]), "a", "may not sign"),
             (
-                foreign_authority(|params| params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth]),
+                foreign_authority(|params| params.key_usages = vec![KeyUsagePurpose::CrlSign]),
+                "a",
+                "may not sign",
+            ),
+            (
+                foreign_authority(|params| {
+                    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+                }),
                 "a",
                 "servers",
             ),
-            (foreign_authority(|params| params.distinguished_name.push(DnType::CommonName, "n1")), "a", "same name"),
+            (
+                foreign_authority(|params| params.distinguished_name.push(DnType::CommonName, "n1")),
+                "a",
+                "same name",
+            ),
             (foreign_authority(only_example), "a.example", "would not verify"),
             (foreign_authority(|_| {}), "a.example.", "would not verify"),
         ] {

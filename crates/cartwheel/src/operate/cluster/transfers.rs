@@ -118,8 +118,11 @@ impl Transfers {
 
 fn waits_for(survey: &Survey, nodes: &[NodeTransfers]) -> Vec<String> {
     let ring = &survey.cluster.ring;
-    let members =
-        survey.cluster.members.iter().filter(|member| ["member", "leaving"].contains(&member.status.as_str()));
+    let members = survey
+        .cluster
+        .members
+        .iter()
+        .filter(|member| ["member", "leaving"].contains(&member.status.as_str()));
     let wait = |member: &MemberReport| {
         let name = &member.name;
         let node = nodes.iter().find(|node| node.node == member.name)?;
@@ -129,7 +132,9 @@ fn waits_for(survey: &Survey, nodes: &[NodeTransfers]) -> Vec<String> {
         Some(if is_missing {
             format!("{name} does not answer: start it, or `remove` it if it is dead{alternative}")
         } else if member.seen == "down" {
-            format!("{name} is running but unreachable from other members: check the network between them{alternative}")
+            format!(
+                "{name} is running but unreachable from other members: check the network between them{alternative}"
+            )
         } else if !member.knows_ring {
             format!("{name} has not confirmed epoch {}", ring.epoch)
         } else if node.fetched < node.to_fetch {

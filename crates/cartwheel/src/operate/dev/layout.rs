@@ -77,7 +77,10 @@ pub fn add(dir: &Path) -> Result<(Node, SocketAddr), String> {
         return Err(refusal(dir, "there is no cluster; specify the directory used by `cartwheel dev`"));
     }
     if existing == NODES_MAX {
-        let why = format!("holds {existing} nodes; nodes can only be added to a cluster of 1 to {} nodes", NODES_MAX - 1);
+        let why = format!(
+            "holds {existing} nodes; nodes can only be added to a cluster of 1 to {} nodes",
+            NODES_MAX - 1
+        );
         return Err(refusal(dir, &why));
     }
     let file = load(&first)?;

@@ -97,10 +97,7 @@ async fn route(server: Arc<Server>, request: Request<Incoming>) -> Result<(&'sta
         .is_some_and(|host| header(ORIGIN).is_none_or(|origin| origin.strip_prefix("http://") == Some(host)));
     let Some(name) = head.uri.path().strip_prefix(&server.prefix).filter(|_| is_own).map(str::to_owned)
     else {
-        return Err((
-            StatusCode::FORBIDDEN,
-            "Open the full URL printed by `cartwheel explore`.".into(),
-        ));
+        return Err((StatusCode::FORBIDDEN, "Open the full URL printed by `cartwheel explore`.".into()));
     };
     let missing = || (StatusCode::NOT_FOUND, "There is no such page.".to_owned());
     if head.method != Method::POST {
@@ -113,7 +110,7 @@ async fn route(server: Arc<Server>, request: Request<Incoming>) -> Result<(&'sta
     let body = Limited::new(body, BODY_BYTES_MAX).collect().await.map_err(|error| bad(error.to_string()))?;
     let question = serde_json::from_slice(&body.to_bytes()).map_err(|error| bad(error.to_string()))?;
     let answer = tokio::task::spawn_blocking(move || server.explorer.answer(&name, &question)).await;
-    let answer = answer
-        .map_err(|panic| (StatusCode::INTERNAL_SERVER_ERROR, format!("The run panicked: {panic}")))?;
+    let answer =
+        answer.map_err(|panic| (StatusCode::INTERNAL_SERVER_ERROR, format!("The run panicked: {panic}")))?;
     Ok(("application/json", answer.map_err(bad)?.ok_or_else(missing)?.into()))
 }

@@ -51,7 +51,8 @@ impl ComparisonArgs {
         let Some(combinations) = Combinations::of(frame) else { return Ok(()) };
         let quantities = self.quantities(frame, &USUAL_COLUMNS)?;
         if !self.column.is_empty() {
-            let means = combinations.table(0, &quantities, |runs, quantity| Some(quantity.estimate(runs)?.to_string()));
+            let means = combinations
+                .table(0, &quantities, |runs, quantity| Some(quantity.estimate(runs)?.to_string()));
             print_line(&format!("\nmeans over the seeds, with 95 % confidence intervals:\n{means}"));
         }
         if let [first, _, ..] = combinations.runs[..] {
@@ -86,8 +87,9 @@ impl<'a> Quantity<'a> {
         let position = |name: &str| {
             numbers().find(|(_, column)| column.name == name).map(|(index, _)| index).ok_or_else(|| {
                 let similarity = |column: &Column| strsim::jaro_winkler(name, &column.name);
-                let nearest =
-                    numbers().map(|(_, column)| column).max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
+                let nearest = numbers()
+                    .map(|(_, column)| column)
+                    .max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
                 let nearest = nearest.map_or("", |column| &column.name);
                 format!("--column {name}: no such numeric column; the closest match is {nearest}")
             })

@@ -134,7 +134,9 @@ fn add_measurements(all: &mut Vec<Measure>) {
         Measure::new("gap_us", Kind::Int, |report| report.measurements.gap_us.into()),
         Measure::count("conflicts", |report| report.measurements.conflicts),
         Measure::new("elections", Kind::Int, |report| report.measurements.elections.into()),
-        Measure::new("linearizable_broken", Kind::Int, |report| violations(report.oracles.get(Report::LINEARIZABLE))),
+        Measure::new("linearizable_broken", Kind::Int, |report| {
+            violations(report.oracles.get(Report::LINEARIZABLE))
+        }),
         bytes_measure(Traffic::Log),
     ]);
     all.extend(Service::ALL.iter().map(|service| {
@@ -143,7 +145,9 @@ fn add_measurements(all: &mut Vec<Measure>) {
         })
     }));
     all.push(Measure::new("converge_broken", Kind::Int, |report| violations(report.oracles.get("Converge"))));
-    all.push(Measure::new("false_suspicions", Kind::Int, |report| report.measurements.false_suspicions.into()));
+    all.push(Measure::new("false_suspicions", Kind::Int, |report| {
+        report.measurements.false_suspicions.into()
+    }));
 }
 
 fn bytes_measure(traffic: Traffic) -> Measure {

@@ -52,11 +52,8 @@ fn warn_of_several_builds(frame: &Frame) {
 fn merge(inputs: &[Input]) -> Result<Frame, String> {
     check_column_names(inputs)?;
     let metadata = common_metadata(inputs)?;
-    let model = inputs
-        .iter()
-        .find(|input| !input.metadata.is_empty())
-        .or(inputs.first())
-        .ok_or("no input tables")?;
+    let model =
+        inputs.iter().find(|input| !input.metadata.is_empty()).or(inputs.first()).ok_or("no input tables")?;
     if model.position(RUN).is_none() {
         return Err(format!("{}: no integer column `{RUN}`", model.path.display()));
     }

@@ -37,7 +37,8 @@ pub struct Plan {
 impl Plan {
     /// Loads the scenario for every combination up front, so that an invalid setting is not discovered hours later.
     pub fn new(paths: &[PathBuf], varied: &[VariedSetting], seeds: Range<u64>) -> Result<Self, String> {
-        let is_repeated = |&index: &usize| varied[..index].iter().any(|other| other.path() == varied[index].path());
+        let is_repeated =
+            |&index: &usize| varied[..index].iter().any(|other| other.path() == varied[index].path());
         if let Some(twice) = (1..varied.len()).find(is_repeated) {
             return Err(format!("--vary {}: specified twice", varied[twice].path()));
         }

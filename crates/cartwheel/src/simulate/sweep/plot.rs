@@ -130,7 +130,9 @@ impl PlotArgs {
         let (x_label, x, places) = combinations.horizontal_axis();
         let has_names = matches!(x, Scale::Names(_));
         if has_names && self.log.contains(&Axis::X) {
-            return Err(format!("--log x: the values of \"{x_label}\" are not all numbers; omit this option"));
+            return Err(format!(
+                "--log x: the values of \"{x_label}\" are not all numbers; omit this option"
+            ));
         }
         let unknown = Estimate { mean: f64::NAN, margin: None };
         let estimates: Vec<_> =

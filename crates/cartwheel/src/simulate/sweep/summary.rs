@@ -9,7 +9,8 @@ pub fn summary(frame: &Frame) -> Option<Table> {
     let run = frame.position(RUN)?;
     let seed = frame.position("seed")?;
     let settings = run + 1..seed;
-    let mut header: Vec<&str> = frame.columns[settings.clone()].iter().map(|column| column.name.as_str()).collect();
+    let mut header: Vec<&str> =
+        frame.columns[settings.clone()].iter().map(|column| column.name.as_str()).collect();
     header.extend(["runs", "green", "availability", "lost writes", "stale reads", "stale"]);
     header.extend(["get p99 ms", "put p99 ms"]);
     let mut table = Table::new(header);

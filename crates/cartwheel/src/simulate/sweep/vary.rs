@@ -225,7 +225,8 @@ fn list(text: &str) -> Result<(Vec<Option<String>>, Vec<Value>), String> {
     let mut values = Vec::new();
     for item in split(text) {
         let is_name = |name: &str| {
-            !name.trim().is_empty() && name.chars().all(|letter| letter.is_alphanumeric() || " _-+%".contains(letter))
+            !name.trim().is_empty()
+                && name.chars().all(|letter| letter.is_alphanumeric() || " _-+%".contains(letter))
         };
         let named = item.split_once('=').filter(|(name, _)| is_name(name));
         let name = named.map(|(name, _)| name.trim().to_owned());

@@ -89,12 +89,12 @@ fn by_vector_clock(
                 put.lane,
                 put.at()
             ),
-        )
+        );
     } else {
         cause.tell(
             coordinator,
             format!("{node} coordinated {new} at {at}, and the context of its client did not cover {old}"),
-        )
+        );
     }
     None
 }

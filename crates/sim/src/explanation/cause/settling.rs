@@ -26,7 +26,7 @@ pub fn diverged(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opti
         .unwrap_or_default();
     match violation.at_ns {
         None => {
-            cause.tell(last, format!("The copies of {key} still differ at the convergence deadline{copies}"))
+            cause.tell(last, format!("The copies of {key} still differ at the convergence deadline{copies}"));
         }
         Some(_) => cause.tell(last, trail.summary.clone()),
     }

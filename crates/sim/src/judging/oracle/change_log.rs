@@ -141,12 +141,13 @@ impl ChangeLog {
         };
         let sum_of = |path| shown.sums.get(path).copied().unwrap_or(0);
         problems.extend(self.increments.keys().filter_map(|path| expected.check_sum(path, sum_of(path))));
-        let is_back =
-            |version: &&Version| matches!(version.value, Value::DataType(_)) && !expected.may_show(&[], version.dot);
+        let is_back = |version: &&Version| {
+            matches!(version.value, Value::DataType(_)) && !expected.may_show(&[], version.dot)
+        };
         let back = state.versions().iter().filter(is_back);
-        problems.extend(
-            back.map(|version| format!("has the version {}, which an acknowledged delete had seen", version.dot)),
-        );
+        problems.extend(back.map(|version| {
+            format!("has the version {}, which an acknowledged delete had seen", version.dot)
+        }));
         problems
     }
 }
@@ -192,7 +193,8 @@ impl<'a> Expected<'a> {
     }
 
     fn may_be_gone(&self, path: &[Part], dot: Dot) -> bool {
-        self.log.expired.contains(dot) || self.removes_of(path).any(|removes| removes.seen_by_any.contains(dot))
+        self.log.expired.contains(dot)
+            || self.removes_of(path).any(|removes| removes.seen_by_any.contains(dot))
     }
 
     fn must_show(&self, path: &[Part], dot: Dot) -> bool {

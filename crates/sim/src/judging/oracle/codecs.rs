@@ -131,10 +131,7 @@ mod tests {
             check(origin, "a number", &Some(7), decoded, &mut findings);
         }
         let [changed, unreadable] = findings.examples(Promise::CodecTruth) else { panic!("{findings:?}") };
-        assert_eq!(
-            changed,
-            "a number of n2 at 0.000 s has `Some(7)` before encoding, and `None` afterwards"
-        );
+        assert_eq!(changed, "a number of n2 at 0.000 s has `Some(7)` before encoding, and `None` afterwards");
         assert!(unreadable.contains("cannot be decoded"), "{unreadable}");
     }
 }

@@ -52,8 +52,9 @@ impl ContextOracle {
             .versions()
             .iter()
             .filter(|version| version.value == Value::Tombstone && !after.versions().contains(version));
-        let spent =
-            gone.filter_map(|version| truth.of_version(version).filter(|write| version.has_expired() || is_stamped(*write)));
+        let spent = gone.filter_map(|version| {
+            truth.of_version(version).filter(|write| version.has_expired() || is_stamped(*write))
+        });
         let mut unread = spent.filter(|write| !truth.is_among(*write, &truth.known_in(after))).peekable();
         unread.peek()?;
         let spent = truth.known_to(unread);

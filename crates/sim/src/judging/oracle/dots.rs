@@ -78,9 +78,7 @@ impl DotOracle {
                 .detail(format!("that actor's counter was at {before}"));
             findings.add(Promise::ClockMonotone, facts, || {
                 let at = seconds(at_ns);
-                format!(
-                    "{node} issued {dot} for {key} at {at}, but that actor's counter was at {before}"
-                )
+                format!("{node} issued {dot} for {key} at {at}, but that actor's counter was at {before}")
             });
         }
         let Actor { node: owner, store, boot, .. } = dot.actor;
@@ -137,7 +135,9 @@ mod tests {
     fn counting_by_one_is_allowed() {
         let findings = check_dots(START, &[(dot(1, 1), 1), (dot(1, 2), 2), (dot(1, 3), 3)]);
         assert!(
-            [Promise::DotUnique, Promise::ClockMonotone].iter().all(|promise| findings.examples(*promise).is_empty())
+            [Promise::DotUnique, Promise::ClockMonotone]
+                .iter()
+                .all(|promise| findings.examples(*promise).is_empty())
         );
     }
 

@@ -30,8 +30,9 @@ impl Oracle {
         let existing = NodeIndex::all(snapshot.processes.len())
             .zip(snapshot.processes)
             .filter(|(_, process)| process.exists);
-        let lost_ns = existing
-            .map(|(node, process)| self.known.losses.disk_lost_ns(node.id()).filter(|_| process.node.is_none()));
+        let lost_ns = existing.map(|(node, process)| {
+            self.known.losses.disk_lost_ns(node.id()).filter(|_| process.node.is_none())
+        });
         // All nodes are down, and got stale or empty disks at the same moment.
         if let [Some(_)] = Vec::from_iter(BTreeSet::from_iter(lost_ns))[..] {
             self.known.reaped_tombstones.on_rollback();

@@ -196,7 +196,8 @@ fn a_write_without_a_ttl_may_expire_only_as_an_attempt_of_a_retried_request() {
 fn a_restored_disk_with_the_latest_ring_is_no_rival() {
     let excuse = |saved: fn(&Ring) -> Option<&Ring>| {
         Fixture::new().excuse_of_stale_get(|fixture| {
-            fixture.at(20, |oracle, now| oracle.overlap.on_ring_changed(now, NodeId(1), &mut oracle.findings));
+            fixture
+                .at(20, |oracle, now| oracle.overlap.on_ring_changed(now, NodeId(1), &mut oracle.findings));
             fixture.oracle.overlap.on_disk_restored(saved(&fixture.ring));
         })
     };

@@ -104,14 +104,16 @@ impl HandoffOracle {
     ) {
         findings.count(Promise::HandoffSafe, 1);
         let superseded = snapshot.superseded_by(removal.state);
-        let has_left = |holder| snapshot.status(removal.node).is_some_and(|status| status.cluster().is_gone(holder));
+        let has_left =
+            |holder| snapshot.status(removal.node).is_some_and(|status| status.cluster().is_gone(holder));
         let fence = |holder| snapshot.status(holder).map(|status| status.cluster().fence);
         let serves = |holder| {
             snapshot.status(holder).is_some_and(|status| status.serves())
                 && !has_left(holder)
                 && fence(holder) >= fence(removal.node)
         };
-        let counts = |holder: NodeId| holder != removal.node && (!outdated_disks.contains(&holder) || serves(holder));
+        let counts =
+            |holder: NodeId| holder != removal.node && (!outdated_disks.contains(&holder) || serves(holder));
         for (holder, held) in snapshot.copies(removal.key).filter(|(holder, _)| counts(*holder)) {
             let is_older =
                 |write: &WriteId| snapshot.truth.is_among(*write, &superseded) && !may_return(*write);

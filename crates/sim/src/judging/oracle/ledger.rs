@@ -112,8 +112,8 @@ impl LedgerOracle {
                 pending.absent = if is_current { entry & !account.imported } else { 0 };
             }
             Intent::Import(exported, Outcome::Imported | Outcome::Undeleted) => {
-                claims.absent = claims.absent & !exported;
-                account.imported = account.imported | exported;
+                claims.absent &= !exported;
+                account.imported |= exported;
                 // If a value still exists somewhere, the import may race with an in-flight delete.
                 let is_deleted = !account.is_in_doubt && !snapshot.all_copies(key).any(Siblings::is_found);
                 let is_whole =
@@ -160,7 +160,8 @@ impl LedgerOracle {
             account.on_merge(siblings);
         }
         let Some(write) = update.write() else { return };
-        let applied_again = account.claims.absent & account.repeated & entries::of(after) & !entries::of(before);
+        let applied_again =
+            account.claims.absent & account.repeated & entries::of(after) & !entries::of(before);
         if applied_again != 0 {
             findings.exempt(Exemption::RepeatedByClient);
             account.claims.absent &= !applied_again;

@@ -54,8 +54,7 @@ impl LinkOracle {
         }
         // A delta of a large set may or may not count as small.
         let is_delta = AmendmentWriter::amends(message);
-        let bytes =
-            if is_delta { self.limits.small_bytes_max } else { encode_message(message).len() as u64 };
+        let bytes = if is_delta { self.limits.small_bytes_max } else { encode_message(message).len() as u64 };
         if bytes > self.limits.small_bytes_max {
             return None;
         }

@@ -173,7 +173,10 @@ impl ListingOracle {
             findings.add(Promise::ListingTruth, facts, || {
                 let from = seconds(running.began_ns);
                 let to = seconds(snapshot.at_ns);
-                format!("{node} ran a listing from {from} to {to} ({:?}), and the result {what}", running.query)
+                format!(
+                    "{node} ran a listing from {from} to {to} ({:?}), and the result {what}",
+                    running.query
+                )
             });
         };
         if !is_in_order {

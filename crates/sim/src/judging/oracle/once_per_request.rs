@@ -163,15 +163,17 @@ let before = seconds(before);
                             < self.retries_max.map_or(RETRIES_MIN, |max| max as usize))
             })
         };
-        state.versions().iter().filter(|version| state.versions().len() > 1 && !version.has_expired()).find_map(
-            |version| {
+        state
+            .versions()
+            .iter()
+            .filter(|version| state.versions().len() > 1 && !version.has_expired())
+            .find_map(|version| {
                 let attempts = self.numbered.get(&version.request)?;
                 let own =
                     attempts.iter().find(|(dot, _)| *dot == version.dot).map_or(0, |(_, number)| *number);
                 let (later, _) = attempts.iter().find(|(dot, number)| *number > own && remembers(*dot))?;
                 Some((version.dot, *later))
-            },
-        )
+            })
     }
 
     /// Returns whether `request` was applied twice because its client retried it.

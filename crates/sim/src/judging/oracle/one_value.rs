@@ -84,7 +84,11 @@ impl OneValueBuckets {
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) {
         for (bucket, period) in &mut self.periods {
             let key = Key::new(bucket, b"any");
-            let mut statuses = snapshot.processes.iter().filter(|process| !process.is_gone()).map(|process| process.status());
+            let mut statuses = snapshot
+                .processes
+                .iter()
+                .filter(|process| !process.is_gone())
+                .map(|process| process.status());
             let is_open = *period.end() == u64::MAX;
             let keeps_one = statuses.any(|status| {
                 status.map_or(is_open, |status| {

@@ -60,7 +60,9 @@ impl OperatorActOracle {
     pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, losses: &Losses, findings: &mut Findings) {
         // A run that did not settle is reported elsewhere.
         let mut serving = snapshot.statuses().filter(cartwheel_core::Status::serves);
-        let Some(last) = serving.next().map(|status| status.cluster()).filter(|cluster| cluster.ring.phase().is_none()) else {
+        let Some(last) =
+            serving.next().map(|status| status.cluster()).filter(|cluster| cluster.ring.phase().is_none())
+        else {
             return;
         };
         let is_lost = |node: NodeId| {
@@ -92,8 +94,10 @@ impl OperatorActOracle {
 
     fn find_lost_action(&self, saved: &Cluster, last: &Cluster) -> Option<&'static str> {
         let lacks_props = saved.props.iter().any(|(bucket, props)| last.props.get(bucket) < Some(props));
-        let lacks_type =
-            saved.types.iter().any(|(name, acked)| last.types.get(name).map(|kept| &kept.props) < Some(&acked.props));
+        let lacks_type = saved
+            .types
+            .iter()
+            .any(|(name, acked)| last.types.get(name).map(|kept| &kept.props) < Some(&acked.props));
         let may_stay = |node: NodeId| {
             let has_begun_to_leave =
                 last.members.get(&node).is_some_and(|member| member.status == MemberStatus::Leaving);

@@ -164,7 +164,9 @@ mod tests {
     fn homes_must_use_all_zones() {
         let mut cluster = Cluster::new_node(&Ring::new(&[1, 2].map(NodeId), 8, 2).unwrap(), 2);
         for (node, zone) in [(1, 1), (2, 1), (3, 2)] {
-            cluster.members.update(NodeId(node), |member| member.share.value = crate::scenario::share(1, zone));
+            cluster
+                .members
+                .update(NodeId(node), |member| member.share.value = crate::scenario::share(1, zone));
         }
         let find = |homes: [u64; 4]| find_crowded_zone(&cluster, &homes.map(NodeId).repeat(4));
         assert_eq!(find([1, 3, 3, 2]), None);

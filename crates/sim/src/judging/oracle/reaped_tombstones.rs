@@ -151,9 +151,7 @@ mod tests {
     fn a_version_may_not_return_after_all_nodes_have_reaped_its_tombstone() {
         assert_eq!(
             check_merge(1, &[]),
-            [
-                "w1 of b/k reached n3 at 0.002 s: it had been deleted, and all nodes had reaped the tombstone"
-            ]
+            ["w1 of b/k reached n3 at 0.002 s: it had been deleted, and all nodes had reaped the tombstone"]
         );
         assert_eq!(check_merge(2, &[]), [] as [&str; 0], "the tombstone itself may, and is reaped again");
     }

@@ -84,7 +84,7 @@ impl RingConvergeOracle {
             let facts = found(ViolationKind::StorePutAside, node, snapshot.at_ns);
             findings.add(Promise::RingConverge, facts, || {
                 let at = seconds(snapshot.at_ns);
-let boots = disk.boots;
+                let boots = disk.boots;
                 format!(
                     "at {at}, {node} quarantines its store, whose boot count is {boots}, although \
                      there is no newer copy of it"

@@ -134,7 +134,8 @@ impl Oracle {
         let is_old = self.outdated_disks.contains(&node.id());
         // Another stale disk may also send back what it received from this one.
         let has_other_copy = is_old && self.restored_writes.keys().any(|other| *other != node);
-        let is_shared = |write| has_other_copy && self.restored_writes.values().any(|held| held.contains(&write));
+        let is_shared =
+            |write| has_other_copy && self.restored_writes.values().any(|held| held.contains(&write));
         let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
         let is_excused = |write| may_return(write) || is_shared(write);
         let states = (incoming, if is_old { incoming } else { after });
@@ -166,9 +167,7 @@ impl Oracle {
             let facts = found(ViolationKind::Other, node.id(), snapshot.at_ns).key(key);
             self.findings.add(Promise::OncePerRequest, facts, || {
                 let at = seconds(snapshot.at_ns);
-                format!(
-                    "{node} holds {earlier} of {key} at {at}, although it has seen its retry {later}"
-                )
+                format!("{node} holds {earlier} of {key} at {at}, although it has seen its retry {later}")
             });
         }
     }

@@ -150,7 +150,10 @@ impl Cluster<'_, '_> {
 
     /// Returns whether this bucket type is active on any running node.
     pub fn has_type(&self, name: &[u8]) -> bool {
-        self.0.nodes.iter().any(|process| process.status().is_some_and(|status| status.cluster().has_type(name)))
+        self.0
+            .nodes
+            .iter()
+            .any(|process| process.status().is_some_and(|status| status.cluster().has_type(name)))
     }
 
     /// Schedules a client's next visit.
@@ -206,7 +209,8 @@ impl Cluster<'_, '_> {
         timeout: Option<Duration>,
     ) -> CallId {
         let simulator = &mut *self.0;
-        let timeout = timeout.map(|duration| Span::from_ns(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)));
+        let timeout =
+            timeout.map(|duration| Span::from_ns(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)));
         let sent = OutgoingRequest { node: node as usize, request, key, op, crash_after: None, timeout };
         let attempt = simulator.clients.begin_application_attempt(client, simulator.agenda.now(), sent);
         let call = simulator.send_request(client, attempt.request.clone());
@@ -283,7 +287,10 @@ impl<'a> Simulator<'a> {
     }
 
     pub fn is_application_busy(&self) -> bool {
-        self.host.as_ref().and_then(|host| host.application.as_ref()).is_some_and(|application| application.is_busy())
+        self.host
+            .as_ref()
+            .and_then(|host| host.application.as_ref())
+            .is_some_and(|application| application.is_busy())
     }
 
     /// Returns whether the cluster still has time to settle at `at_ns`, because the application was recently active.

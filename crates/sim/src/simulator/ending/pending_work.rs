@@ -75,7 +75,12 @@ fn misjudged_members(nodes: &Nodes, status: &Status<'_>) -> usize {
 }
 
 /// Returns the wall time that `process` will use shortly before the convergence deadline. A node that had reason to doubt the time may assign a later expiry.
-fn wall_time_near_deadline(scenario: &Scenario, agenda: &Agenda, nodes: &Nodes, process: &Process) -> WallTime {
+fn wall_time_near_deadline(
+    scenario: &Scenario,
+    agenda: &Agenda,
+    nodes: &Nodes,
+    process: &Process,
+) -> WallTime {
     let remaining = nodes.iter().filter(|other| !other.is_gone());
     let settle_ns = scenario.settle.ns();
     let end_ns = scenario.duration.ns().saturating_add(settle_ns - settle_ns / 8).max(agenda.now());

@@ -41,7 +41,9 @@ impl Simulator<'_> {
     fn census(&self) -> Census {
         let now_ns = self.agenda.now();
         let existing = self.nodes.indexed().filter(|(process, _)| process.exists);
-        let is_steady = |process: &Process| process.node.is_some() && process.downtime.is_steady(now_ns) && !process.is_gone();
+        let is_steady = |process: &Process| {
+            process.node.is_some() && process.downtime.is_steady(now_ns) && !process.is_gone()
+        };
         self.faults.census(now_ns, existing.map(|(process, node)| (node, is_steady(process))))
     }
 

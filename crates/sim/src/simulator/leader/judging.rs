@@ -28,7 +28,10 @@ impl Run<'_> {
         let counts = self.counters();
         let mut report = Report {
             judgement,
-            oracles: Promise::ALL.iter().map(|promise| (promise.to_string(), not_checked(OTHER_DESIGN))).collect(),
+            oracles: Promise::ALL
+                .iter()
+                .map(|promise| (promise.to_string(), not_checked(OTHER_DESIGN)))
+                .collect(),
             build: crate::BUILD.into(),
             missed_faults: self.faults.log.missed_faults(),
             scenario: self.scenario.name.clone(),

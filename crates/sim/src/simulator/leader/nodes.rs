@@ -81,7 +81,9 @@ impl Run<'_> {
                 if messages.is_empty() {
                     break;
                 }
-                messages.into_iter().for_each(|message| replicas[message.get_receiver() as usize - 1].receive(message));
+                messages
+                    .into_iter()
+                    .for_each(|message| replicas[message.get_receiver() as usize - 1].receive(message));
             }
             for ((home, log), replica) in group.homes.iter().zip(logs).zip(replicas) {
                 self.nodes[home.position()].logs.insert(index, log);
@@ -171,7 +173,9 @@ impl Run<'_> {
             Message::Paxos(message) => self.step(node, group, |replica| replica.receive(message)),
             Message::Forward { call, request } => {
                 let reads = self.scenario.further.cluster.leader_reads.unwrap_or_default();
-                self.step(node, group, |replica| replica.on_request(Waiter { router: from, call, request }, reads));
+                self.step(node, group, |replica| {
+                    replica.on_request(Waiter { router: from, call, request }, reads);
+                });
             }
             Message::Answer { call, outcome, ballot, .. } => {
                 self.on_answer(node, call, outcome);
@@ -182,7 +186,9 @@ impl Run<'_> {
                     self.send((node, from), group, Message::StillLeader(question));
                 }
             }
-            Message::StillLeader(question) => self.step(node, group, |replica| replica.on_confirmation(from, question)),
+            Message::StillLeader(question) => {
+                self.step(node, group, |replica| replica.on_confirmation(from, question));
+            }
             Message::Elected(ballot) => self.learn_leader(node, group, ballot),
         }
     }

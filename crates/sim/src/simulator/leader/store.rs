@@ -66,7 +66,8 @@ impl Store {
             return;
         }
         let mut outcome = self.read(request.key);
-        let (version, present) = outcome.record.as_ref().map_or((0, None), |record| (record.version, Some(record.write)));
+        let (version, present) =
+            outcome.record.as_ref().map_or((0, None), |record| (record.version, Some(record.write)));
         if let Some(put) = request.put.as_ref().filter(|put| put.condition.admits(present)) {
             let write = put.write;
             let value = put.value.clone();

@@ -37,8 +37,7 @@ impl Connections {
         }
         let mut bytes = BytesMut::new();
         connection.writer.put_message(&mut bytes, message, |_| false);
-        let received =
-            connection.reader.decode_message(bytes.freeze()).expect("a peer can decode a delta");
+        let received = connection.reader.decode_message(bytes.freeze()).expect("a peer can decode a delta");
         assert!(received == *message, "delta encoding changed a message");
         *message = received;
     }

@@ -26,7 +26,7 @@ use cartwheel_core::{Boot, Key};
 use cartwheel_journal::FileError;
 use cartwheel_journal::simulated_disk::Directory;
 
-use self::amendments::{has_delta_encoding, drop_deltas_without_base};
+use self::amendments::{drop_deltas_without_base, has_delta_encoding};
 use self::damage::{Gaps, Removals, is_removal};
 use self::log::{Log, LoggedUpdate};
 pub use self::requests::Limits;
@@ -244,8 +244,10 @@ impl Disk {
         if is_removal(before.as_ref(), after.as_ref()) {
             self.removals.last.insert(key.clone(), self.log.next_number());
         }
-        let is_delta =
-            before.as_ref().zip(after.as_ref()).is_some_and(|(before, after)| has_delta_encoding(before, after));
+        let is_delta = before
+            .as_ref()
+            .zip(after.as_ref())
+            .is_some_and(|(before, after)| has_delta_encoding(before, after));
         self.log.add(LoggedUpdate {
             number: 0,
             ticket,

@@ -212,7 +212,9 @@ impl Simulator<'_> {
             link.sender.stalls_at().map(|at| at.0),
             link.attempt.map(|(at_ns, _)| at_ns),
             connection.and_then(|connection| connection.backward.next_arrival_ns()),
-            connection.filter(|connection| self.has_room(connection) && link.sender.can_transmit()).map(|_| now_ns),
+            connection
+                .filter(|connection| self.has_room(connection) && link.sender.can_transmit())
+                .map(|_| now_ns),
         ];
         let of_sender = sender_times
             .into_iter()

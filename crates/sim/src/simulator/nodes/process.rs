@@ -190,7 +190,8 @@ pub(crate) fn config(scenario: &Scenario, ring: Ring) -> NodeConfig {
         config.storage_wait_max = (!wait.is_zero()).then(|| wait.duration());
     }
     config.storage_wait_max.take_if(|_| scenario.further.bug == Some(PlantedBug::OverloadFeedsItself));
-    config.tombstone_retention = tombstone_retention.filter(|retention| !retention.is_zero()).map(Span::duration);
+    config.tombstone_retention =
+        tombstone_retention.filter(|retention| !retention.is_zero()).map(Span::duration);
     config.set_reap_limits(scenario.further.cluster.reap_limits());
     if let Some(chance) = scenario.further.cluster.read_repair_chance {
         config.set_read_repair_chance((chance.value() * 1e6).round() as u32);

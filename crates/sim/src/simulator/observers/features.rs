@@ -67,7 +67,10 @@ impl Features {
             (Feature::OneValue, props.policy != Policy::KeepSiblings),
             (Feature::FewerHomes, props.n < status.cluster().homes_per_get()),
         ];
-        let features = further.iter().filter(|(_, applies)| *applies).fold(kind.bit(), |all, (feature, _)| all | feature.bit());
+        let features = further
+            .iter()
+            .filter(|(_, applies)| *applies)
+            .fold(kind.bit(), |all, (feature, _)| all | feature.bit());
         self.of_writes.insert(request.call, (request.key.clone(), features));
     }
 

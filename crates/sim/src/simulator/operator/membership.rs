@@ -153,13 +153,16 @@ impl Operator {
         }
         self.schedule_attempt(console.agenda, task, RETRY_NS);
         let MembershipTask { node: subject, ref change, .. } = self.tasks[task];
-        let is_last =
-            console.nodes[subject].status().is_some_and(|status| status.cluster().active().eq([subject.id()]));
+        let is_last = console.nodes[subject]
+            .status()
+            .is_some_and(|status| status.cluster().active().eq([subject.id()]));
         let may_ask_subject = matches!(change, Change::Reshare(_)) || (is_last && *change == Change::Leave);
         let target = console.nodes.serving().into_iter().find(|node| *node != subject || may_ask_subject);
         let target = target?;
         // A node that crashed instead of answering the commit may have lost the staged change too.
-        let staged = console.nodes[target].status().and_then(|status| status.cluster().staged.value.get(&subject.id()));
+        let staged = console.nodes[target]
+            .status()
+            .and_then(|status| status.cluster().staged.value.get(&subject.id()));
         let is_staged = staged == Some(change);
         let entry = &mut self.tasks[task];
         if entry.step == Step::Commit && entry.call.is_some() && !is_staged {

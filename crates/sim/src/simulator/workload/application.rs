@@ -122,7 +122,10 @@ impl Clients {
 
     /// Returns the results of the final reads of an application's keys.
     pub(crate) fn final_states(&self) -> impl Iterator<Item = (&Key, &Siblings)> {
-        self.keys().iter().zip(&self.app.keys).filter_map(|(key, app_key)| Some((key, app_key.final_state.as_ref()?)))
+        self.keys()
+            .iter()
+            .zip(&self.app.keys)
+            .filter_map(|(key, app_key)| Some((key, app_key.final_state.as_ref()?)))
     }
 
     /// Switches to an application: drops the workload's keys, and adds the application's as it uses them.
@@ -312,9 +315,9 @@ impl Clients {
         if let Ok(answer) = result {
             if self.app.shown.insert((key, answer.context()), (answer.siblings.clone(), now_ns)).is_none() {
                 let versions = answer.siblings.versions().iter();
-                self.app.keys[key]
-                    .versions
-                    .extend(versions.filter_map(|version| Some((version.dot, self.truth.of_version(version)?))));
+                self.app.keys[key].versions.extend(
+                    versions.filter_map(|version| Some((version.dot, self.truth.of_version(version)?))),
+                );
             }
             self.log.add_read(&self.truth, key, request.node, now_ns, &answer.siblings);
         }

@@ -51,7 +51,8 @@ impl Arrivals {
             Self::Closed { think } => Some(now_ns.saturating_add(think.sample(stream))),
             Self::Open { periods, last_arrival_ns } => {
                 let after_ns = last_arrival_ns.unwrap_or(now_ns);
-                let mut later = periods[periods.partition_point(|period| period.until_ns <= after_ns)..].iter();
+                let mut later =
+                    periods[periods.partition_point(|period| period.until_ns <= after_ns)..].iter();
                 let next = later.find_map(|period| period.first_arrival(after_ns, stream));
                 *last_arrival_ns = Some(next.unwrap_or(u64::MAX));
                 next

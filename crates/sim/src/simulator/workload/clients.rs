@@ -209,7 +209,9 @@ impl Clients {
 
     /// Returns `true` if no client is waiting for a response, and no visit is waiting for its client.
     pub fn is_quiet(&self) -> bool {
-        self.clients.iter().all(|client| client.pending.is_none() && !client.arrival.is_some_and(|arrival| arrival.is_waiting))
+        self.clients.iter().all(|client| {
+            client.pending.is_none() && !client.arrival.is_some_and(|arrival| arrival.is_waiting)
+        })
     }
 
     /// Returns the error, if any, that kept the clients from replaying all requests in their file.

@@ -221,19 +221,20 @@ impl RequestLog {
             (KeyKind::Counter, value) => {
                 Reading::Sum(value.map(|value| changes::counter_value(value, path)).sum())
             }
-            (KeyKind::Set, value) => {
-                Reading::Elements(value.flat_map(|merged| changes::elements(merged, path)).map(text).collect())
-            }
-            (_, value) => {
-                Reading::Versions(value.filter_map(|merged| Some((self.assignment(merged, path)?, 0))).collect())
-            }
+            (KeyKind::Set, value) => Reading::Elements(
+                value.flat_map(|merged| changes::elements(merged, path)).map(text).collect(),
+            ),
+            (_, value) => Reading::Versions(
+                value.filter_map(|merged| Some((self.assignment(merged, path)?, 0))).collect(),
+            ),
         };
         self.fields.iter().map(reading).collect()
     }
 
     /// Returns the start time of the oldest attempt that the `Writable` checker needs to examine.
     pub fn first_failure_ns(&self) -> Option<u64> {
-        let attempts = self.histories.iter().flat_map(|history| &history.writes).flat_map(|write| &write.attempts);
+        let attempts =
+            self.histories.iter().flat_map(|history| &history.writes).flat_map(|write| &write.attempts);
         let is_open = |attempt: &&Attempt| attempt.failure.is_some() || attempt.ended_ns == u64::MAX;
         attempts.filter(is_open).map(|attempt| attempt.began_ns).min()
     }
@@ -286,7 +287,8 @@ impl RequestLog {
 }
 
 fn versions(truth: &Truth, state: &Siblings) -> Reading {
-    let tagged = state.versions().iter().filter_map(|version| Some((truth.of_version(version)?, tag(version.dot))));
+    let tagged =
+        state.versions().iter().filter_map(|version| Some((truth.of_version(version)?, tag(version.dot))));
     Reading::Versions(tagged.collect())
 }
 

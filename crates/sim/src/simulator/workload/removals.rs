@@ -50,7 +50,8 @@ impl Removals {
     fn update(&mut self, item: u64, change: impl FnMut(&mut Removal)) {
         let Some(removals) = self.open.get_mut(&item) else { return };
         removals.iter_mut().for_each(change);
-        self.undone += removals.extract_if(.., |removal| removal.is_acknowledged && removal.is_undone).count() as u64;
+        self.undone +=
+            removals.extract_if(.., |removal| removal.is_acknowledged && removal.is_undone).count() as u64;
     }
 
     pub fn forget(&mut self, truth: &Truth) {

@@ -55,7 +55,9 @@ impl Clients {
             newer_from_ns = newer_from_ns.max(self.truth.acknowledged_ns(write).unwrap_or(u64::MAX));
         }
         let mut staleness = Staleness::default();
-        for write in self.truth.unseen_writes(key, client, &shown).filter(|write| write.began_ns >= newer_from_ns) {
+        for write in
+            self.truth.unseen_writes(key, client, &shown).filter(|write| write.began_ns >= newer_from_ns)
+        {
             staleness.own_reads += u64::from(write.is_read);
             let Some(acked_ns) = write.acknowledged_ns.filter(|ns| *ns <= sent_ns) else { continue };
             staleness.versions += 1;

@@ -89,7 +89,8 @@ impl Truth {
         let of_key = self.writes_by_key.entry(key).or_default();
         let place = of_key.first + of_key.ids.len();
         of_key.ids.push_back(id);
-        known_writes.forget_before(of_key.first.max(self.horizon.map_or(0, |horizon| place.saturating_sub(horizon))));
+        known_writes
+            .forget_before(of_key.first.max(self.horizon.map_or(0, |horizon| place.saturating_sub(horizon))));
         known_writes.insert(place);
         self.writes.insert(id, WriteRecord { key, place, known_writes, deletes, ..WriteRecord::default() });
         id
@@ -232,7 +233,8 @@ impl Truth {
     }
 
     pub(crate) fn is_obsolete(&self, write: WriteId, obsolete: &Obsolete) -> bool {
-        self.get(write).is_some_and(|record| obsolete.floors.get(&record.key).is_some_and(|floor| record.place < *floor))
+        self.get(write)
+            .is_some_and(|record| obsolete.floors.get(&record.key).is_some_and(|floor| record.place < *floor))
     }
 
     /// Discards the obsolete writes. `is_old` returns whether all nodes have finished with a request.

@@ -63,7 +63,9 @@ impl WriteSet {
     }
 
     fn words_without(&self, other: &Self) -> impl Iterator<Item = (usize, u64)> {
-        let left = self.words().map(|(word_index, word)| (word_index, word & !other.word(word_index) & other.remembered(word_index)));
+        let left = self.words().map(|(word_index, word)| {
+            (word_index, word & !other.word(word_index) & other.remembered(word_index))
+        });
         left.filter(|(_, word)| *word != 0)
     }
 

@@ -18,7 +18,11 @@ const REFUSAL_SPAN: Duration = Duration::from_mins(1);
 impl DatabaseState {
     fn room(&self) -> Room {
         let last_reclaim = lock(&self.tasks.state).last_reclaim;
-        if last_reclaim.is_some_and(|last| last.elapsed() < REFUSAL_SPAN) { Room::Lacking } else { Room::Enough }
+        if last_reclaim.is_some_and(|last| last.elapsed() < REFUSAL_SPAN) {
+            Room::Lacking
+        } else {
+            Room::Enough
+        }
     }
 
     /// Waits for work, and returns whether it includes a compaction, or `None` if the database is closing.

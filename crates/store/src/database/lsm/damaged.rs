@@ -93,7 +93,9 @@ impl TableReader {
             && let Ok(versions) = self.table.scan()
         {
             let last = self.last.clone();
-            return Box::new(versions.filter(move |read| !read.as_ref().is_ok_and(|version| version.key.user_key <= last)));
+            return Box::new(
+                versions.filter(move |read| !read.as_ref().is_ok_and(|version| version.key.user_key <= last)),
+            );
         }
         tracing::error!(table = %self.table.path.display(), "a range of keys cannot be read");
         let end = self.find_gap_end();
@@ -108,7 +110,8 @@ impl TableReader {
     /// Finds the first position after the last key at which entries are readable again, by exponential and then binary search.
     fn find_gap_end(&self) -> Option<Slice> {
         let position = |prefix: u128| Slice::from(prefix.to_be_bytes());
-        let is_readable = |prefix| self.table.range(position(prefix)..).next().is_none_or(|read| read.is_ok());
+        let is_readable =
+            |prefix| self.table.range(position(prefix)..).next().is_none_or(|read| read.is_ok());
         let mut prefix = [0; PREFIX_BYTES];
         let known = self.last.len().min(PREFIX_BYTES);
         prefix[..known].copy_from_slice(&self.last[..known]);

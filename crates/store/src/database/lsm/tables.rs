@@ -67,7 +67,8 @@ impl Tree {
             let runs = version.iter_levels().flat_map(|level| level.iter());
             let mut earlier =
                 runs.filter_map(|run| run.get_for_key(key)).map(|table| table.get(key, sequence, hash));
-            earlier.any(|found| !found.is_ok_and(|found| found.is_none_or(|version| version.key.is_tombstone())))
+            earlier
+                .any(|found| !found.is_ok_and(|found| found.is_none_or(|version| version.key.is_tombstone())))
         }
     }
 }

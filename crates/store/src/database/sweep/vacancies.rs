@@ -92,7 +92,8 @@ impl Vacancies {
     }
 
     fn forget_lighter_half(&mut self) {
-        let mut ranks: Vec<(u64, usize)> = self.by_start.values().map(|vacancy| vacancy.weight).zip(0..).collect();
+        let mut ranks: Vec<(u64, usize)> =
+            self.by_start.values().map(|vacancy| vacancy.weight).zip(0..).collect();
         let (_, &mut median, _) = ranks.select_nth_unstable((self.by_start.len() - 1) / 2);
         let mut index = 0;
         self.by_start.retain(|start, vacancy| {
@@ -142,7 +143,10 @@ mod tests {
             assert!(vacancies.around(&key).is_none());
             assert!(vacancies.bytes <= BYTES_MAX);
         }
-        assert_eq!(vacancies.bytes, vacancies.by_start.iter().map(|(start, vacancy)| vacancy.bytes(start)).sum());
+        assert_eq!(
+            vacancies.bytes,
+            vacancies.by_start.iter().map(|(start, vacancy)| vacancy.bytes(start)).sum()
+        );
         assert!(vacancies.around(&[1, 5]).is_some());
     }
 }

@@ -23,7 +23,9 @@ fn commit_all(engine: &Engine, commits: &[Commit], mut before_each: impl FnMut(u
 /// Returns the hashes of the upper two levels of all trees.
 fn hashes(engine: &Engine) -> Vec<Vec<TreeHash>> {
     let nodes: Vec<TreeNode> = [TreeNode::ROOT].into_iter().chain(TreeNode::ROOT.children()).collect();
-    (0..PARTITIONS).map(|partition| engine.tree_hashes(Partition(partition), &nodes).expect("built")).collect()
+    (0..PARTITIONS)
+        .map(|partition| engine.tree_hashes(Partition(partition), &nodes).expect("built"))
+        .collect()
 }
 
 cartwheel_laws::laws! {

@@ -132,7 +132,7 @@ impl Disk {
     fn add_files<'a>(&'a self, path: &Path, folder: Node, files: &mut BTreeMap<PathBuf, &'a [u8]>) {
         for (name, node) in self.entries(folder) {
             if node.is_folder {
-                self.add_files(&path.join(name), *node, files)
+                self.add_files(&path.join(name), *node, files);
             } else {
                 files.insert(path.join(name), self.content(*node));
             }

@@ -73,7 +73,8 @@ impl Recording {
         let tracer = ["strace", "-f", "-y", "-xx", "-s", "100000000", "-e", CALLS, "-o"].map(AsRef::as_ref);
         let faults = faults.map(|faults| ["-e".as_ref(), faults.as_ref()]);
         let tracer =
-            [&tracer[..], &[log.path().as_os_str()], faults.as_ref().map_or(&[][..], |args| &args[..])].concat();
+            [&tracer[..], &[log.path().as_os_str()], faults.as_ref().map_or(&[][..], |args| &args[..])]
+                .concat();
         let ended = program(dir, &tracer, last).stdout(Stdio::null()).stderr(Stdio::null()).status();
         assert!(ended.expect("strace").success(), "the program does not exit early");
         let text = fs::read_to_string(log.path()).expect("text");
@@ -115,8 +116,9 @@ impl Recording {
                     !is_covered
                 }),
                 Event::SyncFailed(node, before) => {
-                    let covered =
-                        unsynced.iter().filter(|(index, change)| index < before && change.is_synced_by(*node));
+                    let covered = unsynced
+                        .iter()
+                        .filter(|(index, change)| index < before && change.is_synced_by(*node));
                     covered.for_each(|(index, _)| fates[*index] = Fate::Abandoned);
                 }
                 Event::Changed(change) => unsynced.push((index, change)),

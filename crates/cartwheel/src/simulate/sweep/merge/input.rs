@@ -25,7 +25,8 @@ pub struct Input {
 impl Input {
     pub fn read(path: &Path) -> Result<Self, String> {
         let mut file = Rows::open(path, |name| [RUN, "seed"].contains(&name))?;
-        let columns = Vec::from_iter((0..file.names().len()).filter(|index| !is_index(&file.names()[*index])));
+        let columns =
+            Vec::from_iter((0..file.names().len()).filter(|index| !is_index(&file.names()[*index])));
         file.select(&columns)?;
         let notation = file.notation(&columns);
         let mut rows = Vec::new();

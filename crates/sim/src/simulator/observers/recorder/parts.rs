@@ -45,7 +45,8 @@ impl Recorder {
             if open.contains(&index) { &mut whole.requests } else { &mut part.requests }.push(request);
         }
         self.calls.values_mut().for_each(|call| call.request = open.range(..call.request).count());
-        self.requests = whole.requests.iter().zip(0..).map(|(trace, index)| (trace.request.0, index)).collect();
+        self.requests =
+            whole.requests.iter().zip(0..).map(|(trace, index)| (trace.request.0, index)).collect();
         part
     }
 }

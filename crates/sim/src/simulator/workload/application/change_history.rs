@@ -70,7 +70,8 @@ impl ChangeHistory {
         let mut parts: Vec<Change> = op.adds.iter().map(|element| Change::Add(text(element))).collect();
         let value = read.and_then(|(state, _)| MergedValue::of_any(state));
         for element in &op.removes {
-            let is_shown = value.iter().flat_map(|merged| elements(merged, &Path::new())).any(|shown| shown == element);
+            let is_shown =
+                value.iter().flat_map(|merged| elements(merged, &Path::new())).any(|shown| shown == element);
             match read.filter(|_| !op.adds.contains(element)) {
                 Some(_) if !is_shown => {}
                 Some(&(_, read_ns)) => parts.push(Change::Remove { elements: vec![text(element)], read_ns }),
@@ -92,7 +93,12 @@ impl ChangeHistory {
         let value = match history.kind {
             KeyKind::Counter => Reading::Sum(merged.map_or(0, |value| counter_value(&value, &Path::new()))),
             KeyKind::Set => Reading::Elements(
-                merged.iter().flat_map(|value| elements(value, &Path::new())).map(text).filter(is_clear).collect(),
+                merged
+                    .iter()
+                    .flat_map(|value| elements(value, &Path::new()))
+                    .map(text)
+                    .filter(is_clear)
+                    .collect(),
             ),
             _ => return history,
         };

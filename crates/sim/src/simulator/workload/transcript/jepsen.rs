@@ -81,7 +81,9 @@ impl Transcript {
             Operation::Change { id, change, .. } => match change {
                 Change::Increment(amount) => ("add", amount.to_string()),
                 Change::Add(element) => ("add", string(element)),
-                Change::Remove { elements, .. } => ("remove", set(elements.iter().map(|element| string(element)))),
+                Change::Remove { elements, .. } => {
+                    ("remove", set(elements.iter().map(|element| string(element))))
+                }
                 _ => ("write", id.0.to_string()),
             },
         }

@@ -62,7 +62,8 @@ impl Truth {
         let mut shown = self.known_in(state);
         let ids = self.writes_by_key.get(&key).filter(|of_key| !of_key.public.is_within(&shown));
         let floor = shown.floor();
-        let ids = ids.into_iter().flat_map(|of_key| of_key.ids.iter().skip(floor.saturating_sub(of_key.first)));
+        let ids =
+            ids.into_iter().flat_map(|of_key| of_key.ids.iter().skip(floor.saturating_sub(of_key.first)));
         for delete in ids.filter_map(|id| self.get(*id)).filter(|write| write.deletes) {
             if !self.of_siblings(state).any(|write| self.is_among(write, &delete.known_writes)) {
                 shown.join(&delete.known_writes);
