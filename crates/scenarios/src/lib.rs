@@ -6,14 +6,14 @@ use std::path::Path;
 
 use cartwheel_sim::internal::Scenario;
 
-struct BuiltInScenario {
+pub struct BuiltInScenario {
     /// The name of the file's folder. Empty for files directly in `sim-scenarios`.
-    folder: &'static str,
-    name: &'static str,
-    text: &'static str,
+    pub folder: &'static str,
+    pub name: &'static str,
+    pub text: &'static str,
 }
 
-static BUILT_IN: &[BuiltInScenario] = include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));
+pub static BUILT_IN: &[BuiltInScenario] = include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));
 
 /// The minimum similarity for suggesting a built-in name in place of a mistyped one.
 const SIMILARITY_MIN: f64 = 0.8;

@@ -1,26 +1,23 @@
 //! `cartwheel explore` serves the page for a run, and reruns the scenario with the changes that the page requests.
 
-mod changes;
-mod explorer;
+mod export;
+mod save;
 mod server;
 
 use std::path::PathBuf;
-use std::sync::OnceLock;
 
-use cartwheel_sim::internal::cause::Cause;
-use cartwheel_sim::internal::{Observers, fault_name};
-use cartwheel_sim::report::page::{Page, PageHead};
+use cartwheel_explorer::Explorer;
+use cartwheel_sim::internal::Observers;
 use cartwheel_sim::scenario::PlantedBug;
-use serde_json::{Value, json};
 
-use self::explorer::{Explorer, check_size, outcome};
+use self::export::Export;
 use super::arguments::{flaws, refuse_leader};
 use super::scenario;
 use super::sim::with_progress;
 use crate::common::output::{CommandResult, print_line};
 
 #[derive(clap::Args)]
-#[command(after_help = "Exit status: 0 after Ctrl-C, 2 on bad input.")]
+#[command(after_help = "Exit status: 0 after Ctrl-C or an export, 2 on bad input.")]
 pub struct Args {
     /// Scenario file (TOML), or the name of a built-in scenario (see `cartwheel sim list`).
     scenario: PathBuf,
@@ -38,47 +35,37 @@ pub struct Args {
     /// Directory to save modified runs in; existing files are never overwritten.
     #[arg(long, value_name = "DIR", default_value = ".")]
     save: PathBuf,
+    /// Write one HTML file that replays this run offline, instead of starting a server.
+    ///
+    /// The file contains the simulator as WebAssembly, the scenario and the expected trace digest. Released binaries include that simulator. For other builds, run `just playground`, and set CARTWHEEL_PLAYGROUND to the file that it writes.
+    #[arg(long, value_name = "FILE.html", conflicts_with_all = ["port", "save"])]
+    export: Option<PathBuf>,
 }
 
 pub fn run(args: Args) -> CommandResult {
     let scenario = scenario::load(&args.scenario)?.with_bug(args.flaw);
     refuse_leader(&scenario, "`cartwheel explore`")?;
     let seed = args.seed.or(scenario.seed).unwrap_or(1);
+    let open = || {
+        let report = with_progress(&scenario, |now_ns| {
+            let mut observers = Observers::default();
+            observers.now_ns = Some(now_ns);
+            scenario.run_observed(seed, observers)
+        });
+        let explorer = Explorer::new(scenario.clone(), report)?;
+        print_line(&format!("verdict       {}: {}", explorer.report().verdict, explorer.report().summary()));
+        Ok::<_, cartwheel_explorer::Error>(explorer)
+    };
+    if let Some(path) = &args.export {
+        let export = Export::prepare(&args.scenario, seed, args.flaw)?;
+        return export.write(path, open()?.report());
+    }
     if args.save.exists() && !args.save.is_dir() {
         return Err(format!("--save {}: not a directory", args.save.display()).into());
     }
     let listener = server::bind(args.port)?;
-    let report = with_progress(&scenario, |now_ns| {
-        let mut observers = Observers::default();
-        observers.now_ns = Some(now_ns);
-        scenario.run_observed(seed, observers)
-    });
-    check_size(&report)?;
-    let (listed, (_, recording)) = std::thread::scope(|scope| {
-        let listed = scope.spawn(|| scenario.with_listed_faults(seed));
-        let recorded = scenario.run_recorded(seed);
-        (listed.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), recorded)
-    });
-    let faults =
-        listed.fault.iter().map(|fault| json!({ "name": fault_name(fault), "at": fault.at().ns() / 1_000 }));
+    let explorer = open()?;
     let mut page = Vec::new();
-    Page {
-        window: &format!("{}, seed {seed}", report.scenario),
-        head: &PageHead::of_run(&scenario, &report),
-        cause: Cause::of_recording(&report, &recording).as_ref(),
-        explorer: Some(json!({ "faults": Value::from_iter(faults), "outcome": outcome(&report, &[]) })),
-        recording: &recording,
-    }
-    .write(&mut page)?;
-    drop(recording);
-    print_line(&format!("verdict       {}: {}", report.verdict, report.summary()));
-    let explorer = Explorer {
-        scenario,
-        listed,
-        report,
-        page: page.into(),
-        cause: OnceLock::new(),
-        directory: args.save,
-    };
-    server::serve(listener, explorer)
+    explorer.with_page(|content| content.write(&mut page))?;
+    server::serve(listener, explorer, page.into(), args.save)
 }

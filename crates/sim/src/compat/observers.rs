@@ -146,6 +146,7 @@ impl<'a> Adapter<'a> {
             on_node_step: self.on_step.as_deref_mut().map(|callback| callback as _),
             on_explicit_scenario: self.on_scenario.as_deref_mut().map(|callback| callback as _),
             on_transcript: None,
+            on_progress: None,
         }
     }
 }

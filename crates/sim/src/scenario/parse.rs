@@ -33,6 +33,11 @@ impl fmt::Display for ScenarioError {
 }
 
 impl ScenarioError {
+    /// Returns the line of the error, numbered from 1, if it is known.
+    pub fn line(&self) -> Option<usize> {
+        self.line
+    }
+
     pub(super) fn at_key(file: &str, text: &str, key: String, message: String) -> Self {
         Self { file: file.to_string(), line: find_line(text, &key), key, message }
     }

@@ -157,6 +157,9 @@ impl<'a> Run<'a> {
             self.now_ns = at_ns;
             self.meter.events += 1;
             self.observers.now_ns.inspect(|clock| clock.store(at_ns, Ordering::Relaxed));
+            if self.meter.events.is_multiple_of(4_096) {
+                self.observers.on_progress.inspect(|report| report(at_ns));
+            }
             if self.observers.is_stopped.is_some_and(|flag| flag.load(Ordering::Relaxed)) {
                 return;
             }

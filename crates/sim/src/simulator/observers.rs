@@ -30,6 +30,8 @@ use crate::internal::Scenario;
 pub struct Observers<'a> {
     /// Regularly updated with the simulated time, in nanoseconds.
     pub now_ns: Option<&'a AtomicU64>,
+    /// Called regularly with the same time, for a caller that has no second thread.
+    pub on_progress: Option<&'a dyn Fn(u64)>,
     /// Stops the run soon after it is set. The report is then meaningless.
     pub is_stopped: Option<&'a AtomicBool>,
     /// Called with each operation when it completes.
@@ -101,6 +103,7 @@ impl<'a> Audience<'a> {
     /// Publishes the simulated time. Returns whether the run should continue.
     pub fn note_progress(&self, now_ns: u64) -> bool {
         self.observers.now_ns.inspect(|clock| clock.store(now_ns, Ordering::Relaxed));
+        self.observers.on_progress.inspect(|report| report(now_ns));
         !self.observers.is_stopped.is_some_and(|flag| flag.load(Ordering::Relaxed))
     }
 

@@ -4,10 +4,12 @@
 
 use std::convert::Infallible;
 use std::net::{Ipv4Addr, TcpListener};
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cartwheel_explorer::{Error, Explorer, Question};
 use http::header::{
     CACHE_CONTROL, CONTENT_TYPE, HOST, ORIGIN, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS,
 };
@@ -18,7 +20,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 
-use super::explorer::Explorer;
+use super::save::save;
 use crate::common::output::{CommandResult, print_line};
 use crate::common::signals::stop_signal;
 
@@ -28,7 +30,26 @@ const QUESTIONS_MAX: usize = 4;
 
 struct Server {
     explorer: Explorer,
+    page: Bytes,
+    /// The directory for changed runs.
+    directory: PathBuf,
     prefix: String,
+}
+
+impl Server {
+    fn answer(&self, name: &str, question: &Question) -> Result<String, Refusal> {
+        let refusal = |error: Error| match error {
+            Error::NoSuchRequest => (StatusCode::NOT_FOUND, error.to_string()),
+            _ => (StatusCode::BAD_REQUEST, error.to_string()),
+        };
+        if name == "save" {
+            let saved = save(self.explorer.what_if(question).map_err(refusal)?, &self.directory);
+            return saved.map(|saved| saved.to_string()).map_err(|error| (StatusCode::BAD_REQUEST, error));
+        }
+        // Leave one core free for the user's other requests.
+        let threads = crate::simulate::arguments::threads(None).saturating_sub(1).max(1);
+        self.explorer.answer(name, question, threads, &|_| {}).map_err(refusal)
+    }
 }
 
 type Refusal = (StatusCode, String);
@@ -38,10 +59,10 @@ pub fn bind(port: u16) -> Result<TcpListener, String> {
         .map_err(|error| format!("--port {port}: {error}; choose another port or omit the option"))
 }
 
-pub fn serve(listener: TcpListener, explorer: Explorer) -> CommandResult {
+pub fn serve(listener: TcpListener, explorer: Explorer, page: Bytes, directory: PathBuf) -> CommandResult {
     let secret = getrandom::u64().and_then(|high| Ok(u128::from(high) << 64 | u128::from(getrandom::u64()?)));
     let secret = secret.map_err(|error| format!("cannot get random numbers from the system: {error}"))?;
-    let server = Arc::new(Server { explorer, prefix: format!("/{secret:032x}/") });
+    let server = Arc::new(Server { explorer, page, directory, prefix: format!("/{secret:032x}/") });
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .max_blocking_threads(QUESTIONS_MAX)
@@ -103,14 +124,14 @@ async fn route(server: Arc<Server>, request: Request<Incoming>) -> Result<(&'sta
     if head.method != Method::POST {
         return name
             .is_empty()
-            .then(|| ("text/html; charset=utf-8", server.explorer.page.clone()))
+            .then(|| ("text/html; charset=utf-8", server.page.clone()))
             .ok_or_else(missing);
     }
     let bad = |why: String| (StatusCode::BAD_REQUEST, why);
     let body = Limited::new(body, BODY_BYTES_MAX).collect().await.map_err(|error| bad(error.to_string()))?;
     let question = serde_json::from_slice(&body.to_bytes()).map_err(|error| bad(error.to_string()))?;
-    let answer = tokio::task::spawn_blocking(move || server.explorer.answer(&name, &question)).await;
+    let answer = tokio::task::spawn_blocking(move || server.answer(&name, &question)).await;
     let answer =
         answer.map_err(|panic| (StatusCode::INTERNAL_SERVER_ERROR, format!("The run panicked: {panic}")))?;
-    Ok(("application/json", answer.map_err(bad)?.ok_or_else(missing)?.into()))
+    Ok(("application/json", answer?.into()))
 }

@@ -22,14 +22,15 @@ use crate::explanation::trace::Recording;
 use crate::internal::Scenario;
 
 const PAGE: &str = include_str!("page/index.html");
-const STYLE: &str = include_str!("page/style.css");
+const STYLE: &str = concat!(include_str!("page/style.css"), include_str!("page/ring.css"));
 
 /// The script modules, each after those that it imports. They are concatenated into one script, so their top-level names must be unique.
-const MODULES: [&str; 16] = [
+const MODULES: &[&str] = &[
     include_str!("page/words.js"),
     include_str!("page/dom.js"),
     include_str!("page/run.js"),
     include_str!("page/state.js"),
+    include_str!("page/address.js"),
     include_str!("page/axis.js"),
     include_str!("page/pen.js"),
     include_str!("page/moves.js"),
@@ -39,8 +40,15 @@ const MODULES: [&str; 16] = [
     include_str!("page/charts.js"),
     include_str!("page/why.js"),
     include_str!("page/details.js"),
+    include_str!("page/backend.js"),
+    include_str!("page/worker.js"),
     include_str!("page/what_if.js"),
+    include_str!("page/ring_story.js"),
+    include_str!("page/ring_picture.js"),
+    include_str!("page/ring_player.js"),
     include_str!("page/input.js"),
+    include_str!("page/editor.js"),
+    include_str!("page/playground.js"),
     include_str!("page/start.js"),
 ];
 
@@ -88,29 +96,38 @@ pub fn write_with_head(
 
 impl Page<'_> {
     pub fn write(&self, out: &mut dyn Write) -> io::Result<()> {
-        let mut rest = PAGE;
-        while let Some((before, after)) = rest.split_once("{{") {
-            let (name, after) = after.split_once("}}").unwrap_or((after, ""));
-            out.write_all(before.as_bytes())?;
-            let text = match name {
-                "TITLE" => escape_html(self.window),
-                "STYLE" => STYLE.into(),
-                // Escape `<` so that no text can close the element or open a comment.
-                "DATA" => serde_json::to_string(self)?.replace('<', "\\u003c"),
-                "EVENTS" => {
-                    let json = events_json(self.recording);
-                    BASE64_STANDARD.encode(miniz_oxide::deflate::compress_to_vec_zlib(
-                        json.as_bytes(),
-                        COMPRESSION_LEVEL,
-                    ))
-                }
-                _ => script(),
-            };
-            out.write_all(text.as_bytes())?;
-            rest = after;
-        }
-        out.write_all(rest.as_bytes())
+        let events = miniz_oxide::deflate::compress_to_vec_zlib(
+            events_json(self.recording).as_bytes(),
+            COMPRESSION_LEVEL,
+        );
+        out.write_all(with_payload(self.window, self, &BASE64_STANDARD.encode(events)).as_bytes())
     }
+}
+
+/// Returns the page with `data` as JSON. `payload` is compressed and in base64: the events of a run, or the simulator.
+#[doc(hidden)]
+pub fn with_payload(title: &str, data: &impl Serialize, payload: &str) -> String {
+    let mut page = String::new();
+    let mut rest = PAGE;
+    while let Some((before, after)) = rest.split_once("{{") {
+        let (name, after) = after.split_once("}}").unwrap_or((after, ""));
+        page += before;
+        match name {
+            "TITLE" => page += &escape_html(title),
+            "STYLE" => page += STYLE,
+            "DATA" => page += &embeddable(data),
+            "PAYLOAD" => page += payload,
+            _ => page += &script(),
+        }
+        rest = after;
+    }
+    page + rest
+}
+
+/// Returns `data` as JSON in which no text can close a `<script>` element or open a comment.
+#[doc(hidden)]
+pub fn embeddable(data: &impl Serialize) -> String {
+    serde_json::to_string(data).expect("the data consists of JSON's types").replace('<', "\\u003c")
 }
 
 /// Concatenates the modules. Each import must be on a line of its own.

@@ -9,6 +9,7 @@ use cartwheel_core::message::{
     AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaMessage,
 };
 use cartwheel_core::replica::{UpdateError, WriteContent};
+use cartwheel_core::ring::Phase;
 use cartwheel_core::version::{Digest, Siblings, Value, Version};
 use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Key};
 use serde_json::Value as Json;
@@ -230,6 +231,16 @@ fn event_in_words(event: &Event) -> String {
         Event::Forwarded { to, .. } => format!("forwards a put to {to}"),
         Event::Suspected { node } => format!("suspects {node}"),
         Event::Alive { node } => format!("hears from {node} again"),
+        Event::MemberChanged { node, status } => format!("learns the status of {node}: {status}"),
+        Event::RingChanged { version, phase } => {
+            let state = match phase {
+                None => "is stable",
+                Some(Phase::Copying) => "copies data to new replicas",
+                Some(Phase::Switching) => "switches reads to the new replicas",
+            };
+            format!("adopts ring {}, which {state}", version.epoch.0)
+        }
+        Event::PartitionReceived { partition } => format!("has received partition {}", partition.0),
         Event::HandedOver { .. } => "has handed off the key".into(),
         Event::Reaped { .. } => "has reaped the tombstone".into(),
         _ => debug(event),

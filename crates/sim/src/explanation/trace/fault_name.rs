@@ -71,3 +71,17 @@ pub fn fault_name(fault: &Fault) -> String {
         Fault::After { then, .. } => format!("after an event, {}", join(then.iter().map(fault_name), ", ")),
     }
 }
+
+impl Fault {
+    /// Returns [`FaultTrace::cuts`](super::recording::FaultTrace::cuts).
+    pub(crate) fn cuts(&self) -> Vec<[Vec<u32>; 2]> {
+        match self {
+            Self::Partition { side, .. } => vec![[side.clone(), Vec::new()]],
+            Self::OneWay { from, to, .. } => vec![[from.clone(), to.clone()]],
+            Self::PartialPartition { pairs, .. } => {
+                pairs.iter().map(|pair| pair.map(|node| vec![node])).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+}

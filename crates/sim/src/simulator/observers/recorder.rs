@@ -464,6 +464,7 @@ impl Recorder {
             at_ns,
             until_ns,
             nodes,
+            cuts: fault.cuts(),
         });
         let step = self.step(snapshot.at_ns, Lane::World, StepKind::Fault);
         step.text = text;

@@ -45,6 +45,7 @@ function siblingsOverTime(run) {
 }
 
 export function drawCharts() {
+  if (state.view !== "timeline") return;
   const [run] = state.runs, width = byId("charts").clientWidth, isWhole = state.spans.length > 1 || inView().to - inView().from < NARROW;
   const [{ from, to }] = axisOf(width, isWhole ? [wholeRun()] : state.spans).parts;
   const count = Math.max(20, Math.floor((width - LEFT) / BAR)), where = (isWhole ? "in the whole run" : "in view") + (state.runs.length > 1 ? " of A" : "");

@@ -9,8 +9,11 @@ use cartwheel_core::ring::Ring;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use crate::explanation::trace::fields::Field;
 use crate::explanation::trace::recording::{Detail, StepKind};
-use crate::explanation::trace::{Lane, MessageOutcome, MessagePurpose, Recording, Step, request_name};
+use crate::explanation::trace::{
+    Lane, MessageKind, MessageOutcome, MessagePurpose, Recording, Step, request_name,
+};
 use crate::explanation::words::join;
 use crate::node_index::NodeIndex;
 
@@ -189,6 +192,41 @@ fn holds(step: &Step) -> Option<String> {
     Some(format!("{}{hints}{}", change.after.names(), join(&change.hints, " ")))
 }
 
+fn lanes_of(nodes: &[u32]) -> Vec<u32> {
+    nodes.iter().map(|number| NodeIndex::from_number(*number).index()).collect()
+}
+
+/// Returns the indexes of the messages of each Merkle exchange that has found differing keys. Most exchanges find none.
+fn useful_exchanges(recording: &Recording) -> Vec<Vec<usize>> {
+    let mut running: BTreeMap<(i64, i64), (Option<u32>, Vec<usize>)> = BTreeMap::new();
+    let mut useful = Vec::new();
+    for (index, message) in recording.messages.iter().enumerate() {
+        let from = lane_number(recording, message.from);
+        let to = lane_number(recording, message.to);
+        match message.kind {
+            MessageKind::Compare | MessageKind::Keys => {
+                let partition = message.fields.iter().find_map(|field| match field { Field::Partition(partition) => Some(partition.0), _ => None });
+                let (current, messages) = running.entry((from, to)).or_default();
+                if std::mem::replace(current, partition) != partition {
+                    messages.clear();
+                }
+                messages.push(index);
+            }
+            MessageKind::Differ if message.fields.iter().any(|field| matches!(field, Field::Count(0))) => {
+                drop(running.remove(&(to, from)))
+            }
+            MessageKind::Differ => running.entry((to, from)).or_default().1.push(index),
+            MessageKind::KeysDiffer => {
+                let (_, mut messages) = running.remove(&(to, from)).unwrap_or_default();
+                messages.push(index);
+                useful.extend((!message.keys.is_empty()).then_some(messages));
+            }
+            _ => {}
+        }
+    }
+    useful
+}
+
 fn frame(recording: &Recording) -> Value {
     let lanes = (0..recording.nodes)
         .map(Lane::Node)
@@ -197,8 +235,9 @@ fn frame(recording: &Recording) -> Value {
     let events =
         (1..).zip(&recording.steps).filter(|(_, step)| step.what == StepKind::Fault).map(|(seq, _)| seq);
     let faults = recording.faults.iter().zip(events).map(|(fault, seq): (_, u64)| {
-        let nodes: Vec<u32> = fault.nodes.iter().map(|number| NodeIndex::from_number(*number).index()).collect();
-        json!({ "name": fault.name, "text": fault.text, "at": us(fault.at_ns), "until": us(fault.until_ns), "nodes": nodes, "seq": seq })
+        let cuts = Value::from_iter(fault.cuts.iter().map(|groups| json!([lanes_of(&groups[0]), lanes_of(&groups[1])])));
+        let nodes = lanes_of(&fault.nodes);
+        json!({ "name": fault.name, "text": fault.text, "at": us(fault.at_ns), "until": us(fault.until_ns), "nodes": nodes, "cuts": cuts, "seq": seq })
     });
     let downs = recording
         .downs
@@ -216,6 +255,7 @@ fn frame(recording: &Recording) -> Value {
         "lanes": Value::from_iter(lanes.map(|lane| recording.lane_name(lane))),
         "talks": Value::from_iter(MessagePurpose::ALL.iter().map(|purpose| purpose.name())),
         "faults": Value::from_iter(faults),
+        "exchanges": useful_exchanges(recording),
         "downs": Value::from_iter(downs),
         "samples": Value::from_iter(samples),
         "names": Value::from_iter(recording.requests.iter().map(|trace| request_name(trace.request))),

@@ -1,16 +1,13 @@
-// The right column: the selected event, what each node holds at that time, and the ring.
+// The right column: the selected event, what each node holds at that time, and the key's preference list.
 
 import { placeOfKey } from "./diagram.js";
 import { button, byId, definitions, element, table } from "./dom.js";
 import { chooseKey, follow } from "./moves.js";
-import { colour, disc, penOf, write } from "./pen.js";
 import { lowerBound } from "./run.js";
 import { moment, state } from "./state.js";
-import { counted, duration, seconds } from "./words.js";
+import { duration, seconds } from "./words.js";
 
 /** @import { Run, Step } from "./run.js" */
-
-const RING = 170, SHADES = ["replica", "other", "anti-entropy", "forward", "reap", "membership", "trees"];
 
 /** @param {Run} run @param {Step} step @returns {[string, string][]} */
 export function factsOf(run, { message, text, what, seq }) {
@@ -32,7 +29,7 @@ let shownFor = [];
 
 export function showDetails() {
   const choice = [state.chosen?.step, state.key, state.runs[1]];
-  drawRing();
+  showPlacement();
   // Rebuilding the elements would make the reader lose the keyboard focus.
   if (choice.every((part, index) => part === shownFor[index])) return;
   shownFor = choice;
@@ -70,35 +67,12 @@ function holdings() {
   return rows.length ? [element("h2", {}, `Last stored for ${key}`), table(state.runs.length > 1 ? ["", "A", "B"] : [], rows)] : [];
 }
 
-function drawRing() {
-  const run = state.chosen?.run ?? state.runs[0], { ring, partition, homes = [], fallbacks = [] } = placeOfKey(run);
-  byId("ring").hidden = !ring;
-  if (!ring) return;
-  const { pen, width } = penOf(byId("ring-picture"), RING), radius = RING / 2 - 22, count = ring.owners.length;
-  /** @param {number} place */
-  const angle = (place) => (place / count - 0.25) * 2 * Math.PI;
-  /** @param {number} place @param {number} distance @returns {[number, number]} */
-  const point = (place, distance) => [width / 2 + Math.cos(angle(place)) * distance, RING / 2 + Math.sin(angle(place)) * distance];
-  const stride = Math.max(1, count / 256);
-  for (let place = 0; place < count; place += stride) {
-    const owner = ring.owners[place];
-    [pen.strokeStyle, pen.lineWidth] = [colour(SHADES[owner % SHADES.length]), place === partition ? 20 : 11];
-    pen.globalAlpha = partition === undefined || place === partition ? 1 : 0.3;
-    pen.beginPath();
-    pen.arc(width / 2, RING / 2, radius, angle(place + 0.08 * stride), angle(place + 0.92 * stride));
-    pen.stroke();
-  }
-  pen.globalAlpha = 1;
-  const named = partition === undefined ? [...new Set(ring.owners)].sort((one, other) => one - other).slice(0, 6) : homes.slice(0, 6);
-  named.forEach((lane, index) => {
-    const y = RING / 2 + (index - (named.length - 1) / 2) * 14;
-    disc(pen, SHADES[lane % SHADES.length], width / 2 - (homes.length ? 26 : 12), y, 4);
-    write(pen, run.lanes[lane] + (homes.length ? " home" : ""), width / 2 - (homes.length ? 18 : 4), y);
-  });
+function showPlacement() {
+  const run = state.chosen?.run ?? state.runs[0];
+  const { ring, partition, homes = [], fallbacks = [] } = placeOfKey(run);
+  byId("placement").hidden = !ring || partition === undefined;
   /** @param {number[]} lanes */
   const names = (lanes) => lanes.map((lane) => run.lanes[lane]).join(" ") || "none";
-  if (partition !== undefined) write(pen, "key", ...point(partition + 0.5, radius + 19), { align: "center", isBold: true });
-  byId("ring-says").textContent = partition === undefined
-    ? `${counted(count, "partition")}, coloured by their first home, at ${seconds(Math.max(0, moment()))}. Select a key to see its homes.`
-    : `${state.key} is in partition ${partition} of ${count}. Homes: ${names(homes)}. Fallbacks: ${names(fallbacks)}.`;
+  byId("ring-says").textContent =
+    `${state.key} is in partition ${partition} of ${ring?.owners.length}. Primary replicas: ${names(homes)}. Fallbacks: ${names(fallbacks)}.`;
 }

@@ -61,6 +61,7 @@ function rowsOf(run, messages, steps, hasRibbons) {
 }
 
 export function drawDiagrams() {
+  if (state.view !== "timeline") return;
   const { runs } = state, messages = runs.map(messagesInView), hasRibbons = messages.some((some) => some.length > ARROWS_MAX);
   const steps = runs.map((run) => (hasRibbons ? [] : stepsInView(run)));
   const { rows, folded } = rowsOf(runs[0], messages, steps, hasRibbons);

@@ -6,6 +6,7 @@ import { sheets, stepAt } from "./diagram.js";
 import { button, byId, definitions, element, field } from "./dom.js";
 import { choose, chooseKey, chooseSentence, find, fit, follow, go, nextDifference, show, showCause, spanAt, zoom, zoomToChosen } from "./moves.js";
 import { forgetColours } from "./pen.js";
+import { seek, showView, stepRing, togglePlaying } from "./ring_player.js";
 import { stepWith } from "./run.js";
 import { changed, select, state } from "./state.js";
 import { faultAt, stripAxis } from "./strip.js";
@@ -15,7 +16,7 @@ import { seconds } from "./words.js";
 /** @typedef {[key: string, words: string, action: (event: KeyboardEvent) => unknown]} Shortcut */
 
 /** @param {1 | -1} by @param {KeyboardEvent} event */
-const stepOn = (by, event) => go(by, (step) => !event.shiftKey || step.lane === (state.chosen?.step.lane ?? step.lane));
+const stepOn = (by, event) => state.view === "ring" ? stepRing(by) : go(by, (step) => !event.shiftKey || step.lane === (state.chosen?.step.lane ?? step.lane));
 
 /** @param {KeyboardEvent} event */
 const nextFault = (event) => go(event.shiftKey ? -1 : 1, (step) => step.what === "fault") || (choose(state.runs[0], stepWith(state.runs[0], state.runs[0].faults[0]?.seq)));
@@ -24,6 +25,8 @@ const openHelp = () => /** @type {HTMLDialogElement} */ (byId("shortcuts")).show
 
 /** @type {Shortcut[]} */
 const SHORTCUTS = [
+  ["v", "switch between the ring and the timeline", () => showView(state.view === "ring" ? "timeline" : "ring")],
+  ["p", "play or pause the ring", togglePlaying],
   ["j", "the next sentence of the cause", () => chooseSentence(state.sentence + 1)],
   ["k", "the previous sentence", () => chooseSentence(Math.max(0, state.sentence - 1))],
   ["c", "the whole cause", showCause],
@@ -32,7 +35,7 @@ const SHORTCUTS = [
   ["ArrowLeft", "the previous event", (event) => stepOn(-1, event)],
   ["Enter", "the other end of the message", follow],
   ["o", "only the key of this event", () => chooseKey(state.chosen?.step.keys[0] ?? "")],
-  ["/", "find a write or a request", () => field("find").select()],
+  ["/", "find a write or a request", () => (showView("timeline"), field("find").select())],
   ["z", "zoom to this event", zoomToChosen],
   ["+", "zoom in; or scroll to zoom, and drag to pan", () => zoom(0.5)],
   ["-", "zoom out", () => zoom(2)],
@@ -58,15 +61,15 @@ export function listen(isExplorer) {
   const nameOf = (key) => element("kbd", {}, { ArrowRight: "→", ArrowLeft: "←" }[key] ?? (key.length === 1 ? key.toUpperCase() : key));
   dialog.append(definitions(shortcuts.map(([key, words]) => [nameOf(key), words])), button(() => dialog.close(), {}, "Close"));
   addEventListener("keydown", (event) => {
-    const target = /** @type {HTMLElement} */ (event.target), isTyping = target.matches("input:not([type=checkbox])");
+    const target = /** @type {HTMLElement} */ (event.target), isTyping = target.matches("input:not([type=checkbox], [type=range]), textarea, #setup select");
     if (event.key === "Escape" && (isTyping || target.matches("select"))) return target.blur();
-    const isOfControl = isTyping || (target.matches("select") && /^Arrow|^Enter|^n$/.test(event.key)) || (event.key === "Enter" && target.matches("button, summary"));
+    const isOfControl = isTyping || (target.matches("select, [type=range]") && /^Arrow|^Enter|^n$/.test(event.key)) || (event.key === "Enter" && target.matches("button, summary, a"));
     if (event.ctrlKey || event.metaKey || event.altKey || dialog.open || isOfControl) return;
     const shortcut = shortcuts.find(([key]) => key.toLowerCase() === (event.key === "=" ? "+" : event.key.toLowerCase()));
     if (shortcut) event.preventDefault();
     shortcut?.[2](event);
   });
-  const actions = { back: () => go(-1), forth: () => go(1), in: () => zoom(0.5), out: () => zoom(2), fit, help: openHelp, theme: switchTheme };
+  const actions = { back: () => go(-1), forth: () => go(1), in: () => zoom(0.5), out: () => zoom(2), fit, help: openHelp };
   Object.entries(actions).forEach(([id, action]) => (byId(id).onclick = action));
   listenToFields();
   listenToStrip();
@@ -75,7 +78,7 @@ export function listen(isExplorer) {
   matchMedia("(prefers-color-scheme: dark)").onchange = () => (forgetColours(), changed());
 }
 
-function switchTheme() {
+export function switchTheme() {
   const { dataset } = document.documentElement;
   const isDark = dataset.theme ? dataset.theme === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
   dataset.theme = isDark ? "light" : "dark";
@@ -129,6 +132,7 @@ function listenToStrip() {
     const { run, fault } = faultAt(event.offsetX, event.offsetY) ?? {}, time = stripAxis().time(event.offsetX), { from, to } = spanAt(time);
     showTip(fault ? `${seconds(fault.at)}: ${fault.name}\n${fault.text}` : "", event);
     if (run && fault && event.type === "pointerdown") choose(run, stepWith(run, fault.seq));
+    else if (event.buttons && !fault && state.view === "ring") seek(time);
     else if (event.buttons && !fault) show(time - (to - from) / 2, time + (to - from) / 2);
   };
 }

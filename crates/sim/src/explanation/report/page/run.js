@@ -3,7 +3,7 @@
 /**
  * @typedef {{text: string, event: number | null}} Sentence
  * @typedef {{sentences: Sentence[], key: string | null}} Cause
- * @typedef {{name: string, text: string, at: number, until: number, nodes: number[], seq: number}} Fault
+ * @typedef {{name: string, text: string, at: number, until: number, nodes: number[], cuts: number[][][], seq: number}} Fault
  * @typedef {{at: number, owners: number[], partitions: number[], lists: Record<number, {homes: number[], fallbacks: number[]}>}} Ring
  * @typedef {Record<string, number[]>} Columns
  *
@@ -21,6 +21,7 @@
  * @property {string[]} names
  * @property {number[][]} keySets
  * @property {Fault[]} faults
+ * @property {number[][]} exchanges The messages of each Merkle exchange that found differing keys.
  * @property {Ring[]} rings
  * @property {[number, number, number][]} downs The node, the start time and the end time.
  * @property {[number, number, number][]} samples The time, the number of hints, and the highest sibling count.
@@ -41,6 +42,7 @@
  * @property {string} fate
  * @property {string} request
  * @property {Step[]} steps
+ * @property {string[]} [repairs] The keys that its Merkle exchange found to differ.
  * @property {boolean} [differs] Whether the other run has no such message.
  *
  * @typedef {object} Step
@@ -62,13 +64,6 @@
 
 const FATES = ["in flight", "lost", "heard", "unheard"];
 
-/** @param {string} base64 @returns {Promise<Packed>} */
-export function inflate(base64) {
-  const text = atob(base64);
-  const bytes = new Uint8Array(text.length).map((_, index) => text.charCodeAt(index));
-  return new Response(new Blob([bytes]).stream().pipeThrough(new DecompressionStream("deflate"))).json();
-}
-
 /** @param {Packed} packed @param {Cause | null} cause @returns {Run} */
 export function unpack({ messages: m, steps: s, notes: n, requests: r, ...frame }, cause) {
   const keySets = frame.keySets.map((set) => set.map((key) => frame.keys[key]));
@@ -88,6 +83,10 @@ export function unpack({ messages: m, steps: s, notes: n, requests: r, ...frame 
     steps: [],
     differs: false,
   }));
+  for (const rows of frame.exchanges) {
+    const { keys } = messages[rows[rows.length - 1]];
+    rows.forEach((row) => (messages[row].repairs = keys));
+  }
   /** @type {Step[]} */
   const steps = s.what.map((code, row) => {
     const what = frame.whats[code >> 1];

@@ -1,22 +1,24 @@
 // Starts the page, and keeps its address in step with what is shown.
 
+import { address, inflate, setAddress } from "./address.js";
 import { createCharts, drawCharts } from "./charts.js";
 import { showDetails } from "./details.js";
 import { drawDiagrams } from "./diagram.js";
 import { byId } from "./dom.js";
-import { listen, showFilters } from "./input.js";
+import { listen, showFilters, switchTheme } from "./input.js";
 import { choose, chooseKey, chooseSentence, fit, show, zoomToChosen } from "./moves.js";
-import { inflate, lowerBound, stepWith, unpack } from "./run.js";
+import { openPlayground, showReplay } from "./playground.js";
+import { drawRing, ringAddress, startRing } from "./ring_player.js";
+import { lowerBound, stepWith, unpack } from "./run.js";
 import { inView, render, state, views } from "./state.js";
 import { drawStrip } from "./strip.js";
 import { showWhatIf, startExplorer } from "./what_if.js";
 import { markSentence, showHead, showWhy } from "./why.js";
 
 function readAddress() {
-  const asked = new URLSearchParams(location.hash.slice(1)), [run] = state.runs;
+  const asked = address, [run] = state.runs;
   /** @param {string} name */
   const time = (name) => (asked.has(name) ? Number(asked.get(name)) * 1e6 : NaN);
-  if (asked.has("theme")) document.documentElement.dataset.theme = asked.get("theme") ?? "";
   if (!["key", "event", "at"].some((name) => asked.has(name))) return chooseSentence(Math.max(0, Number(asked.get("why")) - 1 || 0));
   chooseKey(run.keys.find((key) => key === asked.get("key")) ?? "");
   const { steps } = run.shown, at = time("at"), half = (time("width") || 1e5) / 2;
@@ -27,37 +29,54 @@ function readAddress() {
 
 let pending = 0;
 
+function updateAddress() {
+  pending = 0;
+  const { from, to } = inView(), { theme } = document.documentElement.dataset;
+  const isRing = state.view === "ring", isAtCause = !isRing && state.spans.length > 1 && state.sentence >= 0;
+  const event = state.chosen?.run === state.runs[0] ? state.chosen.step.seq : "";
+  const span = isRing ? {} : { at: Math.round((from + to) / 2) / 1e6, width: Math.round(to - from) / 1e6 };
+  const view = isAtCause ? { why: state.sentence + 1 } : { key: state.key, event, ...span };
+  setAddress({ why: "", key: "", event: "", at: "", width: "", view: isRing ? "ring" : "", ...view, ...ringAddress(), theme });
+}
+
 /** Browsers refuse many changes of the address in a short time. */
 function writeAddress() {
-  clearTimeout(pending);
-  pending = window.setTimeout(() => {
-    const { from, to } = inView(), { theme } = document.documentElement.dataset;
-    const event = state.chosen?.run === state.runs[0] ? state.chosen.step.seq : "";
-    const view = { key: state.key, event, at: Math.round((from + to) / 2) / 1e6, width: Math.round(to - from) / 1e6 };
-    const parts = Object.entries({ ...(state.spans.length > 1 && state.sentence >= 0 ? { why: state.sentence + 1 } : view), theme });
-    history.replaceState(history.state, "", `#${new URLSearchParams(parts.filter(([, value]) => value).map(([name, value]) => [name, String(value)]))}`);
-  }, 200);
+  pending ||= window.setTimeout(updateAddress, 400);
 }
 
 async function start() {
-  const head = JSON.parse(byId("data").textContent ?? "");
-  const run = unpack(await inflate(byId("events").textContent ?? ""), head.cause);
-  state.runs = [run];
-  if (run.all.messages.every((message) => state.hiddenTalks.has(message.talk))) state.hiddenTalks.clear();
-  chooseKey("");
-  fit();
-  readAddress();
-  showHead(head);
-  showWhy();
-  createCharts();
-  if (head.explorer) startExplorer(head.explorer);
-  listen(Boolean(head.explorer));
-  views.push(drawStrip, drawDiagrams, drawCharts, markSentence, showDetails, showWhatIf, showFilters, writeAddress);
-  render();
+  if (address.has("theme")) document.documentElement.dataset.theme = address.get("theme") ?? "";
+  byId("theme").onclick = switchTheme;
+  addEventListener("popstate", () => location.reload());
+  const data = JSON.parse(byId("data").textContent ?? "");
+  const opened = data.playground ? await openPlayground(data.playground.pinned) : { head: data, events: await new Response(inflate(byId("payload").textContent ?? "")).json() };
+  if (opened) {
+    const { head, events } = opened;
+    const run = unpack(events, head.cause);
+    state.runs = [run];
+    if (run.all.messages.every((message) => state.hiddenTalks.has(message.talk))) state.hiddenTalks.clear();
+    chooseKey("");
+    fit();
+    readAddress();
+    showHead(head);
+    showWhy();
+    createCharts();
+    const restored = head.explorer && startExplorer(head.explorer);
+    startRing(head.about);
+    listen(Boolean(head.explorer));
+    // These two use the address, which must be up to date.
+    ["share", "download"].forEach((id) => byId(id).addEventListener("click", updateAddress, { capture: true }));
+    views.push(drawRing, drawStrip, drawDiagrams, drawCharts, markSentence, showDetails, showWhatIf, showFilters);
+    render();
+    await restored;
+    views.push(writeAddress);
+    showReplay(data.playground?.pinned);
+  }
   document.body.dataset.ready = "";
 }
 
 start().catch((error) => {
+  document.body.dataset.view = "";
   byId("why").textContent = `The page cannot be shown. It needs a browser from 2024 or later. (${error})`;
   throw error;
 });

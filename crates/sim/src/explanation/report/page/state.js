@@ -20,6 +20,10 @@ export const state = {
   sentence: -1,
   /** The time of the first difference between the two runs, or -1. */
   firstDifference: -1,
+  /** @type {"ring" | "timeline"} */
+  view: "timeline",
+  /** The time that the ring shows. */
+  playhead: 0,
 };
 
 /** @type {(() => void)[]} */
@@ -62,5 +66,8 @@ export const wholeRun = () => ({ from: state.runs[0].begin, to: Math.max(...stat
 /** @returns {Span} */
 export const inView = () => ({ from: state.spans[0].from, to: state.spans[state.spans.length - 1].to });
 
-/** Returns the time of the selected event, or else the middle of the view. */
-export const moment = () => state.chosen?.step.at ?? Math.round((inView().from + inView().to) / 2);
+/** Returns the time that the ring shows. In the timeline, it is that of the selected event, or else the middle of the view. */
+export function moment() {
+  if (state.view === "ring") return Math.round(state.playhead);
+  return state.chosen?.step.at ?? Math.round((inView().from + inView().to) / 2);
+}

@@ -38,23 +38,24 @@ export function drawStrip() {
   const measure = /** @type {CanvasRenderingContext2D} */ (/** @type {HTMLCanvasElement} */ (byId("strip")).getContext("2d"));
   /** @param {Run} run @param {Fault} fault */
   const nameOf = (run, fault) => (run === other ? "only B: " : other && !hasFault(other, fault) ? "only A: " : "") + fault.name;
-  /** @type {number[]} */
-  const ends = [];
+  /** The occupied ranges of each row. @type {number[][][]} */
+  const rows = Array.from({ length: ROWS_MAX }, () => []);
   placed = [...original.faults.map((fault) => ({ run: original, fault })), ...added].sort((one, next) => one.fault.at - next.fault.at).map(({ run, fault }) => {
-    const width = widthOf(measure, nameOf(run, fault)) + 12, start = axis.x(fault.at);
-    const left = Math.min(start, axis.width - width), free = ends.findIndex((end) => end < left - 6);
-    const row = free < 0 ? Math.min(ends.length, ROWS_MAX) : free, hasName = row < ROWS_MAX;
-    const right = Math.max(axis.x(fault.until), hasName ? left + width : start + 5);
-    if (hasName) ends[row] = right;
-    return { run, fault, left: hasName ? left : start, right, row, hasName };
+    const width = widthOf(measure, nameOf(run, fault)) + 12;
+    const start = axis.x(fault.at);
+    // Near the right edge, the name stands before its fault.
+    const left = start + width > axis.width ? start - width - 4 : start;
+    const right = Math.max(axis.x(fault.until), left + width, start + 5);
+    const row = left < LEFT ? -1 : rows.findIndex((taken) => taken.every(([from, to]) => to + 10 < left || right + 10 < from));
+    rows[row]?.push([left, right]);
+    return row < 0 ? { run, fault, left: start, right: start + 5, row: ROWS_MAX, hasName: false } : { run, fault, left, right, row, hasName: true };
   });
   const top = 6 + ROW * Math.max(0, ...placed.map((label) => label.row + 1)), height = top + TRAFFIC + 4;
   const { pen } = penOf(byId("strip"), height);
   for (const { run, fault, left, row, hasName } of placed) {
     const y = 4 + row * ROW, start = axis.x(fault.at);
     box(pen, "bad", 0.16, start, y, axis.x(fault.until) - start, ROW - 3);
-    if (left === start) triangle(pen, start, y + 7, 4.5);
-    else box(pen, "bad", 1, start, y + ROW - 4, 6, 2);
+    triangle(pen, start, y + 7, 4.5);
     const name = nameOf(run, fault), isChosen = state.chosen?.run === run && state.chosen.step.seq === fault.seq;
     if (hasName) write(pen, name, left + 8, y + 7.5, { name: isChosen ? "mark" : name === fault.name ? "ink" : "other" });
   }
@@ -62,7 +63,7 @@ export function drawStrip() {
   counts.forEach((count, column) => count && box(pen, "lane", 0.7, column * 3, height - 2, 3, -Math.max(1, (count / most) * TRAFFIC)));
   if (placed.length) write(pen, "faults", 16, 11, { name: "faint" });
   write(pen, "traffic", 16, top + TRAFFIC / 2, { name: "faint" });
-  for (const { from, to } of state.spans) {
+  for (const { from, to } of state.view === "ring" ? [{ from: state.playhead, to: state.playhead }] : state.spans) {
     const left = axis.x(from) - 1, width = Math.max(3, axis.x(to) - left + 1);
     box(pen, "mark", width > 3 ? 0.12 : 1, left, top, width, TRAFFIC + 2);
     box(pen, "mark", 1, left, height - 2, width, 2);

@@ -1,5 +1,7 @@
-// What-if runs: asks the `cartwheel explore` server to run the scenario with changes, and shows the result next to the original.
+// What-if runs: asks the backend to run the scenario with changes, and shows the result next to the original.
 
+import { address, setAddress } from "./address.js";
+import { backend, download } from "./backend.js";
 import { button, byId, element, field, list, table } from "./dom.js";
 import { choose, nextDifference, showAround, stepsOfCause } from "./moves.js";
 import { markDifferences, stepWith, unpack } from "./run.js";
@@ -9,10 +11,11 @@ import { seconds } from "./words.js";
 
 /** @import { Cause, Packed } from "./run.js" */
 /**
- * @typedef {{verdict: string, summary: string, rows: [string, string][], lines: string[]}} Outcome
+ * @typedef {{verdict: string, summary: string, digest: string, rows: [string, string][], lines: string[]}} Outcome
  * @typedef {{faults: {name: string, at: number}[], outcome: Outcome}} Explorer
  * @typedef {{kind: "remove", fault: number} | {kind: "move", fault: number, at_us: number}
- *   | {kind: "crash" | "pause" | "cut", node: number, at_us: number, lasts_ms: number}} Change
+ *   | {kind: "crash" | "pause" | "cut", node: number, at_us: number, lasts_ms: number}
+ *   | {kind: "cut_link", nodes: number[], at_us: number, lasts_ms: number}} Change
  */
 
 const SEEDS = 60;
@@ -25,24 +28,22 @@ const choices = new WeakMap();
 /** Incremented with each change, so that responses to earlier changes can be ignored. */
 let round = 0;
 
-/** @param {string} path @param {object} question */
-async function ask(path, question) {
-  const response = await fetch(path, { method: "POST", body: JSON.stringify(question) }).catch(() => {
-    throw new Error("The server is not responding. Start `cartwheel explore` again, and open its new address.");
-  });
-  if (!response.ok) throw new Error(await response.text());
-  return response.json();
-}
+/** The trace digests of the original run, and of the changed one if there is one. @type {string[]} */
+export const digests = [];
 
-/** @param {...(Node | string)} words */
-const say = (...words) => byId("status").replaceChildren(...words);
+/** The ring has a status line of its own, because the panel may be out of sight. @param {...(Node | string)} words */
+function say(...words) {
+  byId("status").replaceChildren(...words);
+  byId("ring-status").replaceChildren(...byId("status").cloneNode(true).childNodes);
+}
 
 /** @param {unknown} error */
 const complain = (error) => say(element("span", { class: "red" }, error instanceof Error ? error.message : String(error)));
 
-/** @param {Explorer} given */
-export function startExplorer(given) {
+/** Resolves when the changes in the address have been applied. @param {Explorer} given */
+export async function startExplorer(given) {
   explorer = given;
+  digests[0] = given.outcome.digest;
   const [run] = state.runs;
   /** @param {string} id @param {string} title @param {string[]} names */
   const menu = (id, title, names) => element("select", { id, "aria-label": title }, ...names.map((name, index) => element("option", { value: String(index) }, name)));
@@ -64,13 +65,23 @@ export function startExplorer(given) {
     element("div", { id: "comparison", hidden: "" }, element("div", { id: "results" }),
       row(keyed(save, "Save", "S"), keyed(nextDifference, "Next difference", "D"), keyed(undo, "Undo", "U"), button(askSeeds, {}, `Run ${SEEDS} seeds`))),
   );
-  // Not `history.state`, which Chromium loses if the URL changes during a reload.
-  const earlier = JSON.parse(sessionStorage.getItem(location.pathname) ?? "[]");
-  const { spans } = state;
-  if (earlier.length) apply(earlier).then(() => ((state.spans = spans), changed()));
-  if (!run.cause) return;
-  showWhy("Running other seeds with and without each fault…");
-  ask("cause", {}).then((cause) => ((run.cause = cause), showWhy())).catch((error) => showWhy(error.message));
+  if (run.cause) {
+    showWhy("Running other seeds with and without each fault…");
+    backend.ask("cause", {}).then((cause) => ((run.cause = cause), showWhy())).catch((error) => showWhy(error.message));
+  }
+  await restoreChanges();
+}
+
+async function restoreChanges() {
+  if (!address.has("changes")) return;
+  const { spans, chosen, key } = state;
+  try {
+    await apply([...JSON.parse(address.get("changes") ?? "")]);
+  } catch {
+    complain("The changes in the link are damaged, so this is the original run.");
+  }
+  Object.assign(state, { spans, key, chosen: chosen ?? state.chosen });
+  select();
 }
 
 /** @type {unknown} */
@@ -109,11 +120,19 @@ export async function undo() {
 }
 
 /** @param {"crash" | "pause" | "cut"} kind */
-function strike(kind) {
+const strike = (kind) => addFault({ kind, node: Number(field("node").value) + 1 });
+
+/**
+ * Adds a fault at the current time. Nodes are numbered from 1.
+ * @param {{kind: "crash" | "pause" | "cut", node: number} | {kind: "cut_link", nodes: number[]}} fault
+ */
+export function addFault(fault) {
   const lasts_ms = Math.round(Number(field("lasts").value) * 1e3);
   if (!(lasts_ms >= 1 && lasts_ms <= 1e9)) return complain("A fault must last from 0.001 to 1,000,000 seconds.");
-  apply([...changes, { kind, node: Number(field("node").value) + 1, at_us: Math.max(0, moment()), lasts_ms }]);
+  apply([...changes, { ...fault, at_us: Math.max(0, moment()), lasts_ms }]);
 }
+
+export const canChange = () => Boolean(explorer);
 
 /** Fetches the outcome before the events, because a run is much faster without a recording. @param {Change[]} next */
 async function apply(next) {
@@ -122,17 +141,18 @@ async function apply(next) {
   try {
     if (next.length) say("B is running…");
     /** @type {Outcome | undefined} */
-    const outcome = next.length ? await ask("outcome", { changes: next }) : undefined;
+    const outcome = next.length ? await backend.ask("outcome", { changes: next }) : undefined;
     if (own !== round) return;
     [changes, state.runs, state.firstDifference] = [next, [original], -1];
-    sessionStorage.setItem(location.pathname, JSON.stringify(changes));
+    digests.splice(1, 1, ...(outcome ? [outcome.digest] : []));
+    setAddress({ changes: changes.length && JSON.stringify(changes) });
     if (state.chosen?.run !== original) state.chosen = undefined;
     showOutcome(outcome);
     say(outcome ? "Loading the events of B…" : "");
     changed();
     if (!outcome) return;
     /** @type {{events: Packed, cause: Cause | null}} */
-    const { events, cause } = await ask("events", { changes });
+    const { events, cause } = await backend.ask("events", { changes });
     if (own !== round) return;
     state.runs = [original, unpack(events, cause)];
     showDifference();
@@ -161,7 +181,8 @@ function showDifference() {
   /** @param {"all" | "shown"} which */
   const firstOf = (which) => state.runs.flatMap((run) => run[which].steps.filter((step) => step.differs).slice(0, 1).map((step) => ({ run, step }))).sort((one, next) => one.step.at - next.step.at)[0];
   const first = firstOf("all"), shown = firstOf("shown");
-  if (!first) return say("The two runs have the same events.");
+  if (!first) return say(original.nodes ? "The two runs have the same events." : "");
+  if (state.view === "ring") return say(`The ring now plays run B: ${byId("title-b").textContent?.slice("B · ".length)}. `, "Press U to undo.");
   state.firstDifference = first.step.at;
   const ofKey = state.key && shown && shown.step.at > first.step.at ? `, and for ${state.key} at ${seconds(shown.step.at, 6)}` : "";
   say(`The runs first differ at ${seconds(first.step.at, 6)}${ofKey}. They drift apart from there, so one run can pass by chance.`);
@@ -173,14 +194,17 @@ function showDifference() {
 
 export async function save() {
   if (!changes.length) return say("Change something first: only a changed run can be saved.");
-  await ask("save", { changes }).then(({ file, replay }) => say(`B is saved as ${file}. Replay it with `, element("code", {}, replay)), complain);
+  await backend.ask("save", { changes }).then(({ file, replay, text }) => {
+    if (text) download(file, text);
+    say(`B is saved as ${file}. Replay it with `, element("code", {}, replay));
+  }, complain);
 }
 
 async function askSeeds() {
   const own = round, failures = [0, 0];
   try {
     for (let seed = 0; seed < SEEDS && own === round; seed += 1) {
-      const fails = await Promise.all([[], changes].map((some) => ask("seed", { changes: some, seed })));
+      const fails = await Promise.all([[], changes].map((some) => backend.ask("seed", { changes: some, seed })));
       fails.forEach((hasFailed, index) => (failures[index] += Number(hasFailed)));
       if (own === round) say(`Of ${seed + 1} seeds, ${failures[0]} fail in A, and ${failures[1]} in B.${seed + 1 < SEEDS ? " …" : ""}`);
     }

@@ -52,6 +52,10 @@ export function showHead(head) {
 /** @param {string} [note] A line below the cause, such as a progress message. */
 export function showWhy(note = "") {
   const [run] = state.runs;
+  if (!run.nodes) {
+    byId("why").replaceChildren(element("p", {}, "Runs of the leader-based design record no events, so there is only the verdict."));
+    return;
+  }
   if (!run.cause) {
     const faults = run.faults.map((fault) => {
       const lasts = fault.until > fault.at ? ` for ${duration(fault.until - fault.at)}` : "";

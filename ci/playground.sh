@@ -1,0 +1,24 @@
+#!/usr/bin/env bash
+# Builds target/playground.html: the explorer page with the simulator as WebAssembly, in one file. Needs Node.
+#
+#   ci/playground.sh [clippy]      `clippy` lints the WebAssembly crate instead
+set -euo pipefail
+cd "$(dirname "$0")/.."
+wasm=wasm32-unknown-unknown
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+
+if [ ! -d "$(rustc --print target-libdir --target $wasm)" ]; then
+  command -v micromamba >/dev/null || { echo "Rust cannot build for $wasm; run: rustup target add $wasm"; exit 1; }
+  [ -d "$target/wasm/rust" ] || micromamba create -y -q -p "$target/wasm/rust" -c conda-forge rust=1.96.0 rust-std-$wasm=1.96.0
+  PATH=$target/wasm/rust/bin:$PATH
+fi
+
+# A scenario can come from anybody's link, so the memory has a limit: 1 GiB, of which 8 MiB are the stack. Paths in panic
+# messages must not reveal the directories of the machine that built the page.
+export RUSTFLAGS="-Clink-arg=--max-memory=1073741824 -Clink-arg=-zstack-size=8388608 --remap-path-prefix=${CARGO_HOME:-$HOME/.cargo}=cargo"
+options=(--package cartwheel-playground --target "$wasm" --target-dir "$target/wasm/build" --locked)
+if [ "${1-}" = clippy ]; then
+  exec cargo clippy "${options[@]}" -- -D warnings
+fi
+cargo build "${options[@]}" --profile wasm
+node ci/site/playground.mjs "$target/wasm/build/$wasm/wasm/cartwheel_playground.wasm" "$target/playground.html"

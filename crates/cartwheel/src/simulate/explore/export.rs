@@ -1,0 +1,59 @@
+//! `--export` writes a copy of the playground that replays one run.
+
+use std::borrow::Cow;
+use std::path::Path;
+use std::process::ExitCode;
+
+use cartwheel_explorer::playground::{Setup, pin};
+use cartwheel_sim::Report;
+use cartwheel_sim::scenario::PlantedBug;
+
+use crate::common::output::{CommandResult, print_line};
+use crate::simulate::record::write_file;
+use crate::simulate::scenario;
+
+/// The path of a playground to use instead of the built-in one.
+const VARIABLE: &str = "CARTWHEEL_PLAYGROUND";
+/// Empty unless `build.rs` was given a playground.
+const BUILT_IN: &str = include_str!(concat!(env!("OUT_DIR"), "/playground.html"));
+
+pub struct Export {
+    playground: Cow<'static, str>,
+    setup: Setup,
+}
+
+impl Export {
+    /// Fails early if this build or this scenario cannot be exported.
+    pub fn prepare(scenario: &Path, seed: u64, flaw: Option<PlantedBug>) -> Result<Self, String> {
+        let flaw = flaw.map(|flaw| flaw.to_string()).unwrap_or_default();
+        let setup = Setup { text: scenario::read(scenario)?.into_owned(), seed: seed.to_string(), flaw };
+        setup.parse().map_err(|error| format!("--export: {error}"))?;
+        Ok(Self { playground: playground()?, setup })
+    }
+
+    pub fn write(&self, path: &Path, report: &Report) -> CommandResult {
+        let page = pin(&self.playground, &self.setup, &report.trace_digest)
+            .ok_or_else(|| format!("{VARIABLE} is not a playground; `just playground` builds one"))?;
+        write_file(path, |out| out.write_all(page.as_bytes()))?;
+        print_line(&format!(
+            "exported      {}; it expects the trace digest {}",
+            path.display(),
+            report.trace_digest
+        ));
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+fn playground() -> Result<Cow<'static, str>, String> {
+    match std::env::var_os(VARIABLE).filter(|path| !path.is_empty()) {
+        Some(path) => match std::fs::read_to_string(&path) {
+            Ok(page) => Ok(page.into()),
+            Err(error) => Err(format!("{VARIABLE}={}: cannot read it: {error}", path.display())),
+        },
+        None if BUILT_IN.is_empty() => Err(format!(
+            "--export: this build does not include the simulator as WebAssembly. Run `just playground` in the same checkout, \
+             and set {VARIABLE}=target/playground.html. Released binaries and `just dist` include it"
+        )),
+        None => Ok(BUILT_IN.into()),
+    }
+}

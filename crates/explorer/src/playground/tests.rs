@@ -1,0 +1,62 @@
+use serde_json::{Value, json};
+
+use super::*;
+
+const BUG: &str = "amnesia-reuses-actor";
+
+fn setup(flaw: &str) -> Setup {
+    Setup { text: cartwheel_scenarios::text(BUG).unwrap().into(), seed: String::new(), flaw: flaw.into() }
+}
+
+fn ask(playground: &mut Playground, name: &str, setup: &Setup, question: &Value) -> Value {
+    let request = json!({ "name": name, "setup": setup, "question": question });
+    serde_json::from_str(&playground.handle(request.to_string().as_bytes(), &|_| {})).unwrap()
+}
+
+#[test]
+fn a_planted_bug_has_a_cause_and_needs_its_fault() {
+    let playground = &mut Playground::default();
+    let opened = ask(playground, "open", &setup(BUG), &json!({}));
+    assert_eq!(opened["ok"]["head"]["verdict"], "red");
+    assert_eq!(opened["ok"]["head"]["cause"]["key"], "carts/cart-0");
+    let without = json!({ "changes": [{ "kind": "remove", "fault": 0 }] });
+    assert_eq!(ask(playground, "outcome", &setup(BUG), &without)["ok"]["verdict"], "green");
+    assert_eq!(ask(playground, "open", &setup(""), &json!({}))["ok"]["head"]["verdict"], "green");
+}
+
+#[test]
+fn a_cut_link_is_recorded_with_its_ends() {
+    let cut =
+        json!({ "changes": [{ "kind": "cut_link", "nodes": [1, 3], "at_us": 500_000, "lasts_ms": 100 }] });
+    let answer = ask(&mut Playground::default(), "events", &setup(""), &cut);
+    assert_eq!(answer["ok"]["events"]["faults"][0]["cuts"], json!([[[0], [2]]]));
+}
+
+#[test]
+fn an_error_in_the_scenario_has_its_line() {
+    let text = setup("").text.replace("nodes = 3", "nodes = 0");
+    let line = text.lines().position(|line| line == "nodes = 0").unwrap() + 1;
+    let answer = ask(&mut Playground::default(), "check", &Setup { text, ..setup("") }, &json!({}));
+    assert_eq!(answer["line"], line, "{answer}");
+}
+
+#[test]
+fn a_setup_that_cannot_run_is_rejected() {
+    let error = |setup: Setup| setup.parse().map(drop).unwrap_err();
+    assert!(matches!(error(Setup { seed: "-1".into(), ..setup("") }), SetupError::Seed));
+    assert!(matches!(error(setup("no-such-bug")), SetupError::UnknownBug(_)));
+    assert!(matches!(
+        error(Setup { text: "#".repeat(SCENARIO_BYTES_MAX + 1), ..setup("") }),
+        SetupError::TooLong { .. }
+    ));
+    assert_eq!(Setup { seed: u64::MAX.to_string(), ..setup("") }.parse().unwrap().1, u64::MAX);
+}
+
+#[test]
+fn a_pinned_scenario_stays_text_and_can_be_replaced() {
+    let hostile = Setup { text: "</script><!--".into(), ..Setup::default() };
+    let page = pin(&empty_page(), &hostile, "1").unwrap();
+    assert_eq!(page.matches("</script>").count(), empty_page().matches("</script>").count());
+    assert_eq!(pin(&page, &setup(BUG), "2"), pin(&empty_page(), &setup(BUG), "2"));
+    assert_eq!(pin("<html></html>", &hostile, "1"), None);
+}

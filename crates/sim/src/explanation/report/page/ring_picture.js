@@ -1,0 +1,147 @@
+// Draws the ring at one moment: its partitions, a key's preference list, what each node stores, and the messages in flight.
+
+import { inFlight, isCut, labelOf, storedOn } from "./ring_story.js";
+
+/** @import { Story } from "./ring_story.js" */
+/** @import { Ring } from "./run.js" */
+/** @typedef {[number, number]} Point */
+/** @typedef {{nodes: number[], places: Map<number, Point>}} Layout */
+
+const CENTRE = 280;
+const RING_RADIUS = 250;
+const CARD = { width: 116, height: 66 };
+const CARDS_MAX = 7;
+const MOVING_MAX = 40;
+const NODE_COLOURS = ["replica", "other", "anti-entropy", "forward", "reap", "membership", "trees"];
+/** @type {Point[]} */
+const CORNERS = [[34, 30], [526, 30], [34, 530], [526, 530]];
+
+/** @param {string} name @param {Record<string, string | number>} attributes @param {...(Node | string)} children */
+export function svg(name, attributes, ...children) {
+  const made = document.createElementNS("http://www.w3.org/2000/svg", name);
+  for (const [attribute, value] of Object.entries(attributes)) {
+    made.setAttribute(attribute, typeof value === "number" ? String(+value.toFixed(1)) : value);
+  }
+  made.append(...children);
+  return made;
+}
+
+/** @param {string} words @param {Point} point @param {string} [style] */
+const svgText = (words, [x, y], style = "") => svg("text", { x, y, class: style }, words);
+
+/** @param {Point} from @param {Point} to @param {Record<string, string>} attributes */
+export const svgLine = ([x1, y1], [x2, y2], attributes) => svg("line", { x1, y1, x2, y2, ...attributes });
+
+/** @param {Point} centre @param {{width: number, height: number}} size @param {Record<string, string>} attributes */
+const svgBox = ([x, y], { width, height }, attributes) => svg("rect", { x: x - width / 2, y: y - height / 2, width, height, rx: 10, ...attributes });
+
+/** @param {Point} centre @param {Record<string, string>} attributes */
+export const svgCard = (centre, attributes) => svgBox(centre, CARD, attributes);
+
+/** @param {number} lane */
+const colourOf = (lane) => `var(--${NODE_COLOURS[lane % NODE_COLOURS.length]})`;
+
+/** `turn` is a share of the circle, clockwise from the top. @param {number} turn @param {number} radius @returns {Point} */
+const onCircle = (turn, radius) => [CENTRE + Math.sin(turn * 2 * Math.PI) * radius, CENTRE - Math.cos(turn * 2 * Math.PI) * radius];
+
+/** @param {string} words @param {number} length */
+const shorten = (words, length) => (words.length > length ? `${words.slice(0, length - 1)}…` : words);
+
+/** Places the nodes inside the ring, and the clients in the corners. Of a large cluster, only the busiest nodes are shown. @param {Story} story @returns {Layout} */
+export function layoutOf({ run, messages }) {
+  const activity = run.lanes.map(() => 0);
+  messages.forEach(({ from, to }) => ((activity[from] += 1), (activity[to] += 1)));
+  const lanes = [...run.lanes.keys()].slice(0, -1);
+  const nodes = lanes.slice(0, run.nodes).sort((one, other) => activity[other] - activity[one]).slice(0, CARDS_MAX).sort((one, other) => one - other);
+  /** @type {Map<number, Point>} */
+  const places = new Map(nodes.map((lane, index) => [lane, onCircle(index / nodes.length, nodes.length > 1 ? 165 : 0)]));
+  lanes.slice(run.nodes).filter((lane) => activity[lane]).forEach((lane, index) => places.set(lane, CORNERS[index % CORNERS.length]));
+  return { nodes, places };
+}
+
+/** @param {Layout} layout @param {number} lane */
+export const placeOf = ({ places }, lane) => places.get(lane) ?? /** @type {Point} */ ([CENTRE, CENTRE]);
+
+/** @param {Layout} layout */
+export const pairsOf = ({ nodes }) => nodes.flatMap((one) => nodes.filter((other) => one < other).map((other) => [one, other]));
+
+/** @param {Story} story @param {Ring} ring @param {number | undefined} partition */
+function drawPartitions({ run }, { owners }, partition) {
+  const stride = Math.max(1, owners.length / 128);
+  const parts = [];
+  for (let first = 0; first < owners.length; first += stride) {
+    const isOfKey = partition !== undefined && first <= partition && partition < first + stride;
+    const owner = owners[isOfKey ? partition : first];
+    const [from, to] = [first + 0.03 * stride, first + 0.97 * stride].map((place) => onCircle(place / owners.length, RING_RADIUS).map((value) => value.toFixed(1)));
+    const path = `M${from} A${RING_RADIUS},${RING_RADIUS} 0 0 1 ${to}`;
+    parts.push(svg("path", { d: path, class: isOfKey ? "partition of-key" : "partition", style: `stroke: ${colourOf(owner)}` }));
+    const middle = (first + stride / 2) / owners.length;
+    if (owners.length <= 32) parts.push(svgText(run.lanes[owner], onCircle(middle, RING_RADIUS), isOfKey ? "inverse" : ""));
+    if (isOfKey) parts.push(svgText("key", onCircle(middle, RING_RADIUS - 30), "strong"));
+  }
+  return parts;
+}
+
+/** @param {Story} story @param {number} lane @param {Point} place @param {number} time @param {{homes: number[], fallbacks: number[]}} list */
+function drawNode(story, lane, [x, y], time, { homes, fallbacks }) {
+  const { run } = story;
+  const isDown = run.downs.some(([node, from, until]) => node === lane && from <= time && (time < until || until >= run.end));
+  const role = homes.includes(lane) ? "primary" : fallbacks.includes(lane) ? "fallback" : "";
+  const rank = role ? `${role} ${(role === "primary" ? homes : fallbacks).indexOf(lane) + 1}` : "";
+  const { versions, siblings, hints, isInDoubt } = storedOn(story, lane, time);
+  const note = isDown ? "down" : isInDoubt ? "disk fault" : hints ? `hint for ${hints}` : siblings > 1 ? `${siblings} siblings` : "";
+  return [
+    svgCard([x, y], { class: `card ${role} ${isDown ? "down" : ""}`, style: role ? `stroke: ${colourOf(lane)}` : "" }),
+    svg("text", { x, y: y - 19 }, svg("tspan", { class: "strong" }, run.lanes[lane]), svg("tspan", { class: "small" }, rank && ` ${rank}`)),
+    svgText(isInDoubt ? "?" : shorten(versions, 13), [x, y + 1], "strong"),
+    svgText(shorten(note, 14), [x, y + 20], "warning"),
+  ];
+}
+
+/** @param {Story} story @param {Layout} layout */
+function drawClients({ run }, { places }) {
+  return CORNERS.flatMap((corner) => {
+    const lanes = [...places.keys()].filter((lane) => places.get(lane) === corner);
+    if (!lanes.length) return [];
+    const name = lanes.length > 1 ? "clients" : run.lanes[lanes[0]];
+    return [svgBox(corner, { width: 62, height: 40 }, { class: "card" }), svgText(name, corner, "strong")];
+  });
+}
+
+/** @param {Layout} layout @param {ReturnType<typeof inFlight>[number]} flight */
+function drawMessage(layout, { message, share, isLost }) {
+  const from = placeOf(layout, message.from);
+  const to = placeOf(layout, message.to);
+  const length = Math.hypot(to[0] - from[0], to[1] - from[1]) || 1;
+  // The label stays between the two cards, so that it does not hide what they store.
+  const margin = Math.min(0.4, 62 / length);
+  const along = margin + share * (1 - 2 * margin);
+  /** @type {Point} */
+  const place = [from[0] + (to[0] - from[0]) * along, from[1] + (to[1] - from[1]) * along];
+  const words = shorten(isLost ? `✗ ${labelOf(message)}` : labelOf(message), 18);
+  const paint = `var(--${isLost ? "bad" : message.talk})`;
+  return {
+    path: svgLine(from, to, { class: "path moving", style: `stroke: ${paint}` }),
+    label: svg("g", { class: "moving" }, svgBox(place, { width: 14 + 7.6 * words.length, height: 22 }, { style: `fill: ${paint}` }), svgText(words, place, "inverse")),
+  };
+}
+
+/** Returns the shapes of the picture, from back to front. @param {Story} story @param {Layout} layout @param {number} time */
+export function drawScene(story, layout, time) {
+  const { run, key } = story;
+  const ring = run.rings.findLast((each) => each.at <= Math.max(0, time));
+  const partition = ring?.partitions[run.keys.indexOf(key)];
+  const list = (partition === undefined ? undefined : ring?.lists[partition]) ?? { homes: [], fallbacks: [] };
+  const links = pairsOf(layout).map(([one, other]) => svgLine(placeOf(layout, one), placeOf(layout, other), { class: isCut(run, one, other, time) ? "link cut" : "link" }));
+  const messages = inFlight(story, time).slice(-MOVING_MAX).map((flight) => drawMessage(layout, flight));
+  const hidden = run.nodes - layout.nodes.length;
+  return [
+    ...(ring ? drawPartitions(story, ring, partition) : []),
+    ...links,
+    ...messages.map((message) => message.path),
+    ...(hidden ? [svgText(`${hidden} more ${hidden === 1 ? "node" : "nodes"}`, [CENTRE, CENTRE], "small")] : []),
+    ...layout.nodes.flatMap((lane) => drawNode(story, lane, placeOf(layout, lane), time, list)),
+    ...drawClients(story, layout),
+    ...messages.map((message) => message.label),
+  ];
+}

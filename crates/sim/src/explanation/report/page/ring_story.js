@@ -1,0 +1,137 @@
+// What the ring shows of a run, and how its simulated time maps to playing time.
+//
+// A message takes a millisecond, and then nothing happens for a second. So the ring slows down while messages are in flight, and skips idle time.
+
+import { lowerBound } from "./run.js";
+
+/** @import { Message, Run, Step } from "./run.js" */
+/**
+ * @typedef {object} Story
+ * @property {Run} run
+ * @property {string} key
+ * @property {boolean} hasGossip
+ * @property {Step[]} steps The events to show.
+ * @property {Message[]} messages The messages to show, in the order in which they were sent.
+ * @property {number} latency The median time of these messages.
+ * @property {number} longest
+ * @property {Map<number, Step[]>} stores The updates of the key on each node.
+ * @property {number[]} times The simulated times at which something happens.
+ * @property {number[]} seconds The playing time of each.
+ */
+
+const MESSAGE_SECONDS = 1.1;
+const GAP_SECONDS_MAX = 1.3;
+const LEAD_IN_SECONDS = 0.5;
+const NODE_EVENTS = new Set(["fault", "up", "down"]);
+
+/** Returns the key with the most requests, or an empty string if there are none. @param {Run} run */
+export function busiestKey(run) {
+  /** @type {Map<string, number>} */
+  const counts = new Map();
+  run.all.requests.forEach(({ keys: [key] }) => counts.set(key, (counts.get(key) ?? 0) + 1));
+  return [...counts].reduce((most, entry) => (entry[1] > most[1] ? entry : most), ["", 0])[0];
+}
+
+/** Returns whether any node has ever stored `key`. @param {Run} run @param {string} key */
+export const isStored = (run, key) => run.all.steps.some((step) => step.siblings >= 0 && step.keys[0] === key);
+
+/** Routine traffic is left out: Merkle exchanges that find nothing, answered probes, and gossip without news. @param {Message} message @param {string} key @param {boolean} hasGossip */
+function isWorthShowing(message, key, hasGossip) {
+  if (message.talk === "membership") {
+    return hasGossip && (message.kind === "gossip-state" || (message.kind === "swim" && message.fate !== "heard"));
+  }
+  return (message.repairs ?? message.keys).includes(key);
+}
+
+/** @param {Run} run @param {string} key @param {boolean} hasGossip @returns {Story} */
+export function storyOf(run, key, hasGossip) {
+  // The nodes' greetings at the start would delay the first request.
+  const start = Math.min(run.all.requests.find((request) => request.keys[0] === key)?.began ?? Infinity, run.faults[0]?.at ?? Infinity);
+  const begin = Number.isFinite(start) ? start : run.begin;
+  const messages = run.all.messages.filter((message) => message.sent >= begin && isWorthShowing(message, key, hasGossip));
+  const shown = new Set(messages);
+  /** @param {Step} step */
+  const isNoteShown = (step) => step.keys.includes(key) || NODE_EVENTS.has(step.what) || (hasGossip && step.what === "note" && !step.keys.length);
+  const steps = run.all.steps.filter((step) => step.at >= begin && (step.message ? shown.has(step.message) : isNoteShown(step)));
+  const latencies = messages.map((message) => message.heard - message.sent).filter(Boolean).sort((one, other) => one - other);
+  const latency = latencies[latencies.length >> 1] ?? 1000;
+  const lost = messages.filter((message) => message.heard === message.sent).map((message) => message.sent + latency);
+  const ringChanges = run.rings.map((ring) => ring.at).filter((at) => at > begin);
+  const times = [...new Set([begin - 1, ...steps.map((step) => step.at), ...lost, ...ringChanges])].sort((one, other) => one - other);
+  times.push(times[times.length - 1] + latency);
+  let played = 0;
+  const seconds = times.map((time, index) => {
+    const gap = Math.min(GAP_SECONDS_MAX, ((time - times[index - 1]) / latency) * MESSAGE_SECONDS);
+    return (played += index === 0 ? 0 : index === 1 ? LEAD_IN_SECONDS : gap);
+  });
+  /** @type {Story["stores"]} */
+  const stores = new Map();
+  for (const step of run.all.steps.filter((each) => each.siblings >= 0 && each.keys[0] === key)) {
+    if (!stores.get(step.lane)?.push(step)) stores.set(step.lane, [step]);
+  }
+  return { run, key, hasGossip, steps, messages, latency, longest: Math.max(latency, latencies.at(-1) ?? 0), stores, times, seconds };
+}
+
+/** Maps a value between two ascending scales, clamped to their ends. @param {number} value @param {number[]} source @param {number[]} target */
+function convert(value, source, target) {
+  const high = lowerBound(source, value, (each) => each);
+  if (high === 0 || high === source.length) return target[Math.max(0, high - 1)];
+  const share = (value - source[high - 1]) / (source[high] - source[high - 1]);
+  return target[high - 1] + share * (target[high] - target[high - 1]);
+}
+
+/** @param {Story} story @param {number} time */
+export const playingTime = (story, time) => convert(time, story.times, story.seconds);
+
+/** @param {Story} story @param {number} played */
+export const simulatedTime = (story, played) => convert(played, story.seconds, story.times);
+
+/**
+ * Returns the messages that are in flight at `time`, each with the share of its way that it has covered. A lost one vanishes halfway.
+ * @param {Story} story @param {number} time
+ */
+export function inFlight(story, time) {
+  const [first, end] = [time - story.longest, time + 1].map((at) => lowerBound(story.messages, at, (message) => message.sent));
+  return story.messages.slice(first, end).flatMap((message) => {
+    const isDropped = message.heard === message.sent;
+    const sent = playingTime(story, message.sent);
+    const share = (playingTime(story, time) - sent) / (playingTime(story, isDropped ? message.sent + story.latency : message.heard) - sent);
+    return share >= 0 && share < 1 ? [{ message, share: isDropped ? Math.min(share, 0.5) : share, isLost: isDropped ? share >= 0.5 : message.fate === "unheard" && share > 0.6 }] : [];
+  });
+}
+
+/** Returns what `lane` last stored for the key, and whether a disk fault has hit it since. @param {Story} story @param {number} lane @param {number} time */
+export function storedOn({ stores, run }, lane, time) {
+  const updates = stores.get(lane) ?? [];
+  const last = updates[lowerBound(updates, Math.floor(time) + 1, (step) => step.at) - 1];
+  const isInDoubt = last && run.faults.some((fault) => fault.seq > last.seq && fault.at <= time && fault.nodes.includes(lane) && /loses|stale disk/.test(fault.name));
+  const [versions, hints = ""] = (last?.holds ?? "").split(", hint for ");
+  return { versions: last?.siblings ? versions : "", siblings: last?.siblings ?? 0, hints, isInDoubt: Boolean(isInDoubt) };
+}
+
+/** @param {Run} run @param {number} one @param {number} other @param {number} time */
+export function isCut(run, one, other, time) {
+  /** @param {number[][]} groups @param {number} from @param {number} to */
+  const separates = ([side, rest], from, to) => side.includes(from) && (rest.length ? rest.includes(to) : !side.includes(to));
+  const active = run.faults.filter((fault) => fault.at <= time && time < fault.until);
+  return active.some((fault) => fault.cuts.some((groups) => separates(groups, one, other) || separates(groups, other, one)));
+}
+
+/** The names of messages, in the words of the Dynamo paper. @type {Record<string, string>} */
+const MESSAGE_NAMES = {
+  "answer": "response", "read-reply": "reply", "write-reply": "ack", "compare": "Merkle hashes", "differ": "these differ",
+  "keys": "key hashes", "keys-differ": "differing keys", "gossip-state": "gossip", "swim": "probe",
+};
+
+/** Returns the kind of a message, with the versions that it carries. @param {Message} message */
+export function labelOf({ kind, text }) {
+  return `${MESSAGE_NAMES[kind] ?? kind} ${/^(\[w[^\]]*\]|w\d+)/.exec(text)?.[0] ?? ""}`.trim();
+}
+
+/** Describes an event in a sentence. Arrivals get none, because the picture shows them. @param {Run} run @param {Step} step */
+export function narrate(run, { what, message, lane, text, seq }) {
+  if (what === "fault") return run.faults.find((fault) => fault.seq === seq)?.name ?? text;
+  if (!message) return `${run.lanes[lane]} ${text.replace(/ as n\S+:\d+/, "")}`;
+  const fate = message.fate === "lost" || message.fate === "unheard" ? " (lost)" : "";
+  return what === "send" ? `${run.lanes[message.from]} → ${run.lanes[message.to]}: ${labelOf(message)}${fate}` : "";
+}
