@@ -1,6 +1,6 @@
-"""Compares the CPU time of carts in the simulator: built in, as an application in Rust, and as one in Python.
+"""Compares the CPU time of the simulator's built-in shopping cart with the same application in Rust and Python.
 
-python bench/applications.py CART_LOAD [SEEDS]      CART_LOAD is the built example of crates/app
+python bench/applications.py CART_LOAD [SEEDS]      CART_LOAD is the compiled example from crates/app
 """
 
 import os

@@ -1,8 +1,7 @@
 #!/usr/bin/env bash
-# Compares the 99.9th percentile of the latency on a cluster at rest with that while data moves: a fourth node joins, loses its disk, and
-# leaves. This takes about eight minutes, and needs 8 GB in TMPDIR. CARTWHEEL names another binary.
+# Compares p99.9 latency on a stable cluster with that during data transfers: a fourth node joins, loses its disk, and leaves. Takes about eight minutes and needs 8 GB in TMPDIR. Set CARTWHEEL to use another binary.
 #
-#   bench/background.sh [SECONDS OF EACH MEASUREMENT]
+#   bench/background.sh [SECONDS_PER_MEASUREMENT]
 set -euo pipefail
 cd "$(dirname "$0")/.."
 seconds=${1:-40}
@@ -10,7 +9,7 @@ seconds=${1:-40}
 [ -n "${CARTWHEEL:-}" ] || cargo build --release --locked -p cartwheel
 cartwheel=${CARTWHEEL:-${CARGO_TARGET_DIR:-target}/release/cartwheel}
 export CARTWHEEL_NODE=http://127.0.0.1:21098
-# Otherwise, the operating system could write the files of the build during a measurement.
+# Keep the OS from flushing build output during a measurement.
 sync
 
 dir=$(mktemp -d)
@@ -21,7 +20,7 @@ bench() {
     { cat "$dir/bench.log" >&2; exit 1; }
 }
 
-# Prints the processor time so far, and the part of it that the host of a virtual machine has given to others.
+# Prints total CPU time and steal time.
 ticks() { awk '$1 == "cpu" { print $2 + $3 + $4 + $5 + $6 + $7 + $8 + $9, $9 }' /proc/stat; }
 
 measure() { # measure PHASE
@@ -32,15 +31,15 @@ measure() { # measure PHASE
     awk -v phase="$1" '$1 == "read" { read = $7 } $1 == "update" { print read, $7, phase }' | tee -a "$dir/results" |
     awk '{ printf "  reads %.1f ms, updates %.1f ms\n", $1, $2 }' >&2
   echo "$before $(ticks)" | awk '{ stolen = 100 * ($4 - $2) / ($3 - $1) }
-    stolen >= 3 { printf "  WARNING: the host took %d %% of the processor time away; repeat the run\n", stolen }' >&2
+    stolen >= 3 { printf "  WARNING: the host stole %d %% of the CPU time; repeat the run\n", stolen }' >&2
 }
 
 measure_transfer() { # measure_transfer PHASE
   local began=$SECONDS
   {
     "$cartwheel" cluster transfers --watch >/dev/null 2>&1
-    echo "  the data had moved after $((SECONDS - began)) s" >&2
-    ((SECONDS - began >= seconds)) || echo "  WARNING: the measurement includes time at rest; choose a shorter one" >&2
+    echo "  the transfer took $((SECONDS - began)) s" >&2
+    ((SECONDS - began >= seconds)) || echo "  WARNING: the measurement outlasted the transfer; choose a shorter one" >&2
   } &
   local watch=$!
   measure "$1"
@@ -82,7 +81,7 @@ commit leave
 measure_transfer leave
 measure "at rest"
 
-# A phase at rest can contain a merge, or a pause of the machine. So the ratios compare with the better one.
+# An "at rest" phase can include a compaction or a machine pause, so the better of the two is the baseline.
 best() { grep 'at rest$' "$dir/results" | cut -d' ' -f"$1" | sort -g | sed -n 1p; }
 printf '%-10s %19s %19s\n' p99.9 reads updates
 awk -v read="$(best 1)" -v update="$(best 2)" \

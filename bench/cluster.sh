@@ -1,8 +1,7 @@
 #!/usr/bin/env bash
-# Compares three Cartwheel nodes with three processes that only replicate, on this machine. Both get the same load in turn: first
-# durable puts, then gets. docs/operate/benchmarks.md describes the variables.
+# Compares three Cartwheel nodes with three processes that only replicate, on this machine. Both get the same load in turn: first durable puts, then gets. See docs/operate/benchmarks.md for the environment variables.
 #
-#   bench/cluster.sh [--etcd] [OPTION...]      `--etcd` also compares with three members of etcd; the others go to `cartwheel bench`
+#   bench/cluster.sh [--etcd] [OPTION...]      `--etcd` also compares with a three-member etcd; other options go to `cartwheel bench`
 set -euo pipefail
 root=$(realpath "$(dirname "$0")/..")
 port=${PORT:-21098}
@@ -19,7 +18,7 @@ build() { # build WORKSPACE TARGET_DIRECTORY PACKAGE: prints the path of the bin
 
 if [ "${peers[0]}" = etcd ]; then
   etcd=$(command -v "${ETCD:-etcd}") || {
-    echo "${ETCD:-etcd} is missing. Install Debian's etcd-server or conda-forge's etcd, and put it on PATH or name it with ETCD=path." >&2
+    echo "${ETCD:-etcd} is missing. Install Debian's etcd-server or conda-forge's etcd, and put it on PATH or set ETCD=path." >&2
     exit 2
   }
   etcd_bench=${LOAD_FOR_ETCD:-$(build bench target/madsim cartwheel-etcd-bench)}
@@ -29,7 +28,7 @@ replicator=${REPLICATOR:-$(build bench target/madsim cartwheel-replicator)}
 
 dir=$(mktemp -d)
 started=()
-# The nodes still write while they stop, so the script waits before it deletes their directory.
+# Nodes write during shutdown, so wait before deleting their directory.
 stop() {
   kill "${started[@]}" 2>/dev/null || true
   wait
@@ -83,7 +82,7 @@ compare_with_etcd() {
   compare "etcd $("$etcd" --version | sed -n 's/^etcd Version: //p')" "$etcd_bench" "$nodes" "$(addresses "$first" 1)"
 }
 
-# Each comparison gets new nodes, so that both of its clusters begin empty.
+# Use fresh nodes for each comparison, so that both clusters start empty.
 nodes=pb://$(addresses $((port - 11)) 10)
 for peer in "${peers[@]}"; do
   start nodes "$cartwheel" dev --data "$dir/nodes" --http-port "$port"

@@ -1,7 +1,5 @@
 #!/usr/bin/env bash
-# Compares what a get, an index query, a page of a listing and a backup cost on one node with 0.4 and with 4 GiB, after a restart.
-# Each store is measured twice: as it is, and with the library believing in 16 cores. This takes about ten minutes, and needs Linux,
-# `cc`, and 14 GB in TMPDIR. CARTWHEEL names another binary.
+# Compares the cost of a get, an index query, a listing page and a backup on one node with 0.4 GiB and with 4 GiB, after a restart. Each store is measured twice: normally, and with the CPU count faked as 16. Takes about ten minutes, and needs Linux, `cc`, and 14 GB in TMPDIR. Set CARTWHEEL to use another binary.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -31,7 +29,7 @@ cc -shared -fPIC -xc - -o "$dir/16.so" <<'END'
 int sched_getaffinity(int pid, size_t size, unsigned char *mask) { memset(mask, 0, size); memset(mask, 255, 2); return 0; }
 END
 
-# Prints the bytes that the node has read, and its processor time in microseconds.
+# Prints the bytes that the node has read, and its CPU time in microseconds.
 counters() {
   echo "$(awk '$1 == "rchar:" { print $2 }' "/proc/$node/io") $(cat "/proc/$node"/task/*/schedstat | awk '{ ns += $1 } END { printf "%.0f", ns / 1000 }')"
 }
@@ -57,7 +55,7 @@ bench() {
     { cat "$dir/bench" >&2; exit 1; }
 }
 
-# Sends a request for each line of the input, which has curl's options for it, with semicolons between them.
+# Sends one request per input line. Each line holds curl options, separated by semicolons.
 send() { sed 's/$/;output = \/dev\/null;fail;next/' | tr ';' '\n' | sed '$d' | curl --silent --show-error --fail-early --config -; }
 
 write_indexed_keys() {

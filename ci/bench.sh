@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks that the benchmarks work. CI does not judge the speed. It needs etcd or micromamba, and a binary from `cargo build --release`.
+# Checks that the benchmarks run, not how fast they are. Needs etcd or micromamba, and a binary from `cargo build --release`.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 CARTWHEEL=$(realpath "${CARTWHEEL:-${CARGO_TARGET_DIR:-target}/release/cartwheel}")

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Prints the path of the binary that the checks run: $CARTWHEEL_BINARY, or else CI's optimized build, which it brings up to date.
+# Prints the path of the binary under test: $CARTWHEEL_BINARY if set, or else CI's optimized build, which is rebuilt if needed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 if [ -z "${CARTWHEEL_BINARY-}" ]; then
-  # The tests turn this feature on. Without it here, they would compile tokio and the node a second time.
+  # The tests enable this feature. Without it here, they would recompile tokio and the node.
   cargo build --profile optimized --features tokio/test-util --locked
   CARTWHEEL_BINARY=${CARGO_TARGET_DIR:-target}/optimized/cartwheel
 fi

@@ -5,8 +5,7 @@ cd "$(dirname "$0")/.."
 # Nothing here needs optimized code or line tables.
 export CARGO_PROFILE_DEV_OPT_LEVEL=0 CARGO_PROFILE_DEV_DEBUG=false
 
-# The fuzz targets are a separate workspace. They are only built here, so that they stay usable. The tests run their corpus.
-# Lints link nothing, so libFuzzer need not be compiled.
+# The fuzz targets are a separate workspace. They are only compiled here, to keep them working; the tests run their corpus. Clippy does not link, so libFuzzer need not be built.
 (cd fuzz && cargo fmt --check && CUSTOM_LIBFUZZER_PATH=/dev/null cargo clippy --locked --target-dir "${CARGO_TARGET_DIR:-../target}" -- -D warnings)
 
 # The benchmark is a separate workspace with its own compiler flags (bench/.cargo/config.toml).
@@ -14,7 +13,7 @@ export CARGO_PROFILE_DEV_OPT_LEVEL=0 CARGO_PROFILE_DEV_DEBUG=false
 # The node under madsim is a separate workspace too.
 (cd madsim && cargo fmt --check && cargo clippy --all-targets --locked -- -D warnings)
 
-# The test of this generator fails if the code of a .proto file is out of date.
+# This generator's test fails if the code generated from a .proto file is out of date.
 (cd ci/protos && cargo fmt --check && cargo clippy --all-targets --locked -- -D warnings && cargo test --quiet --locked)
 
 PATH=$PATH:$(realpath -m "${CARGO_TARGET_DIR:-target}")/script-tools/conda/bin

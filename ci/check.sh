@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks formatting, lints, documentation and licences. `ci/check-workspaces.sh` lints what has a build of its own.
+# Checks formatting, lints, documentation and licences. `ci/check-workspaces.sh` covers the separate workspaces.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -9,13 +9,13 @@ RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked
 
 # Each crate must have everything that it needs in its own package.
 cargo package --workspace --no-verify --allow-dirty --no-metadata --quiet
-# A package does not contain files from outside of its crate, except through links.
+# A package can only include files from outside its crate through symlinks.
 if grep -rnE 'include(_str|_bytes)?!\("(\.\./){3}' crates/*/src; then
   echo "these packages would not compile: add a link to the file to the crate"
   exit 1
 fi
 
-# The core must not use clocks, I/O, threads or randomness of the operating system.
+# The core must not use clocks, I/O, threads or OS randomness.
 ci/core-is-pure.sh
 ci/shared-build.sh
 

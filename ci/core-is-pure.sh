@@ -52,7 +52,7 @@ if cargo tree --locked -p cartwheel-sim --edges normal --prefix none | grep -q '
   exit 1
 fi
 
-# In the command, each audience uses `common`, and `operate` also uses the names of `data`.
+# The CLI's `simulate`, `operate` and `data` modules may share code only through `common`, except that `operate` may also use `data`.
 if (cd crates/cartwheel/src && { grep -rnE 'crate::(simulate|operate)' common* data* || grep -rn 'crate::data' common* simulate* ||
   grep -rn 'crate::operate' simulate* || grep -rn 'crate::simulate' operate*; }); then
   echo "a module of the command uses that of another audience (above); move what they share to common"

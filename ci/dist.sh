@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Builds the binary of the releases, with link-time and profile-guided optimization, and checks it.
+# Builds the release binary with link-time and profile-guided optimization, and checks it.
 #
 #   ci/dist.sh                 builds target/dist/cartwheel
 #   ci/dist.sh train           only records the profile, and prints the variables for a build with `--profile dist`, such as maturin's
-#   ci/dist.sh check BINARY    checks that a binary names this commit, and gives the committed digests
+#   ci/dist.sh check BINARY    checks that a binary reports this commit, and reproduces the committed digests
 #
-# It needs llvm-profdata in the version of rustc's LLVM. The training runs three nodes on loopback, at ports around $PORT (23098).
+# Needs an llvm-profdata that matches rustc's LLVM version. Training runs three nodes on loopback, on ports around $PORT (23098).
 set -euo pipefail
 cd "$(dirname "$0")/.."
 mkdir -p "${CARGO_TARGET_DIR:-target}"
@@ -18,7 +18,7 @@ step() { echo "=== $* ($(date -u +%H:%M:%S))" >&2; }
 
 CARTWHEEL_COMMIT=${CARTWHEEL_COMMIT:-$(git rev-parse HEAD)} || fail "a released binary must name its commit; set CARTWHEEL_COMMIT"
 export CARTWHEEL_COMMIT
-# Otherwise clang would instrument the C libraries too, perhaps for another format of profiles.
+# Otherwise clang would instrument the C libraries too, possibly with a different profile format.
 export CFLAGS="${CFLAGS-} -fno-profile-generate -fno-profile-use"
 
 find_profdata() {
@@ -40,13 +40,13 @@ load_a_cluster() { # load_a_cluster DIRECTORY
   done
   pb=pb://127.0.0.1:$((port - 11)),127.0.0.1:$((port - 1)),127.0.0.1:$((port + 9))
   http=http://127.0.0.1:$port,127.0.0.1:$((port + 10)),127.0.0.1:$((port + 20))
-  # Numbers of operations, unlike durations, give the same mix on every machine. The inserts are enough to flush and merge tables.
+  # Fixed operation counts, unlike durations, give the same mix on every machine. There are enough inserts to flush and compact tables.
   options=(--records 10000 --warmup 0s --duration 5m --allow-failed 5)
   "$binary" bench "$pb" --workload insert --operations 150000 "${options[@]}"
   "$binary" bench "$pb" --workload a --operations 100000 "${options[@]}"
   "$binary" bench "$pb" --workload read --keys uniform --operations 200000 "${options[@]}"
   "$binary" bench "$http" --workload a --operations 50000 "${options[@]}"
-  # A process writes its profile when it ends.
+  # A process writes its profile on exit.
   kill "$cluster"
   wait "$cluster"
 }
@@ -61,14 +61,14 @@ train() {
   # Build scripts are instrumented too, and must not add to the profile.
   LLVM_PROFILE_FILE=/dev/null RUSTFLAGS="${RUSTFLAGS-} -Cprofile-generate=$work/raw" cargo build --profile dist --locked
   step "2 of 3: train it on the swarm, and on a cluster under load"
-  # These seeds are not those of ci/digests.txt, with which the speed is measured. Threads would compete for the counters.
+  # These seeds differ from those in ci/digests.txt, which are used to measure speed. Multiple threads would contend for the counters.
   local swarm=("$binary" fuzz --threads 1 --shrink 0s)
   "${swarm[@]}" --seeds 1000..1400 >&2
   "${swarm[@]}" --seeds 1000..1050 --data-types >&2
   "${swarm[@]}" --seeds 1000..1020 --large-data-types >&2
   load_a_cluster "$work" >&2
   "$profdata" merge --output "$work/merged" "$work/raw"
-  # Cargo notices a new profile only by a new name.
+  # Cargo only notices a new profile if its name changes.
   profile=$work/$(cksum <"$work/merged" | cut -d ' ' -f 1).profdata
   mv "$work/merged" "$profile"
   rm -r "$work/raw" "$work/nodes"

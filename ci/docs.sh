@@ -1,7 +1,5 @@
 #!/usr/bin/env bash
-# Runs the commands of README.md, docs/ and examples/README.md as a reader types them: page by page, each in a directory and with a
-# cluster of its own. If the comment beside a command begins with JSON or an HTTP status, the output must contain it. If it
-# begins with `fails`, the exit status must be 1. A block marked `shell` is not run: it needs another cluster, and has a test of its own.
+# Runs the commands in README.md, docs/ and examples/README.md as a reader would type them: page by page, each with its own directory and cluster. If a command's trailing comment starts with JSON or an HTTP status, the output must contain it. If it starts with `fails`, the exit status must be 1. Blocks marked `shell` are not run: they need a different cluster, and are tested separately.
 #
 #   ci/docs.sh [PAGE...]
 #
@@ -13,7 +11,7 @@ cd "$(dirname "$0")/.."
 CARTWHEEL_BINARY=$(ci/binary.sh)
 export CARTWHEEL_BINARY
 
-# In a network namespace of its own, all default ports are free. Only root can make one. Downloads leave it through file 9.
+# Use a new network namespace if possible (only as root), so that all default ports are free. Downloads use the original one through file descriptor 9.
 if [ -z "${DOCS_NETWORK-}" ] && unshare --net ip link set lo up 2>/dev/null; then
   exec 9</proc/self/ns/net
   DOCS_NETWORK='nsenter --net=/proc/self/fd/9' exec unshare --net "$0" "$@"
@@ -22,12 +20,12 @@ fi
 
 # These commands are not run, because
 # - other steps of CI run the build, the tests, the scripts in ci/, and what `just` calls;
-# - handoff_storm takes half a minute, and replaces a figure of the docs;
+# - handoff_storm takes half a minute, and replaces a figure in the docs;
 # - `paper all` takes minutes, and is part of `just ci-full`;
 # - `riak` is another product.
 skipped='^ *(cargo test|cargo build --release|export PATH=|just|RUST_LOG=\S+ just|ci/|cargo .* handoff_storm|cartwheel paper all|riak)\b'
 
-# These parts are replaced: directories of the machine, long runs, downloads, and hosts that do not exist.
+# Substitutions for system directories, long runs, downloads, and hosts that do not exist.
 replaced='
 s#/(tmp|etc|usr/local)/#$here/\1/#g
 /# fails/! s/--seeds (0\.\.)?[0-9]+/--seeds 1/
@@ -58,7 +56,7 @@ cartwheel() {
       sleep 0.1
     done
     rm explore.log
-    kill -ALRM $! # For `timeout`, the time is then up.
+    kill -ALRM $! # Makes `timeout` expire.
     wait $!
     return
   fi
@@ -66,7 +64,7 @@ cartwheel() {
     timeout 300 cartwheel "$@"
     return
   fi
-  # `dev` runs until the end of the page. Without it, the other commands could reach a cluster of somebody else.
+  # `dev` runs until the end of the page. If it fails, stop, because later commands could reach someone else's cluster.
   env cartwheel "$@" >dev.log 2>&1 &
   until grep -qs ^ready dev.log; do
     kill -0 $! || { printf '\n%s: cartwheel %s\n%s\n\n' "$page" "$*" "$(<dev.log)" >&3; exit 1; }
@@ -79,7 +77,7 @@ cargo() {
     "run -- "*) cartwheel "${@:3}" ;;
     "run --release -- "*) cartwheel "${@:4}" ;;
     "run -p cartwheel-client --example shopping-cart"*)
-      sleep 1 # Cargo would take about as long, and the nodes learn of a new bucket type meanwhile.
+      sleep 1 # Cargo would take about as long, which gives the nodes time to learn of a new bucket type.
       "$target/debug/examples/shopping-cart" "${@:7}" ;;
     *"--example read_policy") "$target/debug/examples/read_policy" ;;
     "run --release --example c3 -- "*) "$target/debug/examples/c3" "${@:6}" ;;
@@ -91,7 +89,7 @@ curl() { command curl --silent --show-error --fail-with-body --max-time 30 "$@";
 
 run() { # run COMMAND
   local status=0 wanted=0 text
-  # A planted bug makes the result of a scenario red.
+  # A planted bug makes the scenario fail.
   [[ $1 != *"sim run"*--flaw* && $1 != *"# fails"* ]] || wanted=1
   [[ $1 != curl*"# 404"* ]] || wanted=22
   text=$(sed -nE 's/.*# (\{.*\}).*/\1/p; s/.*# ([0-9]{3}):.*/HTTP\/1.1 \1/p' <<<"$1")
@@ -103,10 +101,10 @@ run() { # run COMMAND
   fi
 }
 
-page() { # page FILE: needs a shell of its own, which ends with the page
+page() { # page FILE: must run in a subshell, which exits at the end of the page
   set +eu
   page=$1 here=$work/$1 failed=0 command=
-  # A line ```sh remains before each block, because a block begins in the directory of the page.
+  # Keep each block's ```sh line, because every block starts in the page's directory.
   commands=$(awk '/^ *```/ { inside = /```sh$/ } inside' "$page" | grep -vE "$skipped" | sed -E "$replaced")
   grep -q '^ *[^ `]' <<<"$commands" || exit 0
   echo "$page"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Draws the figures of the docs again, with the commands that their pages show.
+# Regenerates the figures in the docs, using the commands shown on their pages.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
-# Runs many seeds of the scenarios, of the general swarm, of the swarm with data types, and of mutants. Then checks that the swarm finds a
-# planted bug, that the digests are the committed ones, and that no exemption has grown.
+# Runs many seeds of the scenarios, the general swarm, the swarm with data types, and corpus mutations. Then checks that the swarm finds a planted bug, that the digests match the committed ones, and that no exemption is used much more often.
 #
 #   ci/fuzz.sh [SEEDS|short]
 set -euo pipefail
@@ -11,7 +10,7 @@ cartwheel=$(ci/binary.sh)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 if [ "$seeds" = short ]; then
-  # The digests below are those of 500 green seeds of the general swarm.
+  # The digest check below already covers 500 seeds of the general swarm.
   seeds=0..1000 threads=2
   "$cartwheel" fuzz --scenario sim-scenarios/shopping-cart.toml --seeds 0..50
   "$cartwheel" fuzz --data-types --seeds 0..150
@@ -26,7 +25,7 @@ else
   "$cartwheel" fuzz --corpus "$work/corpus" --seeds "$seeds"
   for file in sim-scenarios/{.,claims,faults,judges,membership,museum,real,regressions,studies,workloads}/*.toml; do
     if [[ $file == */lost-disk-says-nothing-too-early.toml ]]; then
-      # No client gets to write here, so only oracles have a case, and `fuzz` fails a campaign that has checked no guarantee.
+      # No client manages to write here, so only oracles have anything to check, and `fuzz` fails a campaign that checked no guarantee.
       for seed in 1 2; do "$cartwheel" sim run "$file" --seed $seed; done
     else
       "$cartwheel" fuzz --scenario "$file" --seeds 1..3 --shrink 0s
@@ -35,14 +34,14 @@ else
   for file in sim-scenarios/datatypes/*.toml; do
     "$cartwheel" fuzz --scenario "$file" --seeds 0..25
   done
-  # The design with a leader must be linearizable, and repeat its digests in another process.
+  # Leader-based replication must be linearizable, and reproduce its digests in another process.
   for count in 1 2; do
     "$cartwheel" fuzz --scenario sim-scenarios/claims/leader-faults.toml --seeds 0..2000 --threads $count --digests >"$work/leader-$count"
   done
   cmp "$work/leader-1" "$work/leader-2"
 fi
 
-# The swarm must find a planted bug, and shrink it to a scenario file that fails with the bug and is green without it.
+# The swarm must find a planted bug, and shrink it to a scenario file that fails with the bug and passes without it.
 if "$cartwheel" fuzz --seeds "$seeds" --flaw amnesia-reuses-actor --failures "$work" --shrink 20s --junit "$work/junit.xml"; then
   echo "the planted bug was not found"
   exit 1
@@ -56,11 +55,10 @@ if "$cartwheel" sim run "$shrunk" --flaw amnesia-reuses-actor >"$work/out"; then
 fi
 "$cartwheel" sim run "$shrunk"
 
-# A run depends only on its seed. The digests must therefore equal the committed ones on every machine, with one thread or
-# two. After a change of the protocol or the simulator that changes them, `just digests` writes the new ones.
+# A run depends only on its seed, so the digests must match the committed ones on every machine, with one thread or two. After a protocol or simulator change that affects them, update them with `just digests`.
 "$cartwheel" fuzz --seeds 0..500 --threads "$threads" --digests 2>"$work/sums" | cmp ci/digests.txt - || { cat "$work/sums"; exit 1; }
 
-# A bug can hide in an exemption. So no sum of these seeds may grow by half, unless `just exemptions` has accepted that.
+# A bug can hide behind an exemption, so no exemption's count over these seeds may grow by half unless `just exemptions` has accepted it.
 awk '
   NR == FNR { accepted[$3] = $2; next }
   $1 != "exemption" { next }

@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
-# Runs the shipped node on machines that madsim simulates: 200 seeds, every tenth of them twice. Then checks that the
-# planted bugs are found.
+# Runs the production node under madsim: 200 seeds, every tenth of them twice. Then checks that the planted bugs are found.
 set -euo pipefail
 cd "$(dirname "$0")/../madsim"
 seeds=${1:-0..200}

@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
-# Checks the files for Prometheus and Grafana: each alert fires in its test, Prometheus scrapes three nodes, and each query of the
-# dashboard returns data. It needs prometheus, promtool, jq and curl, and a binary from `cargo build --release`.
+# Checks the Prometheus and Grafana files: each alert fires in its test, Prometheus scrapes three nodes, and each dashboard query returns data. Needs prometheus, promtool, jq and curl, and a binary from `cargo build --release`.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 cartwheel=${CARTWHEEL_BINARY:-${CARGO_TARGET_DIR:-target}/release/cartwheel}
@@ -27,7 +26,7 @@ eventually() { # eventually WHAT COMMAND...
   fail "not in time: $1"
 }
 
-has_data() { # has_data QUERY: a percentile of no requests is NaN, which is no data
+has_data() { # has_data QUERY: NaN, such as a percentile of zero requests, does not count as data
   curl -s "$prometheus/api/v1/query" --data-urlencode "query=$1" | jq -en 'input | any(.data.result[]?; .value[1] != "NaN")' &>/dev/null
 }
 
@@ -46,7 +45,7 @@ prometheus --config.file "$work/prometheus.yaml" --storage.tsdb.path "$work/tsdb
 write_and_read before
 eventually "three nodes are scraped" has_data 'sum(cartwheel_serves{job="cartwheel"}) == 3'
 eventually "all clocks are compared" has_data 'count(cartwheel_clock_offset_seconds) == 6'
-# A rule that names a check wrongly would never fire.
+# A rule that misspells a check would never fire.
 for check in $(sed -n 's/.*{check=~\?"\([a-z_|]*\)".*/\1/p' deploy/prometheus/alerts.yaml | tr '|' ' '); do
   eventually "all nodes report $check" has_data "count(cartwheel_health_check_failed{check=\"$check\"}) == 3"
 done

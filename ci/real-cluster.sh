@@ -4,8 +4,7 @@
 #
 #   ci/real-cluster.sh [short|whole] [BINARY TO UPGRADE FROM]
 #
-# `short` (the default) takes about three minutes, and `whole` about eleven. It needs root, iproute2 and libfaketime, and fails
-# without them: `cartwheel real` itself would leave out the faults that need them.
+# `short` (the default) takes about three minutes, and `whole` about eleven. Fails without root, iproute2 and libfaketime, because `cartwheel real` itself would just skip the faults that need them.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -15,14 +14,14 @@ unshare --net ip link set lo up || { echo "network namespaces are missing: insta
 how=${1:-short} before=${2:-}
 cartwheel=$(ci/binary.sh)
 
-real() { # real SECONDS OPTIONS...: SECONDS is the duration in a short run. A whole run uses the duration in the scenario.
+real() { # real SECONDS OPTIONS...: SECONDS is the duration in a short run. A `whole` run uses the scenario's duration.
   local seconds=$1
   shift
   [ "$how" = whole ] && seconds=
   "$cartwheel" real ${seconds:+--duration "${seconds}s"} "$@"
 }
 
-# The recordings of these nodes must give the same outputs when the core executes them again.
+# Replaying these nodes' flight recordings on the core must give the same outputs.
 kept=$(mktemp -d)
 trap 'rm -rf "$kept"' EXIT
 real 50 --dir "$kept/kill-nine" sim-scenarios/real/kill-nine.toml

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the commands of the README, and checks exit statuses, messages, and that equal seeds give equal digests.
+# Runs the README's commands, and checks exit statuses, messages, and that equal seeds give equal digests.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

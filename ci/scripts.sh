@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Checks everything in Python and JavaScript: lints, types, the wheel, the tests with it, and the pages in a browser. Also lints the workflows for GitHub.
+# Checks all Python and JavaScript: lints, types, the wheel and its tests, and the pages in a browser. Also lints the GitHub workflows.
 #
-#   ci/scripts.sh [ray]      `ray` installs Ray below target/, and also compares a sweep on a local Ray with one in a single process
+#   ci/scripts.sh [ray]      `ray` installs Ray under target/, and also compares a sweep on a local Ray with one in a single process
 set -euo pipefail
 shopt -s globstar
 cd "$(dirname "$0")/.."
@@ -18,12 +18,12 @@ tsc --project ci/lint
 actionlint deploy/campaigns/fuzz.yml .github/workflows/*.yml
 
 rm -rf "$tools/wheels"
-# With the settings of ci/binary.sh, the wheel gets the binary that is already there.
+# Using the same settings as ci/binary.sh lets the wheel reuse that build.
 (cd python && maturin build --quiet --profile optimized --features tokio/test-util --locked --out "$tools/wheels")
 pip install --quiet --force-reinstall --no-deps "$tools"/wheels/*.whl
-# The tests must find the binary of the wheel.
+# The tests must use the binary in the wheel.
 env -u CARTWHEEL_BINARY pytest --quiet --timeout 600 -p no:cacheprovider python
-# The simulation relies on the internals of CPython, so it also runs on the oldest and the newest version that it supports.
+# The simulation relies on CPython internals, so also test it on the oldest and newest supported versions.
 for python in "$tools"/python3.*/bin/python; do
   "$python" -m pip install --quiet --root-user-action ignore --force-reinstall --no-deps "$tools"/wheels/*.whl
   env -u CARTWHEEL_BINARY "$python" -m pytest --quiet --timeout 600 -p no:cacheprovider python/tests/test_fuzz*.py -k 'not test_why'

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Runs the tests that need minutes, or more than Rust and a C compiler. It installs nothing, and fails at once if a tool is missing.
+# Runs the tests that take minutes, or need more than Rust and a C compiler. Installs nothing, and fails immediately if a tool is missing.
 #
-#   ci/second-tier.sh             all of it
+#   ci/second-tier.sh             everything
 #   ci/second-tier.sh rust        only the tests that `cargo test` ignores. These need strace, libfaketime and user namespaces
-#   ci/second-tier.sh processes   all that starts the binary: real nodes, the command, Python and JavaScript
-#   ci/second-tier.sh libraries   the rest: the slow tests of the libraries, which need a build of their own
+#   ci/second-tier.sh processes   everything that starts the binary: real nodes, the CLI, Python and JavaScript
+#   ci/second-tier.sh libraries   the rest: the libraries' slow tests, which need a separate build
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -23,13 +23,13 @@ if [[ $part == "" || $part == processes ]]; then
 fi
 
 if [ "$part" != libraries ]; then
-  # The tests of the command only start that binary, so they need no optimization. `just ci-full` runs those that are skipped.
+  # The CLI tests only launch that binary, so they need no optimization. `just ci-full` runs the skipped ones.
   ci/test.sh --lib --bins --test commands --test real -- --ignored --skip one_fault_trial \
     --skip full_disks::keys_near --skip full_disks::index_entries --skip full_disks::a_leave_that_does_not_fit_ends
 fi
 
 [ "$part" != processes ] || exit 0
-# The other test programs are built again with optimization, but only those that have ignored tests. `just ci-full` runs `examples`.
+# Rebuild the other test binaries with optimization, but only those that have ignored tests. `just ci-full` runs `examples`.
 programs=$(ci/test.sh --color never --test '*' -- --ignored --list 2>&1 | awk '
   $1 == "Running" { name = $NF; gsub(/.*\/|-.*/, "", name) }
   /: test$/ && name !~ /^(commands|real|examples)$/ && !seen[name]++ { print "--test=" name }')

@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
-# Runs the README's test command, which is the first tier of the tests. A test program that hangs is ended after 15 minutes; by then it has named the test.
-# `TEST_TIME_LIMIT=1h` gives a long campaign more.
+# Runs the README's test command, which is the first tier of tests. A hung test binary is killed after 15 minutes, by which time it has printed the test's name. Set `TEST_TIME_LIMIT=1h` for a long campaign.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

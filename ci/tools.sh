@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Fails if a tool of the second tier of tests or of the lints is missing, and names it.
+# Checks that the tools for the lints and the second-tier tests are installed, and lists any that are missing.
 #
-#   ci/tools.sh [install]      `install` first installs what is missing: Debian's packages for the system, and all else below target/ and ci/
+#   ci/tools.sh [install]      `install` first installs what is missing: Debian packages system-wide, and the rest under target/ and ci/
 set -euo pipefail
 cd "$(dirname "$0")/.."
 tools=$(realpath -m "${CARGO_TARGET_DIR:-target}")/script-tools
@@ -10,7 +10,7 @@ PATH=$PATH:$tools/bin:$tools/conda/bin
 has() { command -v "$1" >/dev/null; }
 run() { echo "ci/tools.sh: $*"; "$@" >/dev/null; }
 
-# The oldest and the newest Python that the package supports, unless that is the one of the system.
+# The oldest and newest supported Python versions, excluding the system's.
 other_pythons() {
   sed -n 's/^\(OLDEST\|NEWEST\)_PYTHON = (\(.*\), \(.*\))$/\2.\3/p' python/src/cartwheel/_app.py |
     grep -vx "$("$tools/bin/python" -c 'import sys; print("%d.%d" % sys.version_info[:2])')"

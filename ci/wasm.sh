@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
-# Checks that a seed gives the same run on another word size: compares the digests of the swarm's first seeds natively and
-# as wasm32. Needs Node. If Rust lacks the target, micromamba installs a toolchain that has it.
+# Checks that runs do not depend on the word size, by comparing the digests of the swarm's first seeds natively and on wasm32. Needs Node. If Rust lacks the target, micromamba installs a toolchain that has it.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 seeds=${1:-200}
@@ -13,7 +12,7 @@ if [ -z "${CARTWHEEL:-}" ]; then
   cargo build --release --locked
   CARTWHEEL=${CARGO_TARGET_DIR:-target}/release/cartwheel
 fi
-# Status 1 means that a seed is red, which `ci/fuzz.sh` reports.
+# Status 1 means that a seed failed, which `ci/fuzz.sh` reports.
 "$CARTWHEEL" fuzz --seeds "$seeds" --digests --keep-going --shrink 0s >"$work/native" || [ $? = 1 ]
 
 if [ ! -d "$(rustc --print target-libdir --target $target)" ]; then
@@ -22,7 +21,7 @@ if [ ! -d "$(rustc --print target-libdir --target $target)" ]; then
   PATH=$work/rust/bin:$PATH
 fi
 
-# An exported function needs an unsafe attribute, which the workspace forbids. So this crate stays outside of it.
+# Exporting a function needs an unsafe attribute, which the workspace forbids, so this crate lives outside it.
 cat >"$work/Cargo.toml" <<END
 package = { name = "digests", edition = "2024" }
 lib.crate-type = ["cdylib"]

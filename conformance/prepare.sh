@@ -1,6 +1,5 @@
 #!/bin/sh
-# Creates the bucket types and users that the published suites of the clients expect. ADMIN is a command with the arguments of
-# riak-admin.
+# Creates the bucket types and users that the clients' published test suites expect. ADMIN is a command that takes riak-admin's arguments.
 #
 #   prepare.sh types | security | no-riak
 set -eu

@@ -1,17 +1,17 @@
 #!/usr/bin/env bash
 # Runs the unmodified suites of `basho/riak-go-client` and `basho/riak-nodejs-client` against a running cluster. No package registry
-# has them, so these variables name checkouts.
+# has them, so the variables below must point to checkouts.
 #
 #   published.sh go|node unit|plain|wide|security
 #
-# RIAK_GOPATH         directories, joined by colons, with src/github.com/basho/riak-go-client and its imports (basho/backoff, and
+# RIAK_GOPATH         colon-separated directories that contain src/github.com/basho/riak-go-client and its imports (basho/backoff, and
 #                     golang/protobuf 1.3 or earlier); Go 1.12 or later
 # RIAK_NODEJS_CLIENT  a checkout of riak-nodejs-client
 # TEST_CA             the certificates that both expect at tools/test-ca, for their unit tests and for `security`
 # TOOLS               a directory for temporary files
 #
 # `plain` needs three nodes with N = 3, and `wide` a cluster with N = 4, for tests that set an `n_val` of 4. `security` needs users and
-# TLS, and a node named riak-test. The node listens at RIAK_HOST and RIAK_PORT.
+# TLS, and a node named riak-test. The node listens on RIAK_HOST and RIAK_PORT.
 set -euo pipefail
 
 # Copies a checkout, and adds the certificates.
@@ -40,8 +40,7 @@ go_suite() {
   security) run=WithSecurity ;;
   plain)
     tags=integration
-    # These tests are left out: MapReduce and search; an `n_val` above the cluster's N (9 in a bucket; 4 in a type is in `wide`); and
-    # a connection attempt that must time out, which depends on the network.
+    # Skipped: MapReduce and search; an `n_val` above the cluster's N (9 on a bucket; `wide` covers 4 on a bucket type); and a connection attempt that must time out, which depends on the network.
     run="^($(go test -vet=off -tags integration -list '^(Test|Example)' . | grep -E '^(Test|Example)' |
       grep -vE 'MapReduce|Yokozuna|^TestSetAndResetBucket(Type)?Properties$|^TestConnectionTimeout$' | paste -sd'|'))\$"
     ;;
@@ -56,7 +55,7 @@ go_suite() {
 node_suite() {
   local into=$TOOLS/riak-nodejs-client suite pick=(-g .)
   copy "$RIAK_NODEJS_CLIENT" "$into"
-  # The dependencies come from the published package. So do the messages, which are a submodule of the checkout.
+  # The dependencies come from the published package, as do the .proto files, which are a submodule in the checkout.
   ln -sfn "$TOOLS/node/node_modules" "$into/node_modules"
   [ -f "$into/lib/protobuf/riak_pb/src/riak.proto" ] ||
     cp -r "$TOOLS/node/node_modules/basho-riak-client/lib/protobuf/riak_pb" "$into/lib/protobuf/"
@@ -69,8 +68,7 @@ node_suite() {
   security) suite='test/security/*.js' ;;
   plain)
     suite='test/integration/{*.js,core/*.js,crdt/*.js,kv/*.js}'
-    # These tests are left out: MapReduce, search and time series; an `n_val` above the cluster's N (see `wide`); a connection attempt
-    # that must time out; and two tests with a server of their own, whose end newer versions of Node.js do not notice.
+    # Skipped: MapReduce, search and time series; an `n_val` above the cluster's N (see `wide`); a connection attempt that must time out; and two tests that run their own server, whose shutdown newer versions of Node.js do not detect.
     pick=(-i -g 'should-store-for-non-default|emits-on-connect-timeout|emits-on-(failed|successful)-healthcheck')
     ;;
   esac

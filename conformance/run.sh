@@ -1,14 +1,11 @@
 #!/usr/bin/env bash
-# Tests a cluster of three nodes with Riak's public clients for Python and Node.js. The suites in this directory use protocol buffers,
-# HTTP and TLS. The published suites of the Python client and of no-riak run too. If RIAK_GOPATH and RIAK_NODEJS_CLIENT name checkouts
-# (see published.sh), so do those of the Go client and of basho-riak-client.
+# Tests a three-node cluster with Riak's public Python and Node.js clients. The suites in this directory cover protocol buffers, HTTP and TLS. The published suites of the Python client and no-riak run too, as do those of the Go client and basho-riak-client if RIAK_GOPATH and RIAK_NODEJS_CLIENT point to checkouts (see published.sh).
 #
 #   conformance/run.sh [FEATURE]     runs only the tests whose names contain FEATURE
 #
-# CARTWHEEL names the binary to test. By default, the script builds it.
+# Set CARTWHEEL to the binary to test. By default, the script builds it.
 #
-# The script needs Python 3.10 or later with venv, and Node.js 18 or later with npm, and downloads the clients. If one of them is
-# missing, the script runs the other suites, and fails.
+# Needs Python 3.10 or later with venv, and Node.js 18 or later with npm, and downloads the clients. If either is missing, the other suites still run, and the script then fails.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 only=${1:-}
@@ -52,7 +49,7 @@ python= node=
 if command -v python3 >/dev/null && python3 -m venv "$tools/python" >/dev/null 2>&1 &&
   "$tools/python/bin/pip" install --quiet --disable-pip-version-check riak==2.7.0 2>"$work/pip.log"; then
   python=$tools/python/bin/python
-  # The package reads a file that is missing in its wheel.
+  # The package reads a file that is missing from its wheel.
   touch "$("$python" -c 'import sysconfig; print(sysconfig.get_paths()["purelib"])')/README.md"
 else
   cat "$work/pip.log" 2>/dev/null
@@ -82,7 +79,7 @@ node_suite() {
 pb=28087 http=28098 https=28100
 export RIAK_PB_PORT=$pb RIAK_HTTP_PORT=$http ADMIN="$cartwheel admin --node http://127.0.0.1:$http"
 
-# --- every request of the clients
+# --- every request that the clients support
 
 start plain $http
 conformance/types.sh >"$work/types.log" || { cat "$work/types.log"; fail "bucket types"; }
@@ -120,7 +117,7 @@ if [ -n "$python" ]; then
 fi
 stop
 
-# --- the published suites of the clients
+# --- the clients' published suites
 
 [ -n "$only" ] && exit "$failed"
 export RIAK_TEST_PB_PORT=$pb RIAK_TEST_HTTP_PORT=$http CARTWHEEL_SET_RIAK_DEFAULTS=true
@@ -130,8 +127,7 @@ python_suite "the Python client's own suite, protocol buffers" conformance.py pb
 python_suite "the Python client's own suite, HTTP" conformance.py http
 stop
 
-# This suite connects to 127.0.0.1:8087. Tests of MapReduce, search and TLS without forward secrecy are left out, and so are tests of the
-# client's own connection pool.
+# This suite connects to 127.0.0.1:8087. Tests of MapReduce, search, TLS without forward secrecy, and the client's connection pool are skipped.
 if [ -n "$node" ]; then
   start no-riak 8098
   ADMIN="$cartwheel admin" conformance/prepare.sh no-riak >"$work/types.log" || { cat "$work/types.log"; fail "bucket types"; }

@@ -34,15 +34,15 @@ def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="just bench-costs",
         description=__doc__,
-        epilog="The variables CARTWHEEL and REPLICATOR name binaries, which are then not built. "
+        epilog="Set CARTWHEEL and REPLICATOR to use existing binaries instead of building them. "
         "PORT is the HTTP port of the first node. See docs/operate/benchmarks.md.",
     )
-    parser.add_argument("names", nargs="*", metavar="NAME", help=f"{', '.join(BENCHMARKS)}; by default all")
+    parser.add_argument("names", nargs="*", metavar="NAME", help=f"{', '.join(BENCHMARKS)}; default: all")
     parser.add_argument("--baseline", metavar="BINARY", help="an earlier cartwheel, for `swarm` and `small`")
     parser.add_argument("--quick", action="store_true", help="only check that the benchmarks work")
     arguments = parser.parse_args()
     if unknown := [name for name in arguments.names if name not in BENCHMARKS]:
-        parser.error(f"there is no benchmark {unknown[0]}; choose from {', '.join(BENCHMARKS)}")
+        parser.error(f"unknown benchmark {unknown[0]}; choose from {', '.join(BENCHMARKS)}")
     if "small" in arguments.names and not arguments.baseline:
         parser.error("`small` needs --baseline")
     return arguments
@@ -63,11 +63,11 @@ def main() -> None:
         if rows:
             print(format_table(rows))
     if arguments.quick:
-        print("\nThe figures of --quick mean nothing.")
+        print("\nResults from --quick are not meaningful.")
 
 
 if __name__ == "__main__":
-    # SIGTERM raises an exception like Ctrl-C, so that the nodes are stopped and their data is deleted.
+    # Treat SIGTERM like Ctrl-C, so that the nodes are stopped and their data is deleted.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         main()

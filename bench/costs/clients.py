@@ -1,4 +1,4 @@
-"""Sends HTTP requests on several connections at a time."""
+"""Concurrent HTTP requests over several connections."""
 
 import json
 from collections.abc import Sequence
@@ -23,7 +23,7 @@ class Clients:
         self.connections = [HTTPConnection("127.0.0.1", port, timeout=2 * TIMEOUT_SECONDS) for port in ports]
 
     def send(self, requests: Sequence[Request]) -> list[bytes]:
-        """Sends a request on each connection, waits for all responses, and repeats that. Returns the bodies."""
+        """Sends the requests in batches of one per connection, and returns the response bodies."""
         bodies = []
         try:
             for first in range(0, len(requests), len(self.connections)):
@@ -33,7 +33,7 @@ class Clients:
                     connection.request(request.method, request.path, body, {"Content-Type": "application/json"})
                 bodies += [read_body(connection, request) for connection, request in batch]
         except (OSError, HTTPException) as error:
-            raise BenchmarkError(f"a node does not answer: {error!r}") from error
+            raise BenchmarkError(f"no response from a node: {error!r}") from error
         return bodies
 
     def close(self) -> None:

@@ -32,12 +32,12 @@ class Cluster:
         return closing(Clients([self.ports[client % len(self.ports)] for client in range(count)]))
 
     def send(self, requests: Sequence[Request], clients: int = 1) -> list[bytes]:
-        """Uses new connections, of which the first one goes to the first node."""
+        """Sends the requests over new connections, starting with the first node."""
         with self.connect(clients) as connections:
             return connections.send(requests)
 
     def metric(self, name: str) -> float:
-        """Returns the value at the first node."""
+        """Returns the metric's value on the first node."""
         lines = self.send([Request("GET", "/metrics")])[0].decode().splitlines()
         return sum(float(line.split()[-1]) for line in lines if re.match(rf"{name}[ {{]", line))
 
@@ -61,11 +61,11 @@ class Cluster:
 
 @contextmanager
 def start_cluster(binary: Path, port: int, nodes: int = 3, config: str = "") -> Iterator[Cluster]:
-    """`config` has lines for the nodes' files. All other settings have their defaults."""
+    """Starts a cluster with `config` added to each node's configuration file."""
     with tempfile.TemporaryDirectory(prefix="cartwheel-costs-") as data:
         command = [binary, "dev", "--nodes", nodes, "--data", data, "--http-port", port]
         if config:
-            # The first start writes the files, and the second one keeps what has been added.
+            # The first start creates the files, and the second keeps our additions.
             with start(*command) as dev:
                 wait_for_pids(dev)
             for file in Path(data).glob("*/node.toml"):
@@ -80,4 +80,4 @@ def wait_for_pids(dev: Popen[str]) -> list[int]:
         output += line
         if line.startswith("ready"):
             return [int(pid) for pid in re.findall(r" pid (\d+)$", output, re.MULTILINE)]
-    raise BenchmarkError(f"the cluster does not start: {output}")
+    raise BenchmarkError(f"the cluster failed to start: {output}")

@@ -1,4 +1,4 @@
-"""Creates and changes values of data types, and knows what they must contain afterwards."""
+"""Operations on CRDT values, and the content expected after them."""
 
 import hashlib
 import json
@@ -14,9 +14,9 @@ from programs import BenchmarkError
 @dataclass(frozen=True)
 class DataType:
     name: str
-    # The argument is the size.
+    # Takes the size.
     first_operation: Callable[[int], object]
-    # The arguments are the size at the beginning and the number of changes so far.
+    # Both take the initial size and the number of changes so far.
     next_operation: Callable[[int, int], object]
     content: Callable[[int, int], object]
 
@@ -26,7 +26,7 @@ class DataType:
 
 @cache
 def element(index: int) -> str:
-    """Elements are hashes, so that a new one can belong anywhere in its set."""
+    """Returns a hash, so that a new element can sort anywhere in its set."""
     return hashlib.blake2b(index.to_bytes(8), digest_size=8).hexdigest()
 
 
@@ -60,7 +60,7 @@ class Value:
         return self.request("POST", "w=all", self.data_type.first_operation(self.size))
 
     def change(self, w: str = "quorum") -> Request:
-        """The caller must send the request, because it counts as a change."""
+        """Counts a change and returns its request, which the caller must send."""
         self.changes += 1
         return self.request("POST", f"w={w}", self.data_type.next_operation(self.size, self.changes - 1))
 

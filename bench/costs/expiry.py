@@ -1,4 +1,4 @@
-"""Compares the CPU time for the expiry of one value among few and among many, on one node."""
+"""Compares the CPU time per expired value for few and for many values, on one node."""
 
 import time
 from collections.abc import Iterator
@@ -11,9 +11,9 @@ from settings import Settings
 from table import Row, ratio, show_progress
 
 GOAL = 1.5
-# The first time to live is long enough for a node that stores at least this many values in a second.
+# The initial TTL is long enough if the node stores at least this many values per second.
 PUTS_PER_SECOND = 10_000
-# Sweeps over the new tombstones come every few seconds, so only the longer measurement would include them.
+# Tombstone sweeps run every few seconds, so only the longer measurement would include them.
 NO_SWEEPS = "reap_after_ms = 0"
 
 
@@ -33,8 +33,8 @@ def cpu_seconds_per_value(settings: Settings, count: int) -> float:
 
 
 def attempt(settings: Settings, count: int, ttl: int) -> float | None:
-    """Returns None if values have begun to expire before the node has stored all of them and come to rest."""
-    show_progress(f"expiry: {count:,} values that live for {ttl} s")
+    """Returns None if values started to expire before the node had stored them all and become idle."""
+    show_progress(f"expiry: {count:,} values with a TTL of {ttl} s")
     with start_cluster(settings.binary, settings.port, nodes=1, config=NO_SWEEPS) as cluster:
         cluster.create_bucket_type("sessions", ttl=ttl)
         meter = Meter(cluster.pids, settings.scale.rest_seconds)
@@ -59,7 +59,7 @@ def wait_for_expiry(cluster: Cluster, count: int, ttl: int) -> int:
         if (keys := cluster.metric("cartwheel_keys")) < left:
             left, last_progress = keys, time.monotonic()
         elif time.monotonic() > last_progress + ttl + TIMEOUT_SECONDS:
-            raise BenchmarkError(f"{left:.0f} of {count} values do not expire")
+            raise BenchmarkError(f"{left:.0f} of {count} values did not expire")
     if (tombstones := cluster.metric("cartwheel_tombstones")) != count:
-        raise BenchmarkError(f"{count} values have left {tombstones:.0f} tombstones")
+        raise BenchmarkError(f"{count} values left {tombstones:.0f} tombstones")
     return count

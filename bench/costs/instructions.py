@@ -15,7 +15,7 @@ def can_count_instructions() -> bool:
 
 
 def count_instructions(pids: list[int], work: Callable[[], object]) -> int:
-    # perf starts the shell when it has begun to count, and stops when the shell's input is closed.
+    # perf starts the shell once it is counting, and stops when the shell's stdin is closed.
     command = ["perf", "stat", "-x;", "-e", EVENT, "-p", ",".join(map(str, pids)), "--", "sh", "-c", "echo; cat"]
     pipe = subprocess.PIPE
     with subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=pipe, text=True) as perf:
@@ -23,6 +23,6 @@ def count_instructions(pids: list[int], work: Callable[[], object]) -> int:
         perf.stdout.readline()
         work()
         _, report = perf.communicate()
-    # A processor with two kinds of cores has a line for each kind.
+    # A hybrid CPU has one line per core type.
     counts = [line.split(";")[0] for line in report.splitlines() if EVENT in line]
     return sum(int(count) for count in counts if count.isdigit())

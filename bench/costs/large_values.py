@@ -36,7 +36,7 @@ def rows(settings: Settings, data_type: DataType, sizes: tuple[int, ...], what: 
 
 def cost_of_change(cluster: Cluster, meter: Meter, scale: Scale, data_type: DataType, size: int) -> Cost:
     show_progress(f"{data_type.name}: changes at a size of {size:,}")
-    # Small values share the changes, so that a set grows to at most twice its size.
+    # Spread the changes over several small values, so that a set at most doubles in size.
     values = [Value(data_type, f"{size}-{index}", size) for index in range(max(1, scale.changes // size))]
     cluster.send([value.create() for value in values])
     meter.wait_for_rest()

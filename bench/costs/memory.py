@@ -25,7 +25,7 @@ def rows(settings: Settings) -> Iterator[Row]:
             for value, response in zip(batch, cluster.send([value.read("all") for value in batch], nodes), strict=True):
                 value.check(response)
         peak = max(peak_memory_bytes(pid) for pid in cluster.pids)
-    yield Row(f"use {count:,} sets of {size:,}", f"{peak >> 20} MiB on a node at the peak")
+    yield Row(f"use {count:,} sets of {size:,}", f"{peak >> 20} MiB peak on a node")
 
 
 def batches(values: list[Value], size: int, activity: str) -> Iterator[list[Value]]:

@@ -1,4 +1,4 @@
-"""Reads from Linux what processes have used."""
+"""Resource usage of processes on Linux."""
 
 import re
 import time
@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 REST_WAITS_MAX = 15
-# Nodes with data may use this share of a core more than twice that of empty ones, and still be at rest.
+# Nodes count as idle below twice the CPU usage of empty nodes plus this fraction of a core.
 REST_MARGIN = 0.01
 
 
@@ -35,18 +35,18 @@ def proc_field(pid: int, file: str, name: str) -> int:
 
 
 class Meter:
-    """Measures work from rest to rest, and subtracts what the nodes would have used without it.
+    """Measures work until the nodes are idle again, and subtracts their idle usage.
 
     The nodes must be idle when the meter is created."""
 
     def __init__(self, pids: list[int], rest_seconds: float) -> None:
         self.pids = pids
         self.rest_seconds = rest_seconds
-        # New nodes are busy with their start at first.
+        # The first sample may include startup work.
         self.idle = min(self.sample(), self.sample(), key=lambda cost: cost.cpu_seconds)
 
     def measure(self, work: Callable[[], int]) -> Cost:
-        """Returns the cost of one operation. `work` returns the number of its operations."""
+        """Returns the cost of one operation. `work` returns how many it performed."""
         began, before = time.monotonic(), self.total()
         operations = work()
         self.wait_for_rest()
@@ -61,7 +61,7 @@ class Meter:
                 return
 
     def sample(self) -> Cost:
-        """Waits, and returns the cost of a second."""
+        """Sleeps, and returns the usage per second during that time."""
         began, before = time.monotonic(), self.total()
         time.sleep(self.rest_seconds)
         seconds, after = time.monotonic() - began, self.total()

@@ -11,7 +11,7 @@ ROOT = Path(__file__).resolve().parents[2]
 
 
 class BenchmarkError(Exception):
-    """A program or a request has failed, or a value is wrong."""
+    """A program or a request failed, or a value is wrong."""
 
 
 def executable(name: str) -> Path:
@@ -33,7 +33,7 @@ def replicator_binary() -> Path:
 
 def build(workspace: Path, target: Path, package: str) -> Path:
     if subprocess.call(["cargo", "build", "--release", "--locked", "-p", package], cwd=workspace) != 0:
-        raise BenchmarkError(f"{package} cannot be built")
+        raise BenchmarkError(f"failed to build {package}")
     return workspace / os.environ.get("CARGO_TARGET_DIR", target) / "release" / package
 
 
@@ -42,13 +42,13 @@ def run(*command: object) -> str:
     words = [str(word) for word in command]
     result = subprocess.run(words, capture_output=True, text=True, check=False)
     if result.returncode != 0:
-        raise BenchmarkError(f"{' '.join(words)} has failed:\n{result.stdout}{result.stderr}")
+        raise BenchmarkError(f"{' '.join(words)} failed:\n{result.stdout}{result.stderr}")
     return result.stdout
 
 
 @contextmanager
 def start(*command: object) -> Iterator[subprocess.Popen[str]]:
-    """The process ends with the block. Its `stdout` also has its errors."""
+    """Runs a process for the duration of the block, with stderr redirected to stdout."""
     words = [str(word) for word in command]
     with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
         try:

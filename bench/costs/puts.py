@@ -16,7 +16,7 @@ ROUNDS = 5
 def rows(settings: Settings) -> Iterator[Row]:
     replicator, seconds = replicator_binary(), settings.scale.put_seconds
     ports = [str(settings.second_port + member) for member in range(3)]
-    show_progress(f"put: {ROUNDS} rounds beside the bare replicator")
+    show_progress(f"put: {ROUNDS} rounds against the bare replicator")
     with ExitStack() as stack:
         logs = stack.enter_context(tempfile.TemporaryDirectory(prefix="cartwheel-costs-"))
         members = [
@@ -25,7 +25,7 @@ def rows(settings: Settings) -> Iterator[Row]:
         ]
         cluster = stack.enter_context(start_cluster(settings.binary, settings.port))
         if any(member.poll() is not None for member in members):
-            raise BenchmarkError(f"the replicator does not start at the ports {', '.join(ports)}")
+            raise BenchmarkError(f"the replicator failed to start on ports {', '.join(ports)}")
         targets = [cluster.pb_target, "pb://" + ",".join(f"127.0.0.1:{port}" for port in ports)]
         load = ["--workload", "insert", "--value-size", 1024, "--clients", 64, "--records", 1_000 * seconds]
         times = ["--rounds", ROUNDS, "--duration", f"{seconds}s", "--warmup", f"{100 * seconds}ms"]

@@ -1,4 +1,4 @@
-"""Says which binaries a run measures, and how much work it gives them."""
+"""The binaries to measure, and the size of each workload."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -6,15 +6,15 @@ from pathlib import Path
 
 @dataclass(frozen=True)
 class Scale:
-    # The first size is the small one, with which the others are compared.
+    # The first size is the small baseline for the others.
     set_sizes: tuple[int, ...]
     map_sizes: tuple[int, ...]
     expiry_counts: tuple[int, ...]
     node_counts: tuple[int, ...]
     changes: int
-    # Slow changes end after this time, even if there were fewer of them.
+    # Stop after this long, even if fewer than `changes` have completed.
     change_seconds_max: float
-    # Nodes are at rest if they have used little CPU time for this long.
+    # Nodes count as idle after using little CPU for this long.
     rest_seconds: float
     ttl_seconds_min: int
     swarm_rounds: int

@@ -1,4 +1,4 @@
-"""Measures the speed of the swarm, and how the cost of a simulation grows with its nodes."""
+"""Measures fuzzing throughput, and how the cost of a simulation grows with the number of nodes."""
 
 import os
 import statistics
@@ -13,7 +13,7 @@ from table import Row, paired_ratio, ratio, show_progress
 
 SWARM_GOAL = 1.5
 NODES_GOAL = 25
-# A run of the small cluster is short, so a single one would decide the ratio by its noise.
+# Runs of the small cluster are short, so noise would dominate a single one.
 SMALL_CLUSTER_RUNS = 3
 
 
@@ -61,5 +61,5 @@ def measure(*command: object) -> Usage:
         _, status, usage = os.wait4(process.pid, 0)
         process.returncode = os.waitstatus_to_exitcode(status)
     if process.returncode != 0:
-        raise BenchmarkError(f"{' '.join(map(str, command))} has failed:\n{output}")
+        raise BenchmarkError(f"{' '.join(map(str, command))} failed:\n{output}")
     return Usage(usage.ru_utime + usage.ru_stime, usage.ru_maxrss * 1024)

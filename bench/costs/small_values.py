@@ -1,7 +1,7 @@
 """Compares gets, and changes of small data types, with those of the baseline.
 
-A cluster of each binary runs at the same time, and they get short bursts in turn. So a machine that becomes slower
-affects both. Several pairs of clusters follow each other, because two processes of the same binary differ a little."""
+One cluster per binary runs at the same time, and they get short bursts in turn, so a slowdown of the machine
+affects both. This is repeated with several pairs of clusters, because processes of one binary vary slightly."""
 
 import statistics
 import time
@@ -23,12 +23,12 @@ SIZE = 10
 CLIENTS = 48
 # A plain get costs so little that a burst needs more of them.
 GETS_PER_KEY = 5
-# The third replica finishes a request within this time after the client has its response.
+# Time for the third replica to finish a request after the client has its response.
 AFTERMATH_SECONDS = 0.02
 
-# A burst returns the number of its requests.
+# Returns the number of requests sent.
 Burst = Callable[[], int]
-# The keys are the name of a burst and a unit, and each list has the cost of a request in each round.
+# Maps (burst name, unit) to the cost per request in each round.
 Samples = defaultdict[tuple[str, str], list[float]]
 
 
@@ -59,7 +59,7 @@ class Load:
         load = ["--workload", "read", "--clients", CLIENTS, "--operations", GETS_PER_KEY * self.keys]
         report = self.cluster.bench(self.cluster.pb_target, *records, *load, "--warmup", "0s", "--duration", "1h")
         if report["missing"]:
-            raise BenchmarkError(f"{report['missing']} gets have found nothing")
+            raise BenchmarkError(f"{report['missing']} gets found nothing")
         return int(report["operations"])
 
     def get(self, name: str) -> int:

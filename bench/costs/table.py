@@ -9,7 +9,7 @@ from dataclasses import dataclass
 @dataclass(frozen=True)
 class Ratio:
     value: float
-    # This is half the width of the confidence interval of 95 %.
+    # Half the width of the 95% confidence interval.
     error: float | None = None
 
     def __str__(self) -> str:
@@ -17,12 +17,12 @@ class Ratio:
 
 
 def ratio(cost: float, reference: float) -> Ratio | None:
-    """Returns None if the machine has not counted one of the costs, like written bytes in a tmpfs."""
+    """Returns None if one of the costs was not measured, such as bytes written to a tmpfs."""
     return Ratio(cost / reference) if cost > 0 and reference > 0 else None
 
 
 def paired_ratio(costs: list[float], references: list[float]) -> Ratio:
-    """Returns the geometric mean of the ratios of the rounds."""
+    """Returns the geometric mean of the per-round ratios."""
     logs = [math.log(cost / reference) for cost, reference in zip(costs, references, strict=True)]
     mean = math.exp(statistics.mean(logs))
     # This series approximates the quantile of Student's t-distribution, which the standard library lacks.

@@ -1,4 +1,4 @@
-//! Runs the bare event loop: a heap, a ChaCha8 stream, and messages. A simulator cannot do less than this.
+//! The bare event loop: a heap, a ChaCha8 stream, and messages. This is a lower bound for the cost of any simulator.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -9,7 +9,7 @@ use rand_core::{Rng, SeedableRng};
 use crate::measure::Run;
 use crate::workload::{Clients, ClusterSize, MESSAGES_PER_OPERATION, Message, Node};
 
-/// Messages are ordered by their time of arrival, and then by the order of sending.
+/// A message in flight, ordered by arrival time and then by send order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Arrival {
     at_ns: u64,
@@ -27,7 +27,7 @@ struct Network {
 }
 
 impl Network {
-    /// The message takes 1 to 10 ms.
+    /// Sends a message with a latency of 1 to 10 ms.
     fn send(&mut self, from: usize, to: usize, message: Message) {
         let latency_ns = 1_000_000 + ((u128::from(self.random.next_u64()) * 9_000_000) >> 64) as u64;
         self.seq += 1;
@@ -46,24 +46,24 @@ impl Network {
 pub fn run(size: ClusterSize, operations: u64, seed: u64) -> Run {
     let mut network =
         Network { heap: BinaryHeap::new(), random: ChaCha8Rng::seed_from_u64(seed), now_ns: 0, seq: 0 };
-    let mut nodes: Vec<Node> = (0..size.nodes).map(|place| Node::new(size, place)).collect();
+    let mut nodes: Vec<Node> = (0..size.nodes).map(|index| Node::new(size, index)).collect();
     let mut clients = Clients::new(size, operations);
-    let clients_place = size.clients_place();
+    let clients_index = size.clients_index();
     for (to, message) in clients.begin() {
-        network.send(clients_place, to, message);
+        network.send(clients_index, to, message);
     }
     let mut events = 0;
     while let Some(Reverse(Arrival { at_ns, from, to, message, .. })) = network.heap.pop() {
         network.now_ns = at_ns;
         events += 1;
-        let place = to as usize;
-        if place == clients_place {
+        let index = to as usize;
+        if index == clients_index {
             if let Some((to, message)) = clients.on_response(message) {
-                network.send(clients_place, to, message);
+                network.send(clients_index, to, message);
             }
         } else {
-            for (to, message) in nodes[place].on_message(from as usize, message).into_iter().flatten() {
-                network.send(place, to, message);
+            for (to, message) in nodes[index].on_message(from as usize, message).into_iter().flatten() {
+                network.send(index, to, message);
             }
         }
     }

@@ -1,9 +1,6 @@
-//! Runs Cartwheel's simulator with the whole protocol, every oracle and the trace digest, as `cartwheel sim run` does.
-//! The simulator always runs with oracles and digest, so the benchmark has no variant without them.
+//! Cartwheel's simulator with the full protocol, every oracle and the trace digest, as in `cartwheel sim run`. Oracles and the digest cannot be disabled, so there is no variant without them.
 //!
-//! Clients read and write carts, and there are no faults. In addition to the messages for reads and writes, there are
-//! those of gossip, SWIM and anti-entropy. In addition to messages, there are events for disk requests, syncs, timers
-//! and clients.
+//! Clients read and write carts, with no faults. Message counts include gossip, SWIM and anti-entropy. Event counts also include disk requests, syncs, timers and clients.
 
 use cartwheel_sim::scenario::{RequestSpec, Span, VisitAction, VisitSpec};
 use cartwheel_sim::{Report, ScenarioFile};
@@ -12,8 +9,7 @@ use crate::measure::Run;
 use crate::workload::ClusterSize;
 
 const CARTS_PER_CLIENT: u32 = 2;
-/// The time that is added after the last planned visit. A busy client makes this visit late, but not after the end of
-/// the scenario.
+/// Slack after the last planned visit, so that a busy client still makes it before the scenario ends.
 const LATE_NS: u64 = 600_000_000;
 
 #[derive(Debug)]
@@ -25,14 +21,12 @@ pub struct World {
 }
 
 impl World {
-    /// Creates a world in which clients read and write for this many simulated seconds. Each client pauses for 50 ms on
-    /// average between two visits.
+    /// Creates a world in which clients read and write for `seconds` of simulated time, with a mean think time of 50 ms.
     pub fn steady(size: ClusterSize, seconds: u64, seed: u64) -> Self {
         Self::new(scenario(size, Span::from_ms(seconds * 1_000)), seed)
     }
 
-    /// Creates a world with exactly this many requests: half are gets, and half are puts. Each client visits a cart
-    /// every 50 ms.
+    /// Creates a world with exactly `requests` requests, half gets and half puts. Each client visits a cart every 50 ms.
     pub fn of_requests(size: ClusterSize, requests: u64, seed: u64) -> Self {
         let nodes = size.nodes as u64;
         let clients = size.clients as u64;
@@ -67,7 +61,7 @@ impl World {
         Self { scenario, seed, messages: report.messages_sent, digest: report.trace_digest }
     }
 
-    /// Every run of the same world has the same result.
+    /// Runs the world, and asserts that the run is deterministic.
     pub fn run(&self) -> Run {
         let Report { trace_digest, events, simulated_ns, .. } = self.scenario.run(self.seed);
         assert_eq!(trace_digest, self.digest);

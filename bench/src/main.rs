@@ -1,11 +1,9 @@
-//! Compares the speed of the simulator with that of the bare event loop, madsim and turmoil: `just bench`. For an
-//! explanation of the results, see `docs/design/simulator-speed.md`.
+//! Compares the speed of the simulator with the bare event loop, madsim and turmoil: `just bench`. `docs/design/simulator-speed.md` explains the results.
 //!
-//! Machines differ, and other programs run on them. The rounds of all simulators therefore alternate, so that none of
-//! them gets only the slow moments. Only the ratios within one run are meaningful.
+//! The simulators' rounds are interleaved, so that noise from other programs affects all of them alike. Only ratios within one run are meaningful.
 
 #[cfg(not(madsim))]
-compile_error!("madsim wants `--cfg madsim`: build inside bench/, and without RUSTFLAGS in the environment");
+compile_error!("madsim requires `--cfg madsim`: build inside bench/, and without RUSTFLAGS in the environment");
 
 mod bare;
 mod cartwheel;
@@ -26,8 +24,7 @@ use self::workload::ClusterSize;
 
 const FRESH_OPERATIONS: u64 = 1_000;
 const SMALL: ClusterSize = ClusterSize { nodes: 5, clients: 10 };
-/// A small cluster with many clients. turmoil works in ticks: the more there is to do in each tick, the cheaper each
-/// message is.
+/// A small cluster with many clients. turmoil advances in ticks, so busier ticks make each message cheaper.
 const SMALL_CROWDED: ClusterSize = ClusterSize { nodes: 5, clients: 100 };
 const LARGE: ClusterSize = ClusterSize { nodes: 100, clients: 200 };
 
@@ -88,7 +85,7 @@ impl Benchmark {
     }
 }
 
-/// The numbers of operations or simulated seconds are chosen so that each run takes at most about two seconds.
+/// Sized so that each run takes at most about two seconds.
 const LONG_RUNS: [LongRun; 3] = [
     LongRun { size: SMALL, madsim: 50_000, turmoil: 50_000, cartwheel_seconds: 40 },
     LongRun { size: SMALL_CROWDED, madsim: 50_000, turmoil: 100_000, cartwheel_seconds: 5 },
@@ -173,7 +170,7 @@ fn main() {
         .collect();
     let results = Results { rounds, speed: speeds(&long), fresh };
     if arguments.json {
-        println!("{}", serde_json::to_string_pretty(&results).expect("numbers and words are JSON"));
+        println!("{}", serde_json::to_string_pretty(&results).expect("the results serialize to JSON"));
     } else {
         print!("{results}");
     }

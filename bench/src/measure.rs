@@ -1,5 +1,4 @@
-//! Measures the CPU time and the wall time of a run. The CPU time is that of the whole process. Other programs on the
-//! machine affect it less than the wall time.
+//! CPU time and wall time of a run. CPU time covers the whole process, and is less affected by other programs than wall time.
 
 use std::time::Duration;
 
@@ -8,7 +7,7 @@ use rustix::time::{ClockId, clock_gettime};
 #[derive(Clone, Copy, Debug)]
 pub struct Run {
     pub messages: u64,
-    /// `None`: the simulator does not count its events.
+    /// `None` if the simulator does not count events.
     pub events: Option<u64>,
     pub simulated_ns: u64,
 }
@@ -19,8 +18,7 @@ pub struct ElapsedTime {
     pub wall: Duration,
 }
 
-/// Runs `work` on a thread of its own, and measures it. madsim needs this, because it can run only one simulation
-/// on a thread. The other simulators run in the same way, so that the comparison is fair.
+/// Measures `work` on a new thread. madsim can run only one simulation per thread, and the others get the same treatment for fairness.
 pub fn measure<T: Send>(work: impl FnOnce() -> T + Send) -> (T, ElapsedTime) {
     let cpu = now(ClockId::ProcessCPUTime);
     let wall = now(ClockId::Monotonic);
@@ -34,7 +32,7 @@ fn now(clock: ClockId) -> Duration {
     Duration::new(now.tv_sec as u64, now.tv_nsec as u32)
 }
 
-/// For an even number of values, this returns the upper one of the two in the middle.
+/// Returns the median, or the upper of the two middle values for an even count.
 pub fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
     values[values.len() / 2]

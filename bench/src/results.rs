@@ -9,8 +9,7 @@ pub struct Speed {
     pub events_per_cpu_second: Option<f64>,
     pub simulated_seconds_per_wall_second: f64,
     pub simulated_seconds_per_cpu_second: f64,
-    /// The ratio of the messages that the bare loop delivers in a CPU second, for a cluster of the same size, to those of this
-    /// world.
+    /// The bare loop's messages per CPU second, at the same cluster size, divided by this world's.
     pub bare_by_messages: f64,
     pub bare_by_events: Option<f64>,
 }

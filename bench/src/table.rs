@@ -19,7 +19,7 @@ impl fmt::Display for Results {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "Per CPU second, median of {} rounds. Read the ratios: how many times the bare loop is faster.\n",
+            "Per CPU second, median of {} rounds. The ratios show how many times faster the bare loop is.\n",
             self.rounds
         )?;
         write_columns(f, &SPEED, self.speed.iter().map(speed_cells))?;

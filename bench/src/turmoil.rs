@@ -1,4 +1,4 @@
-//! Sends the same messages on turmoil. Each place has a host with one UDP socket, and the latencies are 1 to 10 ms.
+//! The workload on turmoil: one UDP socket per host, and latencies of 1 to 10 ms.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -7,7 +7,7 @@ use turmoil::net::UdpSocket;
 
 use crate::measure::Run;
 use crate::workload::{
-    ClusterSize, MESSAGES_PER_OPERATION, Message, PORT, Socket, ip, place, run_clients, run_node,
+    ClusterSize, MESSAGES_PER_OPERATION, Message, PORT, Socket, host_index, ip, run_clients, run_node,
 };
 
 async fn bind() -> std::io::Result<UdpSocket> {
@@ -23,7 +23,7 @@ impl Socket for UdpSocket {
     async fn receive(&self) -> (usize, Message) {
         let mut bytes = [0; 8];
         let (_, from) = self.recv_from(&mut bytes).await.expect("the network is up");
-        (place(from), Message::from_bytes(bytes))
+        (host_index(from), Message::from_bytes(bytes))
     }
 }
 
@@ -35,13 +35,13 @@ pub fn run(size: ClusterSize, operations: u64, seed: u64) -> Run {
         .max_message_latency(Duration::from_millis(10))
         .udp_capacity(size.clients * 2)
         .build();
-    for place in 0..size.nodes {
-        world.host(ip(place), move || async move {
-            run_node(&bind().await?, size, place).await;
+    for index in 0..size.nodes {
+        world.host(ip(index), move || async move {
+            run_node(&bind().await?, size, index).await;
             Ok(())
         });
     }
-    world.client(ip(size.clients_place()), async move {
+    world.client(ip(size.clients_index()), async move {
         run_clients(&bind().await?, size, operations).await;
         Ok(())
     });

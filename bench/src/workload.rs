@@ -1,14 +1,12 @@
-//! Defines the workload of the bare loop, madsim and turmoil: only the six messages of a write to three replicas.
+//! The workload for the bare loop, madsim and turmoil: just the six messages of a write to three replicas.
 //!
-//! A client sends a request to a node. That node sends the write to the next two nodes, and both reply. Then the node
-//! responds to the client, which sends its next request to the next node at once. No node decides, stores or checks
-//! anything, so only the cost of the simulator is measured.
+//! A client sends a request to a node, which sends the write to the next two nodes. Both reply, the node responds, and the client immediately sends its next request to the next node. No node decides, stores or checks anything, so only the simulator's cost is measured.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 pub const MESSAGES_PER_OPERATION: u64 = 6;
 
-/// Each client has one operation in progress.
+/// The number of nodes and of clients. Each client has one operation in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClusterSize {
     pub nodes: usize,
@@ -16,8 +14,8 @@ pub struct ClusterSize {
 }
 
 impl ClusterSize {
-    /// The clients share one address, which follows those of the nodes.
-    pub const fn clients_place(self) -> usize {
+    /// Returns the index of the host that all clients share, which comes after the nodes.
+    pub const fn clients_index(self) -> usize {
         self.nodes
     }
 }
@@ -59,28 +57,28 @@ pub type Sends = [Option<(usize, Message)>; 2];
 #[derive(Debug)]
 pub struct Node {
     size: ClusterSize,
-    place: usize,
-    /// A flag for each client. It is set if one of the two other nodes has replied already.
+    index: usize,
+    /// For each client, whether one of the two other nodes has already replied.
     has_one_reply: Vec<bool>,
 }
 
 impl Node {
-    pub fn new(size: ClusterSize, place: usize) -> Self {
-        Self { size, place, has_one_reply: vec![false; size.clients] }
+    pub fn new(size: ClusterSize, index: usize) -> Self {
+        Self { size, index, has_one_reply: vec![false; size.clients] }
     }
 
     pub fn on_message(&mut self, from: usize, Message { kind, client }: Message) -> Sends {
-        let send = |place, kind| Some((place, Message { kind, client }));
+        let send = |index, kind| Some((index, Message { kind, client }));
         match kind {
             MessageKind::Request => {
-                [1, 2].map(|next| send((self.place + next) % self.size.nodes, MessageKind::Write))
+                [1, 2].map(|next| send((self.index + next) % self.size.nodes, MessageKind::Write))
             }
             MessageKind::Write => [send(from, MessageKind::WriteReply), None],
             MessageKind::WriteReply => {
                 let has_one_reply = &mut self.has_one_reply[client as usize];
                 *has_one_reply = !*has_one_reply;
                 let is_done = !*has_one_reply;
-                [is_done.then_some(send(self.size.clients_place(), MessageKind::Response)).flatten(), None]
+                [is_done.then_some(send(self.size.clients_index(), MessageKind::Response)).flatten(), None]
             }
             MessageKind::Response => unreachable!("only clients get responses"),
         }
@@ -104,7 +102,7 @@ impl Clients {
         (0..self.size.clients as u32).filter_map(|client| self.ask(client)).collect()
     }
 
-    /// Begins the client's next operation.
+    /// Starts the client's next operation.
     pub fn on_response(&mut self, message: Message) -> Option<(usize, Message)> {
         assert_eq!(message.kind, MessageKind::Response);
         self.in_progress -= 1;
@@ -125,13 +123,13 @@ impl Clients {
 
 pub const PORT: u16 = 1;
 
-pub fn ip(place: usize) -> IpAddr {
-    let [_, _, high, low] = (place as u32 + 1).to_be_bytes();
+pub fn ip(index: usize) -> IpAddr {
+    let [_, _, high, low] = (index as u32 + 1).to_be_bytes();
     Ipv4Addr::new(10, 0, high, low).into()
 }
 
-pub fn place(address: SocketAddr) -> usize {
-    let IpAddr::V4(ip) = address.ip() else { unreachable!("all are IPv4") };
+pub fn host_index(address: SocketAddr) -> usize {
+    let IpAddr::V4(ip) = address.ip() else { unreachable!("all addresses are IPv4") };
     let [_, _, high, low] = ip.octets();
     usize::from(high) * 256 + usize::from(low) - 1
 }
@@ -141,8 +139,8 @@ pub trait Socket {
     async fn receive(&self) -> (usize, Message);
 }
 
-pub async fn run_node(socket: &impl Socket, size: ClusterSize, place: usize) {
-    let mut node = Node::new(size, place);
+pub async fn run_node(socket: &impl Socket, size: ClusterSize, index: usize) {
+    let mut node = Node::new(size, index);
     loop {
         let (from, message) = socket.receive().await;
         for (to, message) in node.on_message(from, message).into_iter().flatten() {
@@ -169,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_survive_a_socket() {
+    fn messages_round_trip_through_bytes() {
         for kind in [MessageKind::Request, MessageKind::Write, MessageKind::WriteReply, MessageKind::Response]
         {
             let message = Message { kind, client: 70_000 };

@@ -1,8 +1,6 @@
-//! Runs each seed in a process of its own.
+//! Runs each seed in a separate process.
 //!
-//! A thread of its own is not enough. tokio's `select!` begins with a random branch, and seeds the random numbers of
-//! each thread from a counter of the whole process. So the second run of a seed in one process would differ from the
-//! first. A process also limits the effects of a run, such as an abort.
+//! A separate thread is not enough. tokio's `select!` starts with a random branch, and seeds each thread's generator from a process-wide counter, so a seed's second run in one process would differ from its first. A process also contains failures such as an abort.
 
 use std::io;
 use std::process::Command;
@@ -11,7 +9,7 @@ use cartwheel_node::PlantedBug;
 
 use crate::run::Outcome;
 
-/// The option of this command that runs one seed and prints its [`Outcome`].
+/// The hidden option that runs one seed and prints its [`Outcome`].
 pub const ONE: &str = "one";
 
 /// Runs one seed in a new process. If this process dies, the outcome contains a problem.
@@ -24,7 +22,7 @@ pub fn run(seed: u64, sabotage: Option<PlantedBug>) -> io::Result<Outcome> {
     let done = command.stderr(std::process::Stdio::inherit()).output()?;
     Ok(serde_json::from_slice(&done.stdout).unwrap_or_else(|_| {
         let mut outcome = Outcome::default();
-        outcome.told.problems.push(format!("its process did not end well: {}", done.status));
+        outcome.told.problems.push(format!("its process exited abnormally: {}", done.status));
         outcome
     }))
 }

@@ -1,5 +1,4 @@
-//! Runs the nodes of a simulated cluster. Each node is a machine in madsim that runs the same code as `cartwheel
-//! serve`. It has a data directory of its own, which survives the machine.
+//! The simulated cluster. Each node is a madsim machine that runs the same code as `cartwheel serve`, with its own data directory that survives restarts.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -36,10 +35,9 @@ pub struct Cluster {
     latency: std::ops::Range<Duration>,
 }
 
-/// Creates a directory for the data of all nodes. The files are real, and are synced. The directory is in memory if
-/// possible, because a sync costs nothing there.
+/// Creates a directory for all nodes' data. The files are real and are synced, so it uses tmpfs if possible, where syncs are free.
 ///
-/// Call this outside of the simulation: inside it, two processes would choose the same name.
+/// Call this outside the simulation: inside it, two processes would choose the same name.
 pub fn data() -> TempDir {
     let memory = Path::new("/dev/shm");
     let made = if memory.is_dir() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() };
@@ -83,7 +81,7 @@ fn settings(node: usize, nodes: usize, data: &Path, sabotage: Option<PlantedBug>
 }
 
 impl Cluster {
-    /// Does not start the nodes.
+    /// Creates the machines, without starting the nodes.
     pub fn new(plan: &Plan, sabotage: Option<PlantedBug>, trace: Trace, data: &Path) -> Self {
         let hosts = (0..plan.nodes).map(|node| {
             let machine = Handle::current().create_node().name(name(node)).ip(ip(node)).build();
@@ -102,7 +100,7 @@ impl Cluster {
             return;
         }
         let handle = Handle::current();
-        // This ends the rest of a process that was told to stop.
+        // Kill any previous process that is still shutting down.
         handle.kill(host.machine);
         handle.restart(host.machine);
         let (stop, stopped) = oneshot::channel();
@@ -110,7 +108,7 @@ impl Cluster {
         host.stop = Some(stop);
         let settings = host.settings.clone();
         let name = host.name.clone();
-        trace.tell(format_args!("{name} starts"));
+        trace.log(format_args!("{name} starts"));
         handle.get_node(host.machine).expect("made above").spawn(async move {
             let ended = match start(settings).await {
                 Ok(running) => {
@@ -119,7 +117,7 @@ impl Cluster {
                 Err(error) => Err(error.to_string()),
             };
             match ended {
-                Ok(()) => trace.tell(format_args!("{name} has stopped")),
+                Ok(()) => trace.log(format_args!("{name} has stopped")),
                 Err(error) => trace.add_problem(format_args!("{name} broke down: {error}")),
             }
         });
@@ -135,12 +133,12 @@ impl Cluster {
     pub fn stop(&mut self, node: usize) {
         let host = &mut self.hosts[node];
         host.is_up = false;
-        // The node may have failed already. Then the trace contains the error.
+        // The node may already have failed, in which case the trace has the error.
         host.stop.take().map(|stop| stop.send(()));
     }
 
-    pub fn strike(&mut self, kind: &Kind) {
-        self.trace.tell(kind);
+    pub fn inject(&mut self, kind: &Kind) {
+        self.trace.log(kind);
         let net = NetSim::current();
         let machine = |node: &usize| self.hosts[*node].machine;
         match kind {
@@ -160,7 +158,7 @@ impl Cluster {
     }
 
     pub fn heal(&mut self, kind: &Kind) {
-        self.trace.tell(format_args!("no more: {kind}"));
+        self.trace.log(format_args!("no more: {kind}"));
         let net = NetSim::current();
         let machine = |node: &usize| self.hosts[*node].machine;
         match kind {

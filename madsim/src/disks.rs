@@ -1,5 +1,4 @@
-//! Reads the data directories of the stopped nodes at the end of a run. If a client read the carts instead, the answer of
-//! one replica could hide the errors of another.
+//! Reads the stopped nodes' data directories at the end of a run. Reading through a client instead would let one replica's response hide another's errors.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,8 +15,7 @@ use cartwheel_store::{Identity, Step, Store};
 use crate::cluster::{Cluster, N};
 use crate::shop::{BUCKET, Shop, items};
 
-/// Returns the copies of each cart that was ever written, from all nodes. An error is a sentence about a problem with a
-/// disk.
+/// Returns every node's copy of each cart that was written. The error describes a problem with a disk.
 pub fn copies(cluster: &Cluster, shop: &Shop) -> Result<Copies, String> {
     let carts: Vec<String> = shop.carts().collect();
     let mut copies = Copies::new();
@@ -39,7 +37,7 @@ pub fn copies(cluster: &Cluster, shop: &Shop) -> Result<Copies, String> {
     }
 }
 
-/// Returns the last write that a value of a cart contains, or `None` if the value is not a cart.
+/// Returns the last write in a cart value, or `None` if the value is not a cart.
 fn last_write(cart: &str, value: &Value) -> Option<WriteId> {
     let Value::Data(data) = value else { return None };
     let content = Content::from_data(data).ok()?;

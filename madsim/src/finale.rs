@@ -1,4 +1,4 @@
-//! Checks the cluster after the faults: it must settle without help, work as well as before, and have lost nothing.
+//! The final checks: after the faults, the cluster must settle without help, work as well as before, and have lost nothing.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,8 +13,8 @@ use crate::shop::{Shop, Shopper};
 use crate::trace::Trace;
 
 const SETTLED_WITHIN: Duration = Duration::from_secs(90);
-const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// The maximum number of rounds of requests until the cluster must be healthy.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The number of request rounds within which the cluster must become healthy.
 const HEALTHY_WITHIN_ROUNDS: usize = 4;
 const STOPPED_WITHIN: Duration = Duration::from_secs(15);
 
@@ -44,12 +44,11 @@ impl Inspector {
         Ok(reports)
     }
 
-    /// Waits until no work is in progress, and all replicas of a partition have the same number of records and bytes.
-    /// When the time is up, the error says what is still wrong.
+    /// Waits until no work is in progress, and all replicas of each partition have the same number of records and bytes. On timeout, the error says what is still wrong.
     pub async fn wait_until_settled(&mut self) -> Result<(), String> {
         let began = madsim::time::Instant::now();
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             let Err(unsettled) = self.reports().await.and_then(|reports| check_reports(&reports)) else {
                 return Ok(());
             };
@@ -64,7 +63,7 @@ impl Inspector {
     }
 }
 
-/// Counters of actions that are not necessary in a healthy cluster.
+/// Counters that do not increase in a healthy cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct DegradationCounters {
     sloppy_writes: u64,
@@ -108,12 +107,10 @@ fn check_reports(reports: &[NodeReport]) -> Result<(), String> {
     }
 }
 
-/// Checks that the cluster is healthy: the first node that a client asks completes each request, and no node acts as a
-/// fallback.
+/// Checks that the cluster is healthy: each request succeeds on the first node asked, and no node acts as a fallback.
 ///
-/// The cluster has a few rounds to become healthy, because a connection that stalled in a partition is only noticed
-/// when a message over it gets no reply.
-pub async fn be_healthy(
+/// The cluster gets a few rounds to recover, because a connection that stalled during a partition is only detected when a message on it gets no reply.
+pub async fn check_healthy(
     inspector: &mut Inspector,
     shop: &Shop,
     shopper: &mut Shopper,
@@ -140,15 +137,15 @@ pub async fn be_healthy(
     ))
 }
 
-pub async fn judge_disks(cluster: &mut Cluster, shop: &Shop, trace: &Trace) -> Result<Verdict, String> {
+pub async fn check_disks(cluster: &mut Cluster, shop: &Shop, trace: &Trace) -> Result<Verdict, String> {
     (0..cluster.hosts.len()).for_each(|node| cluster.stop(node));
     tokio::time::sleep(STOPPED_WITHIN).await;
-    // A node that has not stopped by now is killed. Its disk then shows that the stop was not clean.
+    // Kill any node that is still running. Its disk then shows an unclean stop.
     (0..cluster.hosts.len()).for_each(|node| cluster.kill(node));
-    tokio::time::sleep(LOOK_EVERY).await;
+    tokio::time::sleep(POLL_INTERVAL).await;
     let copies = disks::copies(cluster, shop)?;
     for (cart, copies) in &copies {
-        trace.tell(format_args!("{cart}: {copies:?}"));
+        trace.log(format_args!("{cart}: {copies:?}"));
     }
     let may_return = |id| shop.is_repeated(id);
     Ok(check_history(

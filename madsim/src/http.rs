@@ -1,5 +1,4 @@
-//! Connects a client to a node, on a simulated socket. The connection stays open between requests, and is opened again
-//! after it has broken.
+//! An HTTP client on a simulated socket. It keeps its connection open between requests, and reconnects after a failure.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -11,8 +10,8 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// The maximum time that a client waits for a response. It is longer than a node needs to report a failure.
-const PATIENCE: Duration = Duration::from_secs(4);
+/// The client's timeout, longer than a node needs to report a failure.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);
 const BODY_BYTES_MAX: usize = 64 << 20;
 
 pub struct Client {
@@ -20,7 +19,7 @@ pub struct Client {
     open: Option<Connection>,
 }
 
-/// The body is treated as text.
+/// A response whose body is treated as text.
 #[derive(Debug)]
 pub struct Reply(Response<Bytes>);
 
@@ -38,11 +37,11 @@ impl Reply {
     }
 
     pub fn digest(&self) -> u64 {
-        let [vclock, kind] = ["x-riak-vclock", "content-type"].map(|it| self.header(it).unwrap_or_default());
+        let [vclock, kind] = ["x-riak-vclock", "content-type"].map(|name| self.header(name).unwrap_or_default());
         xxh3_64(format!("{} {vclock} {kind} {}", self.status(), self.body()).as_bytes())
     }
 
-    /// Returns the values of the key: none, one, or several. There are also none if the response contains no object.
+    /// Returns the key's values. Empty if the response contains no object.
     pub fn values(&self) -> Vec<String> {
         let versions = versions(&self.0).unwrap_or_default().into_iter();
         versions.map(|version| String::from_utf8_lossy(&version.value).into_owned()).collect()
@@ -58,7 +57,7 @@ impl Reply {
 }
 
 impl Client {
-    /// The client does not connect until the first request.
+    /// Creates a client that connects on its first request.
     pub fn new(to: SocketAddr) -> Self {
         Self { to, open: None }
     }
@@ -76,7 +75,7 @@ impl Client {
             request = request.header(*name, *value);
         }
         let request = request.body(Bytes::from(body)).map_err(|error| error.to_string())?;
-        let answered = timeout(PATIENCE, self.exchange(request)).await;
+        let answered = timeout(RESPONSE_TIMEOUT, self.exchange(request)).await;
         let answered = answered.unwrap_or_else(|_| Err("no answer".to_owned()));
         if answered.is_err() {
             self.open = None;
@@ -85,8 +84,7 @@ impl Client {
     }
 
     async fn exchange(&mut self, request: Request<Bytes>) -> Result<Response<Bytes>, String> {
-        // The errors of the transport are not used, because they can contain numbers of tasks, which differ between two
-        // runs.
+        // Discard transport errors, because they can contain task IDs, which differ between runs.
         let broken = |_| "the connection broke".to_owned();
         let connection = match self.open.take().filter(|connection| !connection.is_closed()) {
             Some(connection) => connection,

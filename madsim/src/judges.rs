@@ -1,4 +1,4 @@
-//! Gives the judges of the guarantees the faults of a plan, and the requests of the clients.
+//! Passes the plan's faults and the clients' requests to the guarantee checkers.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::cluster::FORWARD_TIMEOUT;
 use crate::plan::{Fault, Kind, Plan};
 use crate::shop::Shop;
 
-/// A node serves at most this long after its start.
+/// The longest time that a node takes to start serving.
 const START: Duration = Duration::from_secs(1);
 
 pub fn judge(plan: &Plan, shop: &Shop) -> Judgement {
@@ -18,14 +18,14 @@ pub fn judge(plan: &Plan, shop: &Shop) -> Judgement {
         write_ns: ns(Duration::from_millis(500)),
         try_ns: 2 * ns(FORWARD_TIMEOUT),
         detection_ns: ns(Duration::from_secs(5)),
-        // A connection that has stalled in a partition is only noticed when a message over it gets no reply.
+        // A connection that stalled during a partition is only detected when a message on it gets no reply.
         recovery_ns: ns(Duration::from_secs(5)),
     };
     observations.outages.push(Outage { part: Part::Network, period: 0..=ns(START), is_total: false });
     for fault in &plan.faults {
         let from = fault.at;
         let until = fault.at + fault.lasts;
-        // The end of one fault also ends another one of the same node or link.
+        // Healing one fault also heals any other on the same node or link.
         let overlaps = |other: &&Fault| other.at <= until && from <= other.at + other.lasts;
         let is_alone = plan.faults.iter().filter(overlaps).count() == 1;
         let is_total = is_alone && !matches!(fault.kind, Kind::Stop(_) | Kind::Slow(_) | Kind::Lossy(_));

@@ -1,12 +1,8 @@
-//! Runs the whole node on simulated machines.
+//! Runs the full node on simulated machines.
 //!
-//! The code is the same as in `cartwheel serve`: HTTP connections, peers with their queues, handshakes and frames, the
-//! server's loop, and the store with its committer on real files. madsim simulates the order of the tasks, the time,
-//! the random numbers, the network, and the duration of the store's work.
+//! The code is the same as in `cartwheel serve`: HTTP connections, peer queues, handshakes and frames, the server loop, and the store with its committer on real files. madsim simulates task scheduling, time, randomness, the network, and the duration of the store's work.
 //!
-//! Machines are killed, stopped, paused and restarted. Links are blocked in one or both directions, slow, or lossy.
-//! Clients fill carts over HTTP. Then all faults end, and the checker of `cartwheel-check` checks the data on the
-//! disks. A run is a function of its seed, and has a process of its own ([`apart`]).
+//! Machines are killed, stopped, paused and restarted. Links are blocked in one or both directions, slow, or lossy. Clients fill carts over HTTP. Then all faults are healed, and `cartwheel-check` verifies the data on the disks. A run is a function of its seed, and runs in a separate process ([`apart`]).
 
 pub mod apart;
 pub mod cluster;

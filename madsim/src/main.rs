@@ -1,5 +1,4 @@
-//! Runs many seeds. Prints a line `seed digest` for each one on standard output, and the problems of a seed on standard
-//! error.
+//! Runs many seeds. Prints `seed digest` for each to standard output, and any problems to standard error.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -14,15 +13,13 @@ use cartwheel_madsim::run::{Outcome, run};
 use cartwheel_node::PlantedBug;
 use clap::Parser;
 
-/// Test the whole node on simulated machines, with madsim. Exit status: 0 if all seeds are green, 1 if a seed is red or
-/// runs differently the second time.
+/// Test the full node on simulated machines, with madsim. Exit status: 0 if all seeds pass, 1 if a seed fails or runs differently the second time.
 #[derive(Parser)]
 struct Options {
-    /// The seeds to run, as FROM..TO (without TO), or as a number of seeds from 0 on.
+    /// The seeds to run: FROM..TO (excluding TO), or a count starting at 0.
     #[arg(long, default_value = "0..200", value_parser = seeds)]
     seeds: Range<u64>,
-    /// Run every seed that is a multiple of this number twice, and check that both runs are the same. With 0, no seed
-    /// runs twice.
+    /// Run every seed that is a multiple of this number twice, and check that both runs are identical. 0 disables this.
     #[arg(long, default_value_t = 10)]
     twice: u64,
     /// The number of seeds to run at the same time.
@@ -40,7 +37,7 @@ struct Options {
 }
 
 fn seeds(text: &str) -> Result<Range<u64>, String> {
-    let wrong = || format!("{text:?} is no range of seeds; expected 0..200 or 200");
+    let wrong = || format!("{text:?} is not a range of seeds; expected 0..200 or 200");
     let (from, to) = text.split_once("..").unwrap_or(("0", text));
     Ok(from.parse().map_err(|_| wrong())?..to.parse().map_err(|_| wrong())?)
 }
@@ -65,7 +62,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Runs all seeds. Returns the number of red ones.
+/// Runs all seeds, and returns how many failed.
 fn campaign(options: &Options) -> io::Result<u64> {
     let next = AtomicU64::new(options.seeds.start);
     let (sender, outcomes) = mpsc::channel();
@@ -103,7 +100,7 @@ fn run_and_check(seed: u64, options: &Options) -> io::Result<Outcome> {
     Ok(outcome)
 }
 
-/// Prints the outcomes in the order of the seeds. Returns the number of red ones.
+/// Prints the outcomes in seed order, and returns how many failed.
 fn report(options: &Options, outcomes: mpsc::Receiver<(u64, io::Result<Outcome>)>) -> io::Result<u64> {
     let mut waiting = BTreeMap::new();
     let mut seed = options.seeds.start;

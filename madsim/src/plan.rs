@@ -1,5 +1,4 @@
-//! Derives the plan of a run from its seed: the size of the cluster, the quality of its network, the number of clients,
-//! the duration of their work, and the faults.
+//! The plan of a run, derived from its seed: cluster size, network latency, number of clients, load duration, and faults.
 
 use std::fmt;
 use std::ops::Range;
@@ -14,7 +13,7 @@ pub struct Plan {
     pub nodes: usize,
     pub clients: usize,
     pub carts: usize,
-    /// The clients work for this time, and until all faults have ended.
+    /// Clients run for this long, or until all faults have ended if that is later.
     pub load: Duration,
     /// The latency of packets, unless a fault changes it.
     pub latency: Range<Duration>,
@@ -28,7 +27,7 @@ pub struct Fault {
     pub kind: Kind,
 }
 
-/// Nodes are numbered from 0.
+/// A kind of fault. Nodes are numbered from 0.
 #[derive(Clone, Debug)]
 pub enum Kind {
     /// The process is killed, and started again.
@@ -46,10 +45,10 @@ pub enum Kind {
     },
     /// The node receives no packets, not even from clients.
     Deaf(usize),
-    /// No packets of the node arrive, not even at clients.
+    /// No packets from the node arrive, not even at clients.
     Mute(usize),
     Slow(Range<Duration>),
-    /// This many of 1,000 packets are lost, and sent again.
+    /// This many packets per 1,000 are lost and retransmitted.
     Lossy(u32),
 }
 
@@ -66,7 +65,7 @@ impl Plan {
         let faults = (0..random.within(2..7)).map(|_| Fault {
             at: random.time(100..most),
             lasts: random.time(200..3_000),
-            kind: Kind::draw(random, nodes),
+            kind: Kind::sample(random, nodes),
         });
         let mut faults: Vec<Fault> = faults.collect();
         faults.sort_by_key(|fault| fault.at);
@@ -78,7 +77,7 @@ impl Plan {
 }
 
 impl Kind {
-    fn draw(random: &mut RandomSource, nodes: usize) -> Self {
+    fn sample(random: &mut RandomSource, nodes: usize) -> Self {
         let node = random.below(nodes);
         let other = (node + random.within(1..nodes)) % nodes;
         match random.below(13) {

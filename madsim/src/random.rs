@@ -1,5 +1,4 @@
-//! Draws the random numbers for the plan of a run and for the decisions of its clients. They depend only on the seed, and
-//! not on madsim's own random numbers. Therefore a change of the node's code does not change the plan.
+//! Randomness for a run's plan and its clients' decisions. It depends only on the seed, not on madsim's generator, so changing the node's code does not change the plan.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -25,7 +24,7 @@ impl RandomSource {
         range.start + self.below(range.end - range.start)
     }
 
-    /// The result is a whole number of milliseconds.
+    /// Returns a duration of whole milliseconds within `ms`.
     pub fn time(&mut self, ms: Range<usize>) -> Duration {
         Duration::from_millis(self.within(ms) as u64)
     }

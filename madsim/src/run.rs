@@ -1,4 +1,4 @@
-//! Runs one seed, in a simulation and a thread of its own.
+//! Runs one seed, in its own simulation and thread.
 
 use std::any::Any;
 use std::path::Path;
@@ -13,7 +13,7 @@ use madsim::runtime::{Handle, Runtime};
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::{Cluster, data};
-use crate::finale::{Inspector, be_healthy, judge_disks};
+use crate::finale::{Inspector, check_disks, check_healthy};
 use crate::judges::judge;
 use crate::plan::{Kind, Plan};
 use crate::shop::{Shop, Shopper};
@@ -37,8 +37,7 @@ impl Outcome {
     }
 }
 
-/// Runs `seed`, with a planted bug if `sabotage` names one. Call this only once in a process: see
-/// [`apart`](crate::apart).
+/// Runs `seed`, with the planted bug `sabotage` if given. Call this only once per process: see [`apart`](crate::apart).
 pub fn run(seed: u64, sabotage: Option<PlantedBug>) -> Outcome {
     let data = data();
     let directory = data.path().to_owned();
@@ -46,21 +45,20 @@ pub fn run(seed: u64, sabotage: Option<PlantedBug>) -> Outcome {
         let mut config = madsim::Config::default();
         config.net.send_latency = Plan::of(seed).latency;
         let mut runtime = Runtime::with_seed_and_config(seed, config);
-        // The storage engine has threads of its own, which flush and compact. Their work is not visible from outside,
-        // and nothing waits for it.
+        // The storage engine flushes and compacts on its own threads. That work is not observable, and nothing waits for it.
         runtime.set_allow_system_thread(true);
         runtime.set_time_limit(LIMIT);
         runtime.block_on(simulate(Plan::of(seed), sabotage, &directory))
     });
     world.join().unwrap_or_else(|panic| {
-        let problems = vec![format!("a panic: {}", message(&*panic))];
+        let problems = vec![format!("panicked: {}", message(&*panic))];
         Outcome { told: TraceContent { problems, lines: Vec::new() }, ..Outcome::default() }
     })
 }
 
 fn message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(ToString::to_string);
-    text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "of no words".to_owned())
+    text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "(no message)".to_owned())
 }
 
 async fn simulate(plan: Plan, sabotage: Option<PlantedBug>, data: &Path) -> Outcome {
@@ -69,12 +67,12 @@ async fn simulate(plan: Plan, sabotage: Option<PlantedBug>, data: &Path) -> Outc
     (0..plan.nodes).for_each(|node| cluster.start(node));
     let shop =
         Arc::new(Shop::new(cluster.hosts.iter().map(|host| host.http).collect(), plan.carts, trace.clone()));
-    let street = Handle::current().create_node().name("clients").ip([10, 0, 1, 1].into()).build();
+    let client_machine = Handle::current().create_node().name("clients").ip([10, 0, 1, 1].into()).build();
     let visits: Vec<_> = (0..plan.clients as u32)
         .map(|number| {
             let shopper = Shopper::new(&shop, plan.seed, number);
             let shop = Arc::clone(&shop);
-            street.spawn(async move { shop.visit(shopper).await })
+            client_machine.spawn(async move { shop.visit(shopper).await })
         })
         .collect();
     inject_faults(&mut cluster, &plan).await;
@@ -82,9 +80,9 @@ async fn simulate(plan: Plan, sabotage: Option<PlantedBug>, data: &Path) -> Outc
     for visit in visits {
         visit.await.expect("the clients' task is not cancelled");
     }
-    trace.tell("the faults are over");
+    trace.log("the faults are over");
     let shopper = Shopper::new(&shop, plan.seed, plan.clients as u32);
-    match street.spawn(end(cluster, Arc::clone(&shop), shopper, trace.clone())).await {
+    match client_machine.spawn(end(cluster, Arc::clone(&shop), shopper, trace.clone())).await {
         Ok(Ok(verdict)) => report_violations(&trace, &verdict),
         Ok(Err(problem)) => trace.add_problem(problem),
         Err(error) => trace.add_problem(error),
@@ -97,16 +95,15 @@ async fn simulate(plan: Plan, sabotage: Option<PlantedBug>, data: &Path) -> Outc
             .for_each(|example| trace.add_problem(format_args!("{guarantee}: {example}")));
     }
     let packets = NetSim::current().stat().msg_count;
-    // This number reveals any difference between two runs: a single random number more or less, for a packet or for the
-    // order of the tasks, changes it.
+    // Exposes any difference between two runs: consuming one random number more or fewer, for a packet or for task scheduling, changes this value.
     let luck: u64 = madsim::rand::thread_rng().gen_range(0..=u64::MAX);
-    trace.tell(format_args!("{packets} packets; luck {luck:016x}"));
+    trace.log(format_args!("{packets} packets; luck {luck:016x}"));
     let told = trace.told().clone();
     let acked = shop.history().acked().count() as u64;
     Outcome { digest: told.digest(), acked, packets, judgement, told }
 }
 
-/// Applies the faults of the plan. Returns when the clients' time is over and all faults have ended.
+/// Applies the plan's faults. Returns when the load period is over and all faults have ended.
 async fn inject_faults(cluster: &mut Cluster, plan: &Plan) {
     let mut agenda: Vec<(Duration, bool, Kind)> = Vec::new();
     for fault in &plan.faults {
@@ -115,16 +112,15 @@ async fn inject_faults(cluster: &mut Cluster, plan: &Plan) {
     }
     agenda.sort_by_key(|(at, ..)| *at);
     let mut now = Duration::ZERO;
-    for (at, strikes, kind) in agenda {
+    for (at, is_start, kind) in agenda {
         tokio::time::sleep(at - now).await;
         now = at;
-        if strikes { cluster.strike(&kind) } else { cluster.heal(&kind) }
+        if is_start { cluster.inject(&kind) } else { cluster.heal(&kind) }
     }
     tokio::time::sleep(plan.load.saturating_sub(now)).await;
 }
 
-/// Checks the cluster after the faults. This runs on the machine of the clients, because the simulation's own machine
-/// has no address.
+/// Checks the cluster after the faults. This runs on the clients' machine, because the simulation's main machine has no address.
 async fn end(
     mut cluster: Cluster,
     shop: Arc<Shop>,
@@ -135,10 +131,10 @@ async fn end(
     (0..cluster.hosts.len()).for_each(|node| cluster.start(node));
     let mut inspector = Inspector::new(&cluster);
     inspector.wait_until_settled().await?;
-    trace.tell("settled");
-    be_healthy(&mut inspector, &shop, &mut shopper, cluster.hosts.len()).await?;
-    shop.read_finally(&mut shopper).await?;
-    judge_disks(&mut cluster, &shop, &trace).await
+    trace.log("settled");
+    check_healthy(&mut inspector, &shop, &mut shopper, cluster.hosts.len()).await?;
+    shop.final_reads(&mut shopper).await?;
+    check_disks(&mut cluster, &shop, &trace).await
 }
 
 fn report_violations(trace: &Trace, verdict: &Verdict) {
@@ -146,7 +142,7 @@ fn report_violations(trace: &Trace, verdict: &Verdict) {
     lost.iter().for_each(|lost| trace.add_problem(&lost.why));
     diverged
         .iter()
-        .for_each(|it| trace.add_problem(format_args!("the replicas of {} differ: {:?}", it.key, it.copies)));
+        .for_each(|cart| trace.add_problem(format_args!("the replicas of {} differ: {:?}", cart.key, cart.copies)));
     [resurrected, false_siblings, refused_but_done]
         .into_iter()
         .flatten()

@@ -1,4 +1,4 @@
-//! Simulates clients that fill carts over HTTP, and records the results of their writes.
+//! Clients that fill carts over HTTP, and the history of their requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -15,7 +15,7 @@ use crate::judges::ns;
 use crate::random::RandomSource;
 use crate::trace::Trace;
 
-/// The maximum number of nodes to which a client sends a request, one after another.
+/// The maximum number of nodes that a client tries for one request.
 const ATTEMPTS: usize = 3;
 
 #[derive(Default)]
@@ -26,7 +26,7 @@ pub struct Shop {
     next_id: AtomicU64,
     closed: AtomicBool,
     history: Mutex<History>,
-    /// Everything that clients sent and got, by cart. The writes are in the order in which they ended.
+    /// Everything that clients sent and received, by cart. Writes are in completion order.
     keys: Mutex<BTreeMap<String, KeyHistory>>,
 }
 
@@ -40,15 +40,14 @@ fn path(cart: &str) -> String {
     format!("/buckets/{BUCKET}/keys/{cart}")
 }
 
-/// Returns the items in the value of a cart. Each item is the id of the write that added it. The last item is the id of
-/// the write that has stored this value. `None`: the value does not belong to this cart.
+/// Parses a cart's value, or returns `None` if it does not belong to this cart. Each item is the ID of the write that added it, and the last one is the write that stored this value.
 pub fn items(cart: &str, value: &str) -> Option<Vec<u64>> {
     let items: Option<Vec<u64>> =
         value.strip_prefix(cart)?.strip_prefix(':')?.split(',').map(|item| item.parse().ok()).collect();
     items.filter(|items| !items.is_empty())
 }
 
-/// Returns the write that has stored a value with these items.
+/// Returns the write that stored a value with these items.
 fn write_of(items: &[u64]) -> WriteId {
     WriteId(items[items.len() - 1])
 }
@@ -110,7 +109,7 @@ impl Shop {
     }
 
     /// Reads each cart at each node, after all writes have ended.
-    pub async fn read_finally(&self, shopper: &mut Shopper) -> Result<(), String> {
+    pub async fn final_reads(&self, shopper: &mut Shopper) -> Result<(), String> {
         for cart in self.carts() {
             for node in 0..self.nodes.len() {
                 let read = self.read(shopper, node, &cart, 1).await;
@@ -122,7 +121,7 @@ impl Shop {
         Ok(())
     }
 
-    /// Returns the response, the items of each of its versions, and the read as the judges see it.
+    /// Returns the response, the items of each of its versions, and the read as the checkers see it.
     async fn read(
         &self,
         shopper: &mut Shopper,
@@ -153,15 +152,14 @@ impl Shop {
         while !self.closed.load(Ordering::Relaxed) {
             let node = shopper.random.below(self.nodes.len());
             let cart = cart(shopper.random.below(self.carts));
-            // The result is ignored here, because the history contains it.
+            // The result is already in the history.
             self.add(&mut shopper, node, &cart, ATTEMPTS).await;
             let pause = shopper.random.time(5..150);
             tokio::time::sleep(pause).await;
         }
     }
 
-    /// Reads a cart at `node`, adds one item to those in the response, and writes the result. Returns true if both
-    /// requests have succeeded. Each request is sent to at most `attempts` nodes, one after another.
+    /// Reads a cart at `node`, adds one item, and writes it back. Returns `true` if both requests succeeded. Each request tries at most `attempts` nodes.
     pub async fn add(&self, shopper: &mut Shopper, node: usize, cart: &str, attempts: usize) -> bool {
         let Some((shown, versions, read)) = self.read(shopper, node, cart, attempts).await else {
             return false;
@@ -213,15 +211,15 @@ impl Shop {
             let node = (first + attempt) % self.nodes.len();
             let CartRequest { method, cart, headers, body } = *request;
             let label = format!("c{} {method} {cart} at n{}", shopper.number, node + 1);
-            self.trace.tell(format_args!("{label}: {}", body.rsplit(',').next().unwrap_or_default()));
+            self.trace.log(format_args!("{label}: {}", body.rsplit(',').next().unwrap_or_default()));
             let began_ns = self.trace.elapsed_ns();
             let answered = shopper.clients[node].send(method, &path(cart), headers, body.to_owned()).await;
             match &answered {
-                Err(error) => self.trace.tell(format_args!("{label}: {error}")),
+                Err(error) => self.trace.log(format_args!("{label}: {error}")),
                 Ok(reply) => {
                     let own = |value: &String| items(cart, value)?.last().copied();
                     let shown: Vec<_> = reply.values().iter().map(own).collect();
-                    self.trace.tell(format_args!(
+                    self.trace.log(format_args!(
                         "{label}: {} {shown:?} {:016x}",
                         reply.status(),
                         reply.digest()
@@ -239,7 +237,7 @@ impl Shop {
             let Some(reply) = reply else { continue };
             match (method, reply.status()) {
                 ("GET", 200 | 300 | 404) | ("PUT", 204) => return (Some(reply), made),
-                // The request has failed, or its result is unknown.
+                // The request failed, or its result is unknown.
                 (_, 503) => {}
                 (_, status) => {
                     self.trace.add_problem(format_args!("{label} was answered {status}: {}", reply.body()));

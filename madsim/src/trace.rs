@@ -1,5 +1,4 @@
-//! Records the events of a run as lines of text, and computes their digest. Two runs of one seed are the same if their
-//! lines are the same.
+//! A run's events as lines of text, and their digest. Two runs of a seed are identical if their lines are.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -18,18 +17,18 @@ pub struct Trace {
 pub struct TraceContent {
     /// One line for each event, with its simulated time in microseconds.
     pub lines: Vec<String>,
-    /// Each problem is one sentence.
+    /// One sentence per problem.
     pub problems: Vec<String>,
 }
 
 impl Trace {
-    pub fn tell(&self, what: impl fmt::Display) {
+    pub fn log(&self, what: impl fmt::Display) {
         let line = format!("{:>10} {what}", self.began.elapsed().as_micros());
         self.told().lines.push(line);
     }
 
     pub fn add_problem(&self, what: impl fmt::Display) {
-        self.tell(format_args!("WRONG {what}"));
+        self.log(format_args!("WRONG {what}"));
         self.told().problems.push(what.to_string());
     }
 

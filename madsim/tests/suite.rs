@@ -1,4 +1,4 @@
-//! Tests the suite: it must do the same each time, be green, and find planted bugs.
+//! Tests of the suite itself: it must be deterministic, pass, and find planted bugs.
 //!
 //! These tests never read a real clock, so the result of a seed does not depend on the load of the machine.
 
@@ -11,15 +11,15 @@ fn suite(options: &[&str]) -> Output {
     Command::new(command).args(options).output().expect("the command runs")
 }
 
-fn told(output: &Output) -> String {
+fn stderr(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
 #[test]
-fn a_seed_is_the_same_run_each_time_and_no_other_seed_is() {
+fn digests_are_reproducible_and_differ_between_seeds() {
     let run = || {
         let output = suite(&["--seeds", "0..4", "--twice", "2"]);
-        assert_eq!(output.status.code(), Some(0), "{}", told(&output));
+        assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
         String::from_utf8(output.stdout).expect("text")
     };
     let once = run();
@@ -30,8 +30,7 @@ fn a_seed_is_the_same_run_each_time_and_no_other_seed_is() {
     assert_eq!(digests.len(), 4, "{once}");
 }
 
-/// Returns a range of seeds that finds the planted bug, and the words with which the suite reports it. Without the bug,
-/// these seeds are green: CI runs all seeds up to 200.
+/// Returns a range of seeds that finds the planted bug, and the messages that may report it. These seeds pass without the bug: CI runs all seeds up to 200.
 fn found(sabotage: PlantedBug) -> (&'static str, &'static [&'static str]) {
     match sabotage {
         PlantedBug::LoneFrameUnflushed => ("0..3", &["a healthy cluster"]),
@@ -44,9 +43,9 @@ fn found(sabotage: PlantedBug) -> (&'static str, &'static [&'static str]) {
 fn is_found(sabotage: PlantedBug) {
     let (seeds, why) = found(sabotage);
     let output = suite(&["--seeds", seeds, "--twice", "0", "--sabotage", sabotage.name()]);
-    let told = told(&output);
-    assert_eq!(output.status.code(), Some(1), "{sabotage} was not found: {told}");
-    assert!(why.iter().any(|why| told.contains(why)), "{sabotage}: {told}");
+    let stderr = stderr(&output);
+    assert_eq!(output.status.code(), Some(1), "{sabotage} was not found: {stderr}");
+    assert!(why.iter().any(|why| stderr.contains(why)), "{sabotage}: {stderr}");
 }
 
 #[test]
@@ -55,12 +54,12 @@ fn a_frame_that_is_not_flushed_is_found() {
 }
 
 #[test]
-fn a_peer_that_is_not_called_again_is_found() {
+fn a_peer_that_is_not_redialled_is_found() {
     is_found(PlantedBug::RefusedPeerForgotten);
 }
 
 #[test]
-fn an_answer_to_somebody_elses_request_is_found() {
+fn a_response_to_the_wrong_request_is_found() {
     is_found(PlantedBug::CallsRenumbered);
 }
 
@@ -70,13 +69,13 @@ fn a_start_that_does_not_look_for_hints_is_found() {
 }
 
 #[test]
-fn what_is_wrong_with_an_option_is_said() {
+fn invalid_options_are_explained() {
     for (options, why) in [
-        (["--seeds", "five"], "is no range of seeds"),
+        (["--seeds", "five"], "is not a range of seeds"),
         (["--sabotage", "gremlins"], "is not a planted bug; allowed: lone-frame-unflushed,"),
     ] {
         let output = suite(&options);
         assert_eq!(output.status.code(), Some(2));
-        assert!(told(&output).contains(why), "{}", told(&output));
+        assert!(stderr(&output).contains(why), "{}", stderr(&output));
     }
 }

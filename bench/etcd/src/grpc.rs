@@ -1,5 +1,4 @@
-//! Makes unary gRPC calls without I/O. `h2` speaks HTTP/2 to a pipe in memory, and the load generator's event loop moves the bytes
-//! between that pipe and the socket. So no runtime and no further thread stands between the generator and the server.
+//! Sans-IO unary gRPC calls. `h2` speaks HTTP/2 to an in-memory pipe, and the load generator's event loop moves bytes between that pipe and the socket, so there is no runtime or extra thread between the generator and the server.
 
 use std::collections::VecDeque;
 use std::error::Error;
@@ -12,9 +11,9 @@ use h2::client::{Builder, Connection, ResponseFuture, SendRequest};
 use prost::Message;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
-/// The server never has to wait for a window of this size.
+/// Large enough that flow control never blocks the server.
 const WINDOW_BYTES: u32 = 1 << 30;
-/// A flag for compression and the length stand before each message.
+/// Each message is prefixed with a compression flag and its length.
 const PREFIX_BYTES: usize = 5;
 
 pub type Reply = Result<Bytes, Box<dyn Error>>;
@@ -40,21 +39,21 @@ impl Channel {
     pub fn call(&mut self, method: &str, message: &impl Message, outgoing: &mut BytesMut) {
         let response = self.start_stream(method, message);
         self.calls.push_back(Box::pin(async { read_reply(response?).await }));
-        // If the connection has failed, the reply says so.
+        // A connection failure shows up in the reply.
         _ = self.exchange(&mut BytesMut::new(), outgoing);
     }
 
-    /// Gives `h2` the bytes from the server, and collects those for the server.
+    /// Feeds `incoming` to `h2`, and appends its output to `outgoing`.
     pub fn exchange(&mut self, incoming: &mut BytesMut, outgoing: &mut BytesMut) -> Result<(), String> {
         poll_once(self.pipe.write_all_buf(incoming));
         if let Some(end) = poll_once(&mut self.connection) {
-            return Err(end.map_or_else(|error| error.to_string(), |()| "the server has hung up".to_owned()));
+            return Err(end.map_or_else(|error| error.to_string(), |()| "the server closed the connection".to_owned()));
         }
         while let Some(Ok(1..)) = poll_once(self.pipe.read_buf(outgoing)) {}
         Ok(())
     }
 
-    /// Replies come in the order of the calls.
+    /// Returns replies in call order.
     pub fn next_reply(&mut self) -> Option<Reply> {
         let reply = poll_once(self.calls.front_mut()?)?;
         self.calls.pop_front();
@@ -87,7 +86,7 @@ async fn read_reply(response: ResponseFuture) -> Reply {
         stream.flow_control().release_capacity(chunk.len())?;
         body.put(chunk);
     }
-    // A call that fails at once has its status in the head.
+    // A call that fails immediately has its status in the headers.
     let fields = stream.trailers().await?.unwrap_or(head.headers);
     let field = |name| fields.get(name).and_then(|value| value.to_str().ok()).unwrap_or("none");
     if field("grpc-status") != "0" || body.len() < PREFIX_BYTES {
@@ -96,7 +95,7 @@ async fn read_reply(response: ResponseFuture) -> Reply {
     Ok(body.freeze().slice(PREFIX_BYTES..))
 }
 
-/// Nothing needs to be woken, because only new bytes let a future go on, and the caller polls after them.
+/// Needs no waker: a future only makes progress on new bytes, and the caller polls when they arrive.
 fn poll_once<F: Future>(future: F) -> Option<F::Output> {
     match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(output) => Some(output),

@@ -1,5 +1,4 @@
-//! Turns the load generator's requests into calls of etcd's service `KV`. The messages have only those fields of etcd's `rpc.proto`
-//! that the load needs. All others keep their defaults, so reads are linearizable.
+//! Translates the load generator's requests into calls to etcd's `KV` service. The messages declare only the fields of etcd's `rpc.proto` that the load needs. All others keep their defaults, so reads are linearizable.
 
 use std::net::SocketAddr;
 
@@ -38,7 +37,7 @@ pub fn open_session(node: SocketAddr, bucket: &str) -> Box<dyn Session> {
 
 struct KvSession {
     channel: Channel,
-    /// etcd has no buckets, so each key begins with the name of its bucket.
+    /// The bucket name, prepended to each key because etcd has no buckets.
     prefix: String,
 }
 
@@ -65,7 +64,7 @@ impl Session for KvSession {
     ) -> Result<Option<Response>, String> {
         self.channel.exchange(incoming, outgoing)?;
         if let Some(Request::Scan { .. }) = oldest {
-            return Err("this client does not scan".to_owned());
+            return Err("this client does not support scans".to_owned());
         }
         let Some(reply) = self.channel.next_reply() else { return Ok(None) };
         Ok(Some(match (oldest, reply) {

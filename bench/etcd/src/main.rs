@@ -1,4 +1,4 @@
-//! Does what `cartwheel bench --compare` does, with etcd as the second cluster. `bench/cluster.sh` starts both clusters.
+//! The equivalent of `cartwheel bench --compare` with etcd as the second cluster. `bench/cluster.sh` starts both clusters.
 
 mod grpc;
 mod kv;
@@ -16,7 +16,7 @@ use humantime::parse_duration;
 struct Arguments {
     /// Cartwheel's nodes: pb://HOST:PORT,HOST:PORT,...
     cartwheel: Target,
-    /// The addresses at which etcd's members serve clients: IP:PORT,IP:PORT,...
+    /// The client addresses of etcd's members: IP:PORT,IP:PORT,...
     #[arg(value_delimiter = ',', num_args = 1, required = true)]
     etcd: Vec<SocketAddr>,
     #[arg(long)]
@@ -86,7 +86,7 @@ fn compare(arguments: &Arguments) -> Result<(), Box<dyn std::error::Error>> {
     let (comparison, _) = cartwheel_load::compare(targets, &arguments.plan(), arguments.rounds, &show)?;
     println!("{comparison}");
     if [comparison.a, comparison.b].iter().any(|report| report.failed + report.missing > 0) {
-        return Err("requests have failed, or reads have found nothing".into());
+        return Err("some requests failed, or some reads found nothing".into());
     }
     Ok(())
 }

@@ -1,5 +1,4 @@
-//! Encodes and decodes the messages that the processes send each other. A message consists of the length of the rest
-//! (`u32`), its kind (`u8`), the request's id (`u64`), the length of the key (`u16`), the key, and the value.
+//! Framing for messages between the processes. A message consists of the length of the rest (`u32`), its kind (`u8`), the request ID (`u64`), the key length (`u16`), the key, and the value.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -14,13 +13,13 @@ pub enum Kind {
 
 pub struct Frame {
     pub kind: Kind,
-    /// The process that began the request chose this number.
+    /// Chosen by the process that started the request.
     pub id: u64,
     pub key: Bytes,
     pub value: Bytes,
 }
 
-/// The size of the kind, the id and the key's length.
+/// The size of the kind, ID and key length.
 const HEAD_BYTES: usize = 11;
 
 /// Appends a message. The key must be shorter than 64 KiB.
@@ -58,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_arrive_however_the_stream_is_cut() {
+    fn decodes_messages_byte_by_byte() {
         let mut bytes = BytesMut::new();
         put(&mut bytes, Kind::Put, 7, b"key", b"value");
         put(&mut bytes, Kind::Stored, 8, b"", b"");
@@ -66,7 +65,7 @@ mod tests {
         let mut seen = Vec::new();
         for byte in bytes {
             incoming.put_u8(byte);
-            seen.extend(take(&mut incoming).map(|it| (it.kind, it.id, it.key, it.value)));
+            seen.extend(take(&mut incoming).map(|frame| (frame.kind, frame.id, frame.key, frame.value)));
         }
         let put = (Kind::Put, 7, Bytes::from_static(b"key"), Bytes::from_static(b"value"));
         assert_eq!(seen, [put, (Kind::Stored, 8, Bytes::new(), Bytes::new())]);

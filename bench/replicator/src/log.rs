@@ -1,4 +1,4 @@
-//! The log writes puts to the disk. While one sync runs, it collects the puts for the next one.
+//! An on-disk log of puts with group commit: puts that arrive during a sync are batched for the next one.
 
 use std::fs::File;
 use std::io::Write;
@@ -50,13 +50,13 @@ fn write(shared: &SharedBatch, mut file: File, synced: &UnboundedSender<Vec<Wait
         let batch = shared.batch.lock().expect("no thread panics while it appends");
         let mut batch = shared
             .filled
-            .wait_while(batch, |it| it.waiters.is_empty())
+            .wait_while(batch, |batch| batch.waiters.is_empty())
             .expect("no thread panics while it appends");
         let Batch { bytes, waiters } = std::mem::take(&mut *batch);
         drop(batch);
         if let Err(error) = file.write_all(&bytes).and_then(|()| file.sync_data()) {
-            // The log answers nobody after a failed write, so the clients' requests time out.
-            eprintln!("the log: {error}");
+            // Nothing is acknowledged after a failed write, so client requests time out.
+            eprintln!("failed to write the log: {error}");
             return;
         }
         if synced.send(waiters).is_err() {

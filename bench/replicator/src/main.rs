@@ -6,8 +6,7 @@
 //! must be durable. For a get, the process asks the other two for their copies, and needs one of them in addition to
 //! its own.
 //!
-//! Clients speak Riak's protocol buffers, as they do to Cartwheel. So both can get the same load, as in
-//! `bench/cluster.sh`.
+//! Clients speak Riak's Protocol Buffers API, as they do to Cartwheel, so `bench/cluster.sh` can give both the same load.
 
 mod frame;
 mod log;
@@ -28,20 +27,19 @@ use tokio::task::{LocalSet, spawn_local};
 use self::log::Log;
 use self::node::{Node, Waiter};
 
-/// The first byte from a peer. The first byte from a client is always lower: it is the highest byte of the length of a
-/// frame, and frames have at most 64 MiB.
+/// The first byte from a peer. A client's first byte is always lower: it is the most significant byte of a frame length, which is at most 64 MiB.
 const PEER: u8 = b'P';
 const BUFFER_BYTES: usize = 64 << 10;
 
 /// Run one of three processes that store copies, and do nothing else.
 #[derive(Debug, Parser)]
 struct Arguments {
-    /// The position of this process's port in the list, counted from 0.
+    /// The zero-based index of this process's port in the list.
     member: u8,
     /// The ports of all processes on 127.0.0.1.
     #[arg(value_delimiter = ',', num_args = 1)]
     ports: Vec<u16>,
-    /// Sync puts to this file before they are answered. Without this option, puts are only in memory.
+    /// Sync puts to this file before acknowledging them. By default, puts are kept only in memory.
     #[arg(long)]
     log: Option<PathBuf>,
 }
@@ -51,7 +49,7 @@ async fn main() -> io::Result<()> {
     let Arguments { member, ports, log } = Arguments::parse();
     let me = usize::from(member);
     let Some(port) = ports.get(me) else {
-        return Err(io::Error::other(format!("there is no port of member {me}")));
+        return Err(io::Error::other(format!("no port given for member {me}")));
     };
     let listener = TcpListener::bind(("127.0.0.1", *port)).await?;
     let (synced, durable) = mpsc::unbounded_channel();
@@ -77,7 +75,7 @@ async fn run(
     });
     loop {
         let (stream, _) = listener.accept().await?;
-        // The result is ignored, because the process continues when a connection fails.
+        // A failed connection must not stop the process, so ignore the result.
         spawn_local(serve_connection(Rc::clone(&node), stream));
     }
 }

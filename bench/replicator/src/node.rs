@@ -1,5 +1,4 @@
-//! Implements one of the three processes. It keeps its copies, the requests that it has not answered yet, and the
-//! messages for the other two processes.
+//! The state of one of the three processes: its copies, its pending requests, and its outgoing messages.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -20,14 +19,12 @@ use crate::PEER;
 use crate::frame::{self, Frame, Kind};
 use crate::log::Log;
 
-/// The process answers a put when this many processes have stored the value. It answers a get when this many processes
-/// have looked for a copy.
+/// The number of processes that must store a put, or answer a get.
 const QUORUM: u8 = 2;
 const REQUEST_BYTES_MAX: usize = 64 << 20;
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Identifies a put by its `id` and by `origin`, the member that got it from the client. When a process has stored the
-/// put, it replies to `origin`, which counts the copies.
+/// A put that is waiting to be stored. Once it is, the process replies to `origin`, the member that received it from the client and counts the copies.
 #[derive(Clone, Copy, Debug)]
 pub struct Waiter {
     origin: usize,
@@ -65,7 +62,7 @@ impl Node {
 
     pub fn others(&self) -> impl Iterator<Item = usize> + use<> {
         let me = self.me;
-        (0..self.peers.len()).filter(move |it| *it != me)
+        (0..self.peers.len()).filter(move |member| *member != me)
     }
 
     fn send(&self, to: usize, kind: Kind, id: u64, key: &[u8], value: &[u8]) {
@@ -74,7 +71,7 @@ impl Node {
     }
 
     fn store(&self, key: &[u8], value: &[u8], waiter: Waiter) {
-        // The node copies the value: a slice of the receive buffer would keep the whole buffer in memory.
+        // Copy the value, because a slice would keep the whole receive buffer alive.
         self.copies.borrow_mut().insert(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
         match &self.log {
             None => self.on_stored(waiter),
@@ -98,7 +95,7 @@ impl Node {
         if request.votes == QUORUM
             && let Some(request) = running.remove(&id)
         {
-            // If the client has closed its connection meanwhile, no one receives the answer.
+            // The client may have disconnected.
             _ = request.done.send(request.value);
         }
     }
@@ -158,7 +155,7 @@ impl Node {
                 );
             }
             _ => {
-                let errmsg = Bytes::from_static(b"the replicator knows only gets and puts");
+                let errmsg = Bytes::from_static(b"the replicator supports only gets and puts");
                 client_frame::put(out, &RpbErrorResp { errmsg, ..Default::default() });
             }
         }
@@ -180,7 +177,7 @@ impl Node {
                         self.send(from, Kind::Found, id, b"", copies.get(&key).map_or(b"", |copy| copy));
                     }
                     Kind::Stored => self.add_reply(id, None),
-                    Kind::Found => self.add_reply(id, Some(value).filter(|it| !it.is_empty())),
+                    Kind::Found => self.add_reply(id, Some(value).filter(|value| !value.is_empty())),
                 }
             }
             if stream.read_buf(&mut incoming).await? == 0 {
@@ -189,7 +186,7 @@ impl Node {
         }
     }
 
-    /// Connects to a peer, and sends the messages that are queued for this peer until the connection fails.
+    /// Connects to a peer, and sends its queued messages until the connection fails.
     pub async fn send_to_peer(self: Rc<Self>, peer: usize, port: u16) -> io::Result<()> {
         let mut stream = loop {
             match TcpStream::connect(("127.0.0.1", port)).await {

@@ -1,4 +1,4 @@
-//! Writes the Rust code for the .proto files of `crates/wire` and `crates/riak`. Its test fails if the committed code is out of date.
+//! Generates the Rust code for the .proto files of `crates/wire` and `crates/riak`. The test fails if the committed code is out of date.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -9,7 +9,7 @@ use prost_build::{Config, Module};
 use protox::prost_reflect::prost_types::field_descriptor_proto::Label;
 
 const CRATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../crates");
-/// Each pair has a directory of .proto files, and the directory of their code.
+/// Pairs of a .proto directory and its output directory.
 const DIRECTORIES: [(&str, &str); 2] =
     [("wire/proto", "wire/src/proto/generated"), ("riak/proto", "riak/src/pb/generated")];
 
@@ -38,7 +38,7 @@ fn generate(protos: &str, target: &str) -> Result<BTreeMap<PathBuf, String>> {
     config.bytes(["."]);
     for message in own().flat_map(|file| &file.message_type) {
         let name = message.name();
-        // Generated code cannot limit a list while it decodes, so these messages have types that are written by hand.
+        // Generated code cannot limit a list's length while decoding, so these messages have handwritten types.
         let numbers: &[i32] = match name {
             "VersionVector" => &[1, 2],
             _ if name.ends_with("List") => &[1],

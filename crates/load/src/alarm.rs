@@ -1,5 +1,4 @@
-//! Implements a timer that wakes a thread while it waits for its sockets. It has a precision of microseconds. The
-//! timeout of `epoll` has a precision of milliseconds, which is longer than most requests take.
+//! A timer that wakes a polling thread with microsecond precision. The `epoll` timeout is in milliseconds, which is longer than most requests take.
 
 #[cfg(target_os = "linux")]
 mod timer {
@@ -24,9 +23,9 @@ mod timer {
             Ok(Self(timer))
         }
 
-        /// Returns the timeout for polling the sockets, or `None` if polling needs no timeout.
+        /// Arms the timer, and returns the timeout to poll with, if one is needed.
         pub fn set(&self, after: Duration) -> io::Result<Option<Duration>> {
-            // The operating system interprets zero as "no timer".
+            // Zero would disarm the timer.
             let after = after.max(Duration::from_nanos(1));
             let timer_spec = Itimerspec {
                 it_interval: Timespec { tv_sec: 0, tv_nsec: 0 },
@@ -45,7 +44,7 @@ mod timer {
 
     use mio::{Registry, Token};
 
-    /// Other systems use the timeout for polling instead of a timer.
+    /// A fallback that relies on the poll timeout.
     pub(crate) struct Alarm;
 
     impl Alarm {

@@ -33,7 +33,7 @@ pub(crate) struct Bench<'a> {
     pub codec: Codec,
     pub records: Records,
     /// The number of records at the end of the load phase.
-    pub records_at_first: u64,
+    pub initial_records: u64,
     pub loaded: Option<Burst>,
     values: Values,
     pids: Vec<i32>,
@@ -47,7 +47,7 @@ pub(crate) struct Burst {
 }
 
 impl Burst {
-    /// Returns the CPU time that all servers used for each successful operation.
+    /// Returns the total server CPU time per successful operation.
     pub fn server_cpu(&self) -> Option<Duration> {
         let all: Duration = self.cpu.servers.as_ref()?.iter().map(|server| server.cpu).sum();
         Some(all.div_f64(self.tally.succeeded().max(1) as f64))
@@ -65,8 +65,7 @@ impl Burst {
 }
 
 impl<'a> Bench<'a> {
-    /// Checks the nodes, and loads the records. `run` is part of new keys and of the name of a new bucket, to distinguish them from those
-    /// of other runs.
+    /// Checks the nodes and loads the records. `run` is included in new keys and in a new bucket's name, to keep them distinct from those of other runs.
     pub fn prepare(
         target: &'a Target,
         plan: &'a Plan,
@@ -86,7 +85,7 @@ impl<'a> Bench<'a> {
             if plan.pids.is_empty() { servers::listening_at(&target.addresses) } else { plan.pids.clone() };
         let records = Records::new(plan.records, run, plan.workload.has(Kind::Update));
         let mut bench =
-            Self { target, plan, codec, records, records_at_first: 0, loaded: None, values, pids };
+            Self { target, plan, codec, records, initial_records: 0, loaded: None, values, pids };
         let count = match plan.load_time_max {
             None => plan.records,
             Some(duration) => {
@@ -107,11 +106,11 @@ impl<'a> Bench<'a> {
             watch(Event::Note(note));
         }
         bench.records = bench.records.with_loaded(count);
-        bench.records_at_first = count;
+        bench.initial_records = count;
         Ok(bench)
     }
 
-    /// The plan's duration and number of operations are divided by `parts`.
+    /// Runs one burst, with the plan's duration and number of operations divided by `parts`.
     pub fn burst(&self, name: &str, parts: u32, watch: EventHandler<'_>) -> Result<Burst, Error> {
         let Plan { pace, clients, warmup, duration, operations_max, .. } = *self.plan;
         let operations_max = operations_max.div_ceil(parts.into());
@@ -138,7 +137,7 @@ impl<'a> Bench<'a> {
         let slice = (planned / SLICES_MAX).max(SLICE_MIN);
         let slices = planned.div_duration_f64(slice).ceil() as usize;
         let (tallies, used) = std::thread::scope(|scope| {
-            // Each thread owns a sender. The channel is closed when all threads have finished.
+            // Each thread owns a sender, so the channel closes when all have finished.
             let (running, all_finished) = mpsc::channel::<()>();
             let start_worker = |thread: usize| {
                 let running = running.clone();
@@ -164,7 +163,7 @@ impl<'a> Bench<'a> {
         if never_sent > 0 {
             tally.count_error(NEVER_SENT, never_sent);
         }
-        // If the maximum number of operations was reached, the burst ended with its last operation.
+        // A burst that reached the operation limit ended with its last operation.
         let reached_maximum = tally.succeeded() + tally.failed >= schedule.operations_max;
         let took = if reached_maximum { tally.last } else { tally.last.max(planned) };
         let cpu = CpuUsage::now(&self.pids).combine(&used, Duration::saturating_sub);
@@ -177,8 +176,7 @@ impl<'a> Bench<'a> {
         RequestGenerator::new(work.clone(), &self.records, self.values.clone(), chooser, seed)
     }
 
-    /// Reports the progress until all threads have finished. It returns the CPU time that had been used when the
-    /// warm-up ended.
+    /// Reports progress until all threads have finished. Returns the CPU usage at the end of the warm-up.
     fn watch_progress(
         &self,
         name: &str,

@@ -9,7 +9,7 @@ use bytes::{Bytes, BytesMut};
 use crate::session::Session;
 use crate::target::Protocol;
 
-/// The generator refuses longer responses.
+/// Longer responses are rejected.
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,12 +18,11 @@ pub enum Request {
     Get {
         key: Bytes,
     },
-    /// The client asks whether a record exists, and for its context.
+    /// Checks whether a record exists, and fetches its context.
     Head {
         key: Bytes,
     },
-    /// `context` covers the versions that the write replaces. If `wants_context` is true, the node returns the new
-    /// context.
+    /// Replaces the versions that `context` covers. With `wants_context`, the node returns the new context.
     Put {
         key: Bytes,
         value: Bytes,
@@ -38,7 +37,7 @@ pub enum Request {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Response {
-    /// The next write of this record sends `context`.
+    /// Success. `context` is for the next write to the record.
     Done {
         context: Option<Bytes>,
         has_siblings: bool,
@@ -56,9 +55,9 @@ pub(crate) struct Codec {
     pub protocol: Protocol,
     pub bucket: String,
     pub bucket_type: Option<String>,
-    /// HTTP requests send this in their `Host` field.
+    /// The `Host` header of HTTP requests.
     pub host: String,
-    /// The node abandons a request after this time.
+    /// The server-side timeout of each request.
     pub timeout: Duration,
 }
 
@@ -77,7 +76,7 @@ impl Codec {
     }
 }
 
-/// In both of Riak's protocols, a node sends nothing but responses, in the order of the requests.
+/// A session for either of Riak's protocols, in which a node sends only responses, in request order.
 struct RiakSession {
     codec: Codec,
     encode: fn(&Codec, &Request, &mut BytesMut),
@@ -98,7 +97,7 @@ impl Session for RiakSession {
         match oldest {
             Some(request) => (self.decode)(request, incoming),
             None if incoming.is_empty() => Ok(None),
-            None => Err("an answer that nobody asked for".to_owned()),
+            None => Err("unsolicited response".to_owned()),
         }
     }
 }

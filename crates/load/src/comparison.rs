@@ -13,7 +13,7 @@ pub struct Comparison {
     pub ratios: Vec<Ratio>,
 }
 
-/// The ratio of a result of A to the same result of B, calculated for each round.
+/// The ratio of one of A's results to B's, summarized over all rounds.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Ratio {
     pub of: &'static str,
@@ -32,7 +32,7 @@ const MEASURES: [(&str, Measure); 4] = [
 ];
 
 impl Comparison {
-    /// Returns the comparison, and the total results of both clusters. Both must have the same number of bursts, at least one.
+    /// Returns the comparison and each cluster's totals. Both clusters must have the same, nonzero number of bursts.
     pub(crate) fn new(benches: &[Bench<'_>; 2], bursts: &[Vec<Burst>; 2]) -> (Self, [Burst; 2]) {
         let total = [0, 1].map(|cluster: usize| {
             let mut bursts = bursts[cluster].iter();
@@ -50,7 +50,7 @@ impl Comparison {
 }
 
 impl Ratio {
-    /// Returns `None` if any round has no valid ratio, because one of the clusters has no result there.
+    /// Returns `None` if any round's ratio is not finite, which happens when a cluster has no result for it.
     fn new(of: &'static str, mut rounds: Vec<f64>) -> Option<Self> {
         if rounds.iter().any(|ratio| !ratio.is_finite()) {
             return None;
@@ -79,7 +79,7 @@ mod tests {
     #[test]
     fn a_ratio_is_the_median_of_its_rounds() {
         let of =
-            |rounds: &[f64]| Ratio::new("p50", rounds.to_vec()).map(|it| (it.median, it.lowest, it.highest));
+            |rounds: &[f64]| Ratio::new("p50", rounds.to_vec()).map(|ratio| (ratio.median, ratio.lowest, ratio.highest));
         assert_eq!(of(&[3.0, 1.0, 2.0]), Some((2.0, 1.0, 3.0)));
         assert_eq!(of(&[4.0, 1.0, 2.0, 3.0]), Some((2.5, 1.0, 4.0)));
         assert_eq!(of(&[1.0, f64::NAN]), None);

@@ -18,7 +18,7 @@ pub(crate) struct SentRequest {
     pub at: Duration,
 }
 
-/// The node answers requests in the order in which it received them.
+/// A pipelined connection to a node, which responds in request order.
 pub(crate) struct Connection {
     stream: TcpStream,
     session: Box<dyn Session>,
@@ -29,7 +29,7 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// The connection is established only when [`finish_connect`](Self::finish_connect) returns `true`.
+    /// Starts connecting. The connection is established once [`finish_connect`](Self::finish_connect) returns `true`.
     pub fn connect(
         address: SocketAddr,
         codec: &Codec,
@@ -79,8 +79,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Reads all received bytes, using `buffer` as temporary memory. It returns whether the node has closed the
-    /// connection.
+    /// Reads all available bytes, using `buffer` as scratch space. Returns whether the node has closed the connection.
     pub fn receive(&mut self, buffer: &mut [u8]) -> io::Result<bool> {
         loop {
             match self.stream.read(buffer) {

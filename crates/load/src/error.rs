@@ -3,12 +3,12 @@ use std::io;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The list says for each node why the first ping has failed.
-    #[error("no node answers: {}", .0.join("; "))]
+    /// No node responded to the first ping. Holds the reason for each node.
+    #[error("no node responds: {}", .0.join("; "))]
     NoNodeAnswers(Vec<String>),
     #[error("no record could be loaded: {}", format_errors(errors))]
     NothingLoaded { errors: BTreeMap<String, u64> },
-    #[error("this machine: {0}")]
+    #[error("local I/O error: {0}")]
     Machine(io::Error),
 }
 

@@ -1,21 +1,21 @@
-//! Draws the results of a run: the distribution of latencies, and the results over time.
+//! Plots of a run: the latency distribution, and results over time.
 
 use cartwheel_plot::{Figure, Panel, Scale, Series, Style};
 
 use crate::tally::{Slice, Tally};
 
-/// The number of points in the percentile line from one nine to the next, such as from 90 % to 99 %.
+/// The number of points per "nine" on the percentile line, such as from 90% to 99%.
 const POINTS: u32 = 20;
-/// A percentile is drawn only if at least this number of operations took longer.
+/// A percentile is plotted only if at least this many operations were slower.
 const SLOWER_MIN: f64 = 2.0;
 
-/// Each tally comes with the name of its cluster.
+/// Plots the tallies, each paired with the name of its cluster.
 pub(crate) fn draw(tallies: &[(&str, &Tally)]) -> Figure {
     let panel = |title: &str, x_label: &str, (x, y), of: fn(&Tally) -> Vec<(f64, f64)>| {
         let series = tallies
             .iter()
             .enumerate()
-            .map(|(at, (name, tally))| Series::new(name, at, Style::Line, of(tally)));
+            .map(|(index, (name, tally))| Series::new(name, index, Style::Line, of(tally)));
         Panel { title: title.into(), x_label: x_label.into(), x, y, series: series.collect() }
     };
     let latency = panel("latency in ms", "percentile", (Scale::Nines, Scale::Logarithmic), percentiles);
@@ -24,23 +24,23 @@ pub(crate) fn draw(tallies: &[(&str, &Tally)]) -> Figure {
     });
     let failures = tallies
         .iter()
-        .flat_map(|(_, tally)| over_time(tally, |it| (it.failed > 0).then(|| per_second(tally, it))));
+        .flat_map(|(_, tally)| over_time(tally, |slice| (slice.failed > 0).then(|| per_second(tally, slice))));
     let failures: Vec<_> = failures.filter(|(_, rate)| !rate.is_nan()).collect();
     rate.series.extend((!failures.is_empty()).then(|| Series::new("some failed", 5, Style::Rings, failures)));
     let p99 = panel(
-        "99th percentile of the latency in ms",
+        "p99 latency in ms",
         "seconds",
         (Scale::Linear, Scale::Logarithmic),
         |tally| {
-            over_time(tally, |it| {
-                (!it.latencies.is_empty()).then(|| it.latencies.value_at_quantile(0.99) as f64 / 1e6)
+            over_time(tally, |slice| {
+                (!slice.latencies.is_empty()).then(|| slice.latencies.value_at_quantile(0.99) as f64 / 1e6)
             })
         },
     );
     Figure { title: "cartwheel bench".into(), panels: vec![latency, rate, p99] }
 }
 
-/// Returns the latencies from the median on, up to the highest percentile for which there are enough operations.
+/// Returns latencies by percentile, up to the highest percentile for which there are enough operations.
 fn percentiles(tally: &Tally) -> Vec<(f64, f64)> {
     let all = tally.all_latencies();
     let nines = (0..).map(|point| f64::from(point) / f64::from(POINTS));
@@ -71,7 +71,7 @@ mod tests {
     fn a_figure_is_valid_even_without_results() {
         let nothing = Tally::new(100 * MS, 10);
         let mut some = nothing.clone();
-        (0..1_000).for_each(|at| some.succeed(Kind::Read, at * MS, (at + 1) * MS));
+        (0..1_000).for_each(|ms| some.succeed(Kind::Read, ms * MS, (ms + 1) * MS));
         some.fail(350 * MS, "overload");
         for tallies in [&[("", &nothing)][..], &[("A", &some), ("B", &nothing)], &[("", &some)]] {
             let svg = draw(tallies).to_string();

@@ -1,4 +1,4 @@
-//! Chooses the records that requests refer to.
+//! Key distributions: which record each request targets.
 
 use std::fmt;
 use std::str::FromStr;
@@ -13,7 +13,7 @@ pub enum Popularity {
     Uniform,
     /// A few records are very popular: the frequency of the kth most popular record is proportional to 1 / k^exponent.
     Zipfian(f64),
-    /// The frequencies are those of `Zipfian`, but the newest records are the most popular ones.
+    /// Like `Zipfian`, with the newest records the most popular.
     Latest(f64),
     Sequential,
 }
@@ -30,8 +30,8 @@ impl FromStr for Popularity {
         let (name, exponent) =
             text.split_once(':').map_or((text, None), |(name, exponent)| (name, Some(exponent)));
         let given = exponent
-            .map(|it| it.parse().ok().filter(|it: &f64| (0.0..=100.0).contains(it)))
-            .map(|it| it.ok_or_else(|| format!("{text:?}: the exponent must be from 0 to 100")))
+            .map(|digits| digits.parse().ok().filter(|value: &f64| (0.0..=100.0).contains(value)))
+            .map(|parsed| parsed.ok_or_else(|| format!("{text:?}: the exponent must be from 0 to 100")))
             .transpose()?;
         let exponent = given.unwrap_or(EXPONENT);
         match name {
@@ -40,7 +40,7 @@ impl FromStr for Popularity {
             "uniform" if given.is_none() => Ok(Self::Uniform),
             "sequential" if given.is_none() => Ok(Self::Sequential),
             _ => Err(format!(
-                "{text:?} is none of uniform, zipfian, latest, sequential, zipfian:EXPONENT, latest:EXPONENT"
+                "{text:?} is not one of uniform, zipfian, latest, sequential, zipfian:EXPONENT, latest:EXPONENT"
             )),
         }
     }
@@ -61,10 +61,10 @@ impl fmt::Display for Popularity {
 #[derive(Debug)]
 pub(crate) struct Chooser {
     popularity: Popularity,
-    /// The next record of this thread, if the records are requested in order.
+    /// This thread's next record for `Sequential`.
     next: u64,
     threads: u64,
-    /// The distribution, and the number of records for which it was calculated.
+    /// The cached distribution, and the record count it was built for.
     zipf: Option<(u64, Zipf<f64>)>,
 }
 
@@ -86,7 +86,7 @@ impl Chooser {
         }
     }
 
-    /// Draws the popularity rank of a record. Rank 0 is the most popular one.
+    /// Samples a popularity rank. Rank 0 is the most popular.
     fn rank(&mut self, count: u64, exponent: f64, rng: &mut impl Rng) -> u64 {
         let zipf = match self.zipf {
             Some((of, zipf)) if of == count => zipf,

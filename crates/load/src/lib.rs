@@ -1,12 +1,10 @@
-//! Generates load for Cartwheel and Riak.
+//! A load generator for Cartwheel and Riak.
 //!
 //! [`run`] sends requests to a cluster and measures it. [`compare`] measures two clusters in turn. A [`Workload`] defines the mix
 //! of operations, [`Popularity`] and [`Sizes`] define the records, and a [`Loop`] decides when requests are sent. The manual for users is
 //! `docs/operate/benchmarks.md`.
 //!
-//! Each thread has its own connections and an event loop (`worker`). It takes due times from a `schedule::Schedule` that all threads share. An
-//! `operation::RequestGenerator` creates the requests, a [`Session`] encodes them, and a `tally::Tally` counts the results. The thread
-//! that has started the others measures the CPU time of the servers.
+//! Each thread has its own connections and event loop (`worker`), and takes due times from a shared `schedule::Schedule`. An `operation::RequestGenerator` creates the requests, a [`Session`] encodes them, and a `tally::Tally` counts the results. The calling thread measures the servers' CPU time.
 
 mod alarm;
 mod bench;
@@ -55,19 +53,19 @@ pub fn run(target: &Target, plan: &Plan, watch: EventHandler<'_>) -> Result<(Rep
     Ok((Report::new(&bench, &burst), figure))
 }
 
-/// Measures two clusters in turn, with `rounds` bursts each, so that a machine that becomes slower or faster affects both equally.
+/// Measures two clusters in turn, with `rounds` bursts each, so that changes in machine speed affect both equally.
 pub fn compare(
     targets: [&Target; 2],
     plan: &Plan,
     rounds: u32,
     watch: EventHandler<'_>,
 ) -> Result<(Comparison, Figure), Error> {
-    // Each target gets a new bucket of its own, because both can be the same cluster. Otherwise each record would have siblings.
+    // Both targets can be the same cluster, so each gets its own bucket. Otherwise every record would have siblings.
     let [a, b] = targets.map(|target| Bench::prepare(target, plan, run_id()?, watch));
     let benches = [a?, b?];
     let mut bursts = [Vec::new(), Vec::new()];
     for round in 0..rounds {
-        // The order changes in each round, because the first burst of a round can affect the second one.
+        // Alternate the order, because a round's first burst can affect its second.
         let order = if round % 2 == 0 { [0, 1] } else { [1, 0] };
         for which in order {
             let name = format!("{} {}/{rounds}", ["A", "B"][which], round + 1);
@@ -78,7 +76,7 @@ pub fn compare(
     Ok((comparison, figure::draw(&[("A", &a.tally), ("B", &b.tally)])))
 }
 
-/// Distinguishes this run from others that write to the same cluster.
+/// Returns an ID that distinguishes this run from others on the same cluster.
 fn run_id() -> Result<u64, Error> {
     getrandom::u64().map_err(|error| Error::Machine(error.into()))
 }

@@ -1,4 +1,4 @@
-//! Pings each node before the run, so that a wrong port or protocol is noticed at once.
+//! Pings each node before the run, to catch a wrong port or protocol early.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -13,14 +13,14 @@ use crate::watch::{Event, EventHandler};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Fails only if none of the nodes answers.
+/// Pings all nodes, and fails only if none responds.
 pub(crate) fn check_nodes(target: &Target, codec: &Codec, watch: EventHandler<'_>) -> Result<(), Error> {
     let failure = |address: &SocketAddr| Some(format!("{address}: {}", ping(*address, codec).err()?));
     let failures: Vec<_> = target.addresses.iter().filter_map(failure).collect();
     if failures.len() == target.addresses.len() {
         return Err(Error::NoNodeAnswers(failures));
     }
-    failures.into_iter().for_each(|why| watch(Event::Note(format!("does not answer: {why}"))));
+    failures.into_iter().for_each(|why| watch(Event::Note(format!("no response from {why}"))));
     Ok(())
 }
 
@@ -40,9 +40,9 @@ fn ping(address: SocketAddr, codec: &Codec) -> Result<(), Box<dyn std::error::Er
         }
         stream.write_all(&outgoing.split())?;
         let left = TIMEOUT.checked_sub(began.elapsed()).filter(|left| !left.is_zero());
-        stream.set_read_timeout(Some(left.ok_or("no answer in time")?))?;
+        stream.set_read_timeout(Some(left.ok_or("timed out")?))?;
         match stream.read(&mut buffer)? {
-            0 => return Err("it hangs up".into()),
+            0 => return Err("the node closed the connection".into()),
             bytes => incoming.extend_from_slice(&buffer[..bytes]),
         }
     }

@@ -1,4 +1,4 @@
-//! An operation can need several requests: some operations read a record before they write it.
+//! Operations and their requests. An operation that reads a record before writing it needs more than one request.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::records::Records;
 use crate::values::Values;
 use crate::workload::{Kind, Workload};
 
-/// YCSB limits a scan to the same number of keys.
+/// The same limit as in YCSB.
 const SCAN_MAX: u32 = 100;
 
 #[derive(Debug)]
@@ -24,7 +24,7 @@ pub(crate) struct Operation {
 
 #[derive(Clone, Debug)]
 pub(crate) enum Work {
-    /// The generator writes each record once. If `may_exist` is true, the generator first checks whether the record exists.
+    /// Writes each record once. With `may_exist`, existing records are skipped.
     Load {
         may_exist: bool,
     },
@@ -51,7 +51,7 @@ impl<'a> RequestGenerator<'a> {
     pub fn begin_operation(&mut self, due: Duration) -> (Operation, Request) {
         let kind = match &self.work {
             Work::Load { .. } => Kind::Insert,
-            Work::Mix(workload) => workload.draw(&mut self.rng),
+            Work::Mix(workload) => workload.sample(&mut self.rng),
         };
         let record = match kind {
             Kind::Insert => self.records.insert(),
@@ -90,7 +90,7 @@ impl<'a> RequestGenerator<'a> {
         }
     }
 
-    /// Call this when an operation has completed or failed, and sends no further requests.
+    /// Call this when an operation has completed or failed.
     pub fn finish(&self, operation: &Operation) {
         if operation.kind == Kind::Insert {
             self.records.finish_insert(operation.record);
@@ -121,7 +121,7 @@ mod tests {
     }
 
     fn context_of(request: &Request) -> Option<&[u8]> {
-        let Request::Put { context, .. } = request else { panic!("{request:?} is no put") };
+        let Request::Put { context, .. } = request else { panic!("{request:?} is not a put") };
         context.as_deref()
     }
 

@@ -15,8 +15,7 @@ pub struct Plan {
     pub bucket: Option<String>,
     /// `None` selects the default bucket type.
     pub bucket_type: Option<String>,
-    /// The records are written first. If this takes longer than the given time, the run continues with the records that
-    /// were written. `None`: they exist already.
+    /// The time limit for loading the records, after which the run continues with those written so far. `None` if they already exist.
     pub load_time_max: Option<Duration>,
     pub clients: usize,
     /// The maximum number of unanswered requests on each connection, at least 1.
@@ -28,8 +27,7 @@ pub struct Plan {
     pub duration: Duration,
     pub operations_max: u64,
     pub timeout: Duration,
-    /// The server processes whose CPU time is measured. If the list is empty, the run measures the processes that
-    /// listen at the target's addresses.
+    /// The server processes whose CPU time is measured. If empty, those listening on the target's addresses.
     pub pids: Vec<i32>,
     pub seed: u64,
 }

@@ -1,4 +1,4 @@
-//! Keeps track of the records in the cluster: their keys, their number, and the latest known context of each.
+//! The records in the cluster: their keys, their number, and the latest known context of each.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,9 +7,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// The first possible key. All keys are between this one and [`KEYS_END`].
+/// The inclusive lower bound of all keys.
 const KEYS_BEGIN: &str = "user";
-/// This is greater than all keys.
+/// The exclusive upper bound of all keys.
 pub(crate) const KEYS_END: &[u8] = b"usez";
 
 #[derive(Debug, Default)]
@@ -19,19 +19,19 @@ pub(crate) struct Records {
     next: AtomicU64,
     /// All records before this one are available for reads and updates.
     available: AtomicU64,
-    /// Finished inserts of later records, which become available when all records before them are finished too.
+    /// Inserts that finished out of order. They become available once all earlier ones have finished.
     available_ahead: Mutex<BTreeSet<u64>>,
-    /// The last known context of each record. `None`: contexts are not needed, because the workload has no updates.
+    /// The last known context of each record, or `None` if the workload has no updates.
     contexts: Option<Mutex<HashMap<u64, Bytes>>>,
 }
 
 impl Records {
-    /// The first `loaded` records have the same keys in every run. Records that `run` inserts later have keys of their own.
+    /// The first `loaded` records have the same keys in every run. Keys inserted later are unique to `run`.
     pub fn new(loaded: u64, run: u64, keeps_contexts: bool) -> Self {
         Self { loaded, run, contexts: keeps_contexts.then(Mutex::default), ..Self::default() }
     }
 
-    /// No records after the first `count` will be loaded.
+    /// Ends the load phase with `count` records.
     pub fn with_loaded(mut self, count: u64) -> Self {
         self.loaded = count;
         self.next = count.into();
@@ -47,7 +47,7 @@ impl Records {
         self.next.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Call this even if the insert has failed, so that later records do not have to wait for it.
+    /// Must be called even if the insert failed, or later records never become available.
     pub fn finish_insert(&self, record: u64) {
         let mut available_ahead = lock(&self.available_ahead);
         available_ahead.insert(record);
@@ -56,7 +56,7 @@ impl Records {
         }
     }
 
-    /// Keys are hashes, so records with consecutive numbers are not neighbours in key order.
+    /// Returns the record's key. Keys are hashes, so consecutive records are not adjacent in key order.
     pub fn key(&self, record: u64) -> Bytes {
         let run = if record < self.loaded { 0 } else { self.run };
         format!("{KEYS_BEGIN}{:016x}", xxh3_64_with_seed(&record.to_be_bytes(), run)).into()
@@ -72,7 +72,7 @@ impl Records {
 
     pub fn remember_context(&self, record: u64, context: &[u8]) {
         if let Some(contexts) = &self.contexts {
-            // The context shares memory with the whole response. A copy allows the response to be freed.
+            // Copy the context, because a slice would keep the whole response alive.
             lock(contexts).insert(record, Bytes::copy_from_slice(context));
         }
     }

@@ -1,4 +1,4 @@
-//! Formats the results of a run as text and as JSON.
+//! The results of a run, as text and as JSON.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,10 +11,10 @@ use crate::schedule::Loop;
 use crate::tally::Latencies;
 use crate::workload::Kind;
 
-/// If the generator's threads are busy for more than this share of the time, the results depend on the generator itself.
+/// The thread utilization above which the generator itself affects the results.
 const BUSY_MAX: f64 = 0.8;
 
-/// Latencies are those of successful operations. In an open loop, they are measured from the time at which a request was due.
+/// The results of a run. Latencies cover only successful operations, and in an open loop count from the time a request was due.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
     pub target: String,
@@ -25,20 +25,20 @@ pub struct Report {
     pub records: u64,
     pub clients: usize,
     pub pipeline: usize,
-    /// The number of requests per second. `None`: each client sends its next request when it has received a response.
+    /// The target rate in requests per second, or `None` in a closed loop.
     pub rate: Option<f64>,
     pub seconds: f64,
     pub operations: u64,
     pub operations_per_second: f64,
-    /// This includes the operations of the load phase and the warm-up.
+    /// Failed operations, including the load phase and the warm-up.
     pub failed: u64,
-    /// Each error message, and how often it occurred. This includes failed attempts to connect.
+    /// The count of each error message, including failed connection attempts.
     pub errors: BTreeMap<String, u64>,
     pub missing: u64,
     pub siblings: u64,
     pub latency: Latency,
     pub kinds: Vec<KindReport>,
-    /// The average CPU time that all servers together used for an operation, or `None` if their processes were not found.
+    /// The mean CPU time per operation, summed over all servers, or `None` if their processes were not found.
     pub server_cpu_us: Option<f64>,
     pub servers: Vec<ServerReport>,
     pub generator_busy: Option<f64>,
@@ -67,7 +67,7 @@ pub struct KindReport {
 #[derive(Clone, Debug, Serialize)]
 pub struct ServerReport {
     pub pid: i32,
-    /// The average CPU time that this process used for an operation of the whole run.
+    /// This process's CPU time divided by all operations of the run.
     pub cpu_us: f64,
 }
 
@@ -104,7 +104,7 @@ impl Report {
             workload: plan.workload.to_string(),
             keys: plan.popularity.to_string(),
             value_bytes: plan.sizes.to_string(),
-            records: bench.records_at_first,
+            records: bench.initial_records,
             clients: plan.clients,
             pipeline: plan.pipeline,
             rate: match plan.pace {
@@ -162,10 +162,10 @@ impl fmt::Display for Report {
         let Self { clients, pipeline, records, keys, value_bytes, .. } = self;
         writeln!(f, "cluster       {}, bucket {}", self.target, self.bucket)?;
         writeln!(f, "workload      {}; {records} records, {keys}, of {value_bytes} bytes", self.workload)?;
-        let pace = self.rate.map_or("as fast as answers come".to_owned(), |rate| {
-            format!("{rate} operations a second are due")
+        let pace = self.rate.map_or("closed loop".to_owned(), |rate| {
+            format!("open loop at {rate} operations/s")
         });
-        writeln!(f, "clients       {clients}, each with up to {pipeline} under way; {pace}")?;
+        writeln!(f, "clients       {clients}, each with up to {pipeline} in flight; {pace}")?;
         if let Some(load) = &self.load {
             writeln!(f, "load          {} records in {:.1} s", load.records, load.seconds)?;
         }
@@ -187,7 +187,7 @@ impl Report {
             "{:13} {:>10} {:>9} {:>9} {:>9} {:>9} {:>9} {:>9} {:>9}",
             "latency in ms", "operations", "mean", "p50", "p90", "p99", "p99.9", "p99.99", "max"
         )?;
-        let kinds = self.kinds.iter().map(|it| (it.kind.name(), it.operations, it.latency));
+        let kinds = self.kinds.iter().map(|row| (row.kind.name(), row.operations, row.latency));
         let all = (self.kinds.len() > 1).then_some(("all", self.operations, self.latency));
         for (name, operations, latency) in kinds.chain(all) {
             write!(f, "{name:13} {operations:>10}")?;
@@ -204,24 +204,24 @@ impl Report {
         let cpu = match self.server_cpu_us {
             Some(_) if self.operations == 0 => "unknown: no operation succeeded".to_owned(),
             Some(cpu) => {
-                let servers = self.servers.iter().map(|it| format!("{:.1} by process {}", it.cpu_us, it.pid));
-                format!("{cpu:.1} us an operation: {}", servers.collect::<Vec<_>>().join(", "))
+                let servers = self.servers.iter().map(|server| format!("{:.1} by process {}", server.cpu_us, server.pid));
+                format!("{cpu:.1} us per operation: {}", servers.collect::<Vec<_>>().join(", "))
             }
-            None => "unknown: the processes are not all on this machine, or one has ended".to_owned(),
+            None => "unknown: the processes are not all on this machine, or one has exited".to_owned(),
         };
         write!(f, "server CPU    {cpu}")
     }
 
     fn write_problems(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(busy) = self.generator_busy.filter(|busy| *busy > BUSY_MAX) {
-            let advice = "give it more --threads, or a machine of its own";
+            let advice = "add --threads, or use a separate machine";
             write!(f, "\ngenerator     busy for {:.0} % of the time: {advice}", busy * 100.0)?;
         }
         if self.missing > 0 {
             write!(f, "\nmissing       {} reads found nothing", self.missing)?;
         }
         if self.siblings > 0 {
-            write!(f, "\nsiblings      {} answers had more than one version", self.siblings)?;
+            write!(f, "\nsiblings      {} responses had more than one version", self.siblings)?;
         }
         write!(f, "\nfailed        {} operations ({:.3} %)", self.failed, self.failed_share() * 100.0)?;
         self.errors.iter().try_for_each(|(why, times)| write!(f, "\n{times:>13} {why}"))

@@ -1,6 +1,6 @@
-//! Determines when requests are due.
+//! When requests are due.
 //!
-//! In an open loop, each request has a fixed due time, regardless of earlier responses. Its latency is measured from this time. So if a
+//! In an open loop, each request has a fixed due time regardless of earlier responses, and its latency counts from that time. This avoids coordinated omission: if a cluster stalls for a second, the results include the wait of every request due in that second.
 //! cluster does not answer for a second, the result includes the waiting time of all requests that were due in this second.
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,31 +12,29 @@ pub enum Loop {
     Open { rate: f64 },
 }
 
-/// Assigns a due time to each request of each client. All times are relative to the start of the run. Callers pass the current time.
+/// Assigns a due time to each request of each client. All times are relative to the start of the run, and callers pass the current time.
 ///
-/// In an open loop, due times are assigned to the clients in turn. A client never takes over requests of another one: if a node does not
-/// answer, the requests of its clients wait.
+/// In an open loop, due times are assigned round-robin. Clients never take over each other's requests, so if a node stalls, its clients' requests wait.
 #[derive(Debug)]
 pub struct Schedule {
     pace: Loop,
     clients: u64,
     pub warmup: Duration,
-    /// No request is due later.
+    /// No request is due after this time.
     pub end: Duration,
     /// The number of measured requests after which the run ends.
     pub operations_max: u64,
-    /// In a closed loop, this does not include the requests of the warm-up.
+    /// The number of requests sent. Excludes the warm-up in a closed loop.
     sent: AtomicU64,
 }
 
 impl Schedule {
-    /// The measurement begins after `warmup`. It lasts for `duration`, or until `operations_max` requests were sent.
+    /// Measurement starts after `warmup`, and lasts for `duration` or until `operations_max` requests have been sent.
     pub fn new(pace: Loop, clients: u64, warmup: Duration, duration: Duration, operations_max: u64) -> Self {
         Self { pace, clients, warmup, end: warmup + duration, operations_max, sent: AtomicU64::new(0) }
     }
 
-    /// Returns the due time of request `number`, counted from 0, of a client that can send another request `now`. It
-    /// returns `None` if the client has no further requests.
+    /// Returns the due time of the zero-based request `number` of a client that is ready to send at `now`, or `None` if the client has no more requests.
     pub fn due(&self, client: u64, number: u64, now: Duration) -> Option<Duration> {
         match self.pace {
             Loop::Closed => (now < self.end).then_some(now),
@@ -48,8 +46,7 @@ impl Schedule {
         }
     }
 
-    /// Records that a request that was `due` is sent now. The function returns the time from which its latency is
-    /// measured, or `None` if the limit for requests is already reached.
+    /// Records that a request is being sent. Returns the time from which its latency counts, or `None` if the request limit has been reached.
     pub fn take(&self, due: Duration, now: Duration) -> Option<Duration> {
         match self.pace {
             Loop::Closed if now < self.warmup => Some(now),
@@ -95,8 +92,7 @@ mod tests {
         Schedule::new(Loop::Open { rate }, clients, warmup, duration, operations_max)
     }
 
-    /// Simulates a client and a server that takes 1 ms for each request, but `pause` for one of them. It returns the
-    /// start time and the latency of each request.
+    /// Simulates a client and a server that takes 1 ms per request, except for one request that takes `pause`. Returns the start time and latency of each request.
     fn simulate(schedule: &Schedule, client: u64, pause: Duration) -> Vec<(Duration, Duration)> {
         let mut now = Duration::ZERO;
         let mut served = Vec::new();
@@ -118,8 +114,7 @@ mod tests {
         let served = simulate(&open(500.0, 1, Duration::ZERO, 4 * SECOND, u64::MAX), 0, SECOND);
         assert_eq!(served.len(), 2_000);
         assert_eq!(served.iter().map(|(_, took)| *took).max(), Some(SECOND));
-        // After the pause of one second, the server handles one queued request each millisecond, while a new one arrives every two
-        // milliseconds.
+        // After the one-second pause, the server drains one queued request per millisecond, while a new one arrives every two.
         assert!((990..=1_000).contains(&count_delayed(&served)), "{}", count_delayed(&served));
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Server {
     pub pid: i32,
-    /// The user and kernel time that all its threads have used since the process began.
+    /// User and system time of all threads since the process started.
     pub cpu: Duration,
 }
 
@@ -32,18 +32,18 @@ impl CpuUsage {
     }
 }
 
-/// Returns process ids. Processes of other machines and of other users are not found.
+/// Returns the IDs of the processes listening on `addresses`. Finds only this user's processes on this machine.
 pub(crate) fn listening_at(addresses: &[SocketAddr]) -> Vec<i32> {
     let local: Vec<_> = addresses.iter().copied().filter(|address| is_local(address.ip())).collect();
     if local.is_empty() { Vec::new() } else { system::listening_at(&local) }
 }
 
-/// Returns `None` if one of the processes has ended.
+/// Returns `None` if one of the processes has exited.
 fn cpu_time(pids: &[i32]) -> Option<Vec<Server>> {
     pids.iter().map(|pid| Some(Server { pid: *pid, cpu: system::cpu_time(*pid)? })).collect()
 }
 
-/// A socket can only be bound to an address of this machine. No data is sent.
+/// Returns whether `ip` belongs to this machine, by trying to bind to it. Sends no data.
 fn is_local(ip: IpAddr) -> bool {
     ip.is_loopback() || UdpSocket::bind((ip, 0)).is_ok()
 }

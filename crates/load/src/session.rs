@@ -4,13 +4,11 @@ use bytes::BytesMut;
 
 use crate::codec::{Request, Response};
 
-/// Translates between requests and the bytes of one connection, and does no I/O. A program can implement it to give another kind of
-/// server the same load: see [`Target::custom`](crate::Target::custom).
+/// A sans-IO codec for one connection. Implement it to put the same load on another kind of server: see [`Target::custom`](crate::Target::custom).
 pub trait Session {
     fn send(&mut self, request: &Request, outgoing: &mut BytesMut);
 
-    /// Takes bytes from `incoming`, and returns the response to `oldest`, the first unanswered request, as soon as it is complete. The
-    /// protocol may add messages of its own to `outgoing`. An error ends the connection.
+    /// Consumes bytes from `incoming`, and returns the response to `oldest`, the first unanswered request, once it is complete. May append protocol messages to `outgoing`. An error closes the connection.
     fn receive(
         &mut self,
         oldest: Option<&Request>,
@@ -19,5 +17,5 @@ pub trait Session {
     ) -> Result<Option<Response>, String>;
 }
 
-/// The load generator calls this function for each connection.
+/// Creates the session for a new connection.
 pub type SessionFactory = fn(node: SocketAddr, bucket: &str) -> Box<dyn Session>;

@@ -5,12 +5,12 @@ use hdrhistogram::Histogram;
 
 use crate::workload::Kind;
 
-/// Further error messages are counted together, because some servers include numbers.
+/// The limit on distinct error messages, since some servers put numbers in them. The rest count as [`OTHER_ERRORS`].
 const ERRORS_MAX: usize = 50;
 const OTHER_ERRORS: &str = "other errors";
-/// The name for requests of an open loop that were due, but had no free connection until the run ended.
+/// The error for open-loop requests that were due but never got a free connection.
 pub(crate) const NEVER_SENT: &str = "due, but never sent";
-/// Longer latencies are recorded as this one.
+/// Longer latencies are clamped to this.
 const LATENCY_MAX: Duration = Duration::from_secs(600);
 
 /// A histogram of latencies in nanoseconds. Its precision is the number of digits given to [`new_latencies`].
@@ -22,7 +22,7 @@ pub(crate) fn new_latencies(digits: u8) -> Latencies {
 }
 
 pub(crate) fn add_latencies(all: &mut Latencies, more: &Latencies) {
-    all.add(more).expect("all have the same bounds");
+    all.add(more).expect("all histograms have the same bounds");
 }
 
 #[derive(Clone, Debug)]
@@ -35,7 +35,7 @@ pub(crate) struct Slice {
 pub(crate) struct Tally {
     pub kinds: BTreeMap<Kind, Latencies>,
     pub failed: u64,
-    /// Each error message, and how often it occurred. This includes failed attempts to connect, which are not failed operations.
+    /// The count of each error message. Includes failed connection attempts, which are not failed operations.
     pub errors: BTreeMap<String, u64>,
     pub missing: u64,
     pub siblings: u64,

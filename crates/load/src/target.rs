@@ -20,7 +20,7 @@ pub struct Target {
 }
 
 impl Target {
-    /// Describes a cluster that speaks another protocol. Reports call the protocol `scheme`.
+    /// Creates a target with a custom protocol, which reports show as `scheme`.
     pub fn custom(scheme: &str, addresses: Vec<SocketAddr>, factory: SessionFactory) -> Self {
         let nodes: Vec<_> = addresses.iter().map(ToString::to_string).collect();
         Self {
@@ -30,7 +30,7 @@ impl Target {
         }
     }
 
-    /// Returns the first node, as the user has written it.
+    /// Returns the first node, as the user wrote it.
     pub(crate) fn host(&self) -> &str {
         let nodes = self.text.split_once("://").map_or("", |(_, nodes)| nodes);
         nodes.split([',', '/']).next().unwrap_or("")
@@ -44,7 +44,7 @@ impl FromStr for Target {
         let (protocol, nodes) = match text.split_once("://") {
             Some(("pb", nodes)) => (Protocol::Pb, nodes),
             Some(("http", nodes)) => (Protocol::Http, nodes),
-            _ => return Err(format!("{text:?} begins neither with pb:// nor with http://")),
+            _ => return Err(format!("{text:?} must start with pb:// or http://")),
         };
         let address = |node: &str| {
             let mut resolved =

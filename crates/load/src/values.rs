@@ -1,4 +1,4 @@
-//! Creates the values that clients write: incompressible random bytes of random sizes.
+//! The values that clients write: incompressible random bytes of random sizes.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -10,28 +10,27 @@ use rand::distr::weighted::WeightedIndex;
 use rand::{Rng, RngExt};
 
 const BYTES_MAX: usize = 64 << 20;
-/// The size of the range in which values can begin in the pool. The range is large, so that values differ.
+/// The range of start offsets in the pool, large enough that values differ.
 const POOL_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Sizes {
     text: String,
     ranges: Vec<RangeInclusive<usize>>,
-    draw: WeightedIndex<f64>,
+    weights: WeightedIndex<f64>,
 }
 
 impl FromStr for Sizes {
     type Err = String;
 
-    /// Parses a fixed size (`1024`), a range with equal probabilities (`100..=2000`), or a list with weights: in `100:9,100000:1`, nine of
-    /// ten values have 100 bytes.
+    /// Parses a fixed size (`1024`), a uniform range (`100..=2000`), or a weighted list: with `100:9,100000:1`, nine out of ten values have 100 bytes.
     fn from_str(text: &str) -> Result<Self, String> {
         let bad = |part: &str| {
             format!(
-                "{part:?} is not a size; give up to {BYTES_MAX} bytes, such as 1024, 100..=2000 or 100:9,100000:1"
+                "{part:?} is not a size; use at most {BYTES_MAX} bytes, such as 1024, 100..=2000 or 100:9,100000:1"
             )
         };
-        let bytes = |part: &str| part.trim().parse().ok().filter(|it| *it <= BYTES_MAX);
+        let bytes = |part: &str| part.trim().parse().ok().filter(|size| *size <= BYTES_MAX);
         let mut ranges = Vec::new();
         let mut weights = Vec::new();
         for part in text.split(',') {
@@ -42,8 +41,8 @@ impl FromStr for Sizes {
             ranges.push(range.0..=range.1);
             weights.push(weight.trim().parse::<f64>().map_err(|_| bad(part))?);
         }
-        let draw = WeightedIndex::new(weights).map_err(|error| format!("sizes {text:?}: {error}"))?;
-        Ok(Self { text: text.to_owned(), ranges, draw })
+        let weights = WeightedIndex::new(weights).map_err(|error| format!("sizes {text:?}: {error}"))?;
+        Ok(Self { text: text.to_owned(), ranges, weights })
     }
 }
 
@@ -67,11 +66,11 @@ impl Values {
         Self { sizes: sizes.clone(), pool: pool.into() }
     }
 
-    /// Does not copy any bytes.
+    /// Returns a random slice of the pool, without copying.
     pub fn make(&self, rng: &mut impl Rng) -> Bytes {
-        let at = rng.random_range(0..POOL_BYTES);
-        let sizes = self.sizes.ranges[self.sizes.draw.sample(rng)].clone();
-        self.pool.slice(at..at + rng.random_range(sizes))
+        let start = rng.random_range(0..POOL_BYTES);
+        let sizes = self.sizes.ranges[self.sizes.weights.sample(rng)].clone();
+        self.pool.slice(start..start + rng.random_range(sizes))
     }
 }
 
@@ -94,7 +93,7 @@ mod tests {
         assert!(lengths("0").iter().all(|length| *length == 0));
         let spread = lengths("10..=20");
         assert!(
-            (10..=20).all(|size| (750..1_070).contains(&spread.iter().filter(|it| **it == size).count()))
+            (10..=20).all(|size| (750..1_070).contains(&spread.iter().filter(|length| **length == size).count()))
         );
         let mixed = lengths("100:9,5000:1").iter().filter(|length| **length == 5_000).count();
         assert!((900..1_100).contains(&mixed), "{mixed}");

@@ -3,7 +3,7 @@ pub type EventHandler<'a> = &'a dyn Fn(Event);
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {
     Note(String),
-    /// A run reports this once a second. `share` is the finished part of the current phase, from 0 to 1.
+    /// Sent once per second. `share` is the completed fraction of the current phase, from 0 to 1.
     Progress {
         text: String,
         share: f64,

@@ -1,5 +1,4 @@
-//! Runs a thread of the load generator: an event loop that sends due requests on several connections, and records the
-//! results.
+//! A load generator thread: an event loop that sends due requests on several connections and records the results.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
@@ -19,7 +18,7 @@ use crate::tally::Tally;
 
 const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
-/// The additional time that a node gets, after the timeout of a request, to report that timeout.
+/// Extra time after a request's timeout for the node to report that timeout.
 const GRACE_PERIOD: Duration = Duration::from_millis(500);
 const EVENTS_MAX: usize = 1_024;
 const BUFFER_BYTES: usize = 64 << 10;
@@ -41,10 +40,10 @@ impl WorkerContext<'_> {
 
 #[derive(Default)]
 struct Client {
-    /// The id is unique over all threads.
+    /// Unique across all threads.
     id: usize,
     planned: u64,
-    /// The index of the node that the client uses. If this node cannot be reached, the client tries the next one.
+    /// The index of the client's node. Advances to the next node if this one is unreachable.
     node: usize,
     connection: Option<Connection>,
     reconnect_at: Duration,
@@ -57,7 +56,7 @@ pub(crate) struct Worker<'a> {
     alarm: Alarm,
     nodes: &'a [SocketAddr],
     clients: Vec<Client>,
-    /// The due time and the client of each planned request. A client can have as many entries as it may send requests.
+    /// The due time and client of each planned request. A client has at most one entry per free pipeline slot.
     planned: BinaryHeap<Reverse<(Duration, usize)>>,
     tally: Tally,
     buffer: Box<[u8]>,
@@ -118,7 +117,7 @@ impl<'a> Worker<'a> {
             return true;
         }
         let is_waiting =
-            |client: &Client| client.connection.as_ref().is_some_and(|it| it.waiting_since().is_some());
+            |client: &Client| client.connection.as_ref().is_some_and(|connection| connection.waiting_since().is_some());
         schedule.is_over(now) && !self.clients.iter().any(is_waiting)
     }
 
@@ -142,7 +141,7 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// Consecutive requests on the same connection are sent together.
+    /// Sends all due requests, batching consecutive ones on the same connection.
     fn send_due(&mut self) {
         let mut last = None;
         while let Some((client, due, now)) = self.take_due() {
@@ -209,7 +208,7 @@ impl<'a> Worker<'a> {
         }
         match received {
             Ok(false) => self.flush(client),
-            Ok(true) => self.fail_connection(client, "connection lost: the node hung up"),
+            Ok(true) => self.fail_connection(client, "connection lost: closed by the node"),
             Err(error) if error.kind() == io::ErrorKind::NotConnected => {}
             Err(error) => self.fail_connection(client, &format!("connection lost: {error}")),
         }
@@ -235,7 +234,7 @@ impl<'a> Worker<'a> {
 
     fn record_failure(&mut self, why: &str, now: Duration) {
         self.context.failed.fetch_add(1, Ordering::Relaxed);
-        // This includes errors during the warm-up, so that the report hides nothing.
+        // Failures during the warm-up count too, so that the report hides nothing.
         self.tally.fail(self.measured_time(now), why);
     }
 
@@ -249,7 +248,7 @@ impl<'a> Worker<'a> {
         self.close(client);
     }
 
-    /// All unanswered requests of the connection count as failed.
+    /// Closes the connection, and counts its unanswered requests as failed.
     fn fail_connection(&mut self, client: usize, why: &str) {
         let now = self.context.now();
         for SentRequest { operation, .. } in self.close(client) {

@@ -1,4 +1,4 @@
-//! Defines the mix of operations, given by the name of a YCSB workload or as shares.
+//! The mix of operations, given as a YCSB workload name or as shares.
 
 use std::fmt;
 use std::str::FromStr;
@@ -14,11 +14,11 @@ use crate::keys::Popularity;
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
     Read,
-    /// The client overwrites an existing record, with the context that the client saw last.
+    /// Overwrites an existing record, using the last context seen.
     Update,
     Insert,
     Scan,
-    /// The client reads a record, then overwrites it with the context of that read.
+    /// Reads a record, then overwrites it using the context of that read.
     Modify,
 }
 
@@ -34,8 +34,8 @@ impl Kind {
 pub struct Workload {
     /// The share of each [`Kind`], in the order of [`Kind::ALL`].
     shares: [f64; Kind::ALL.len()],
-    draw: WeightedIndex<f64>,
-    /// The distribution of the records, unless the user selects another one.
+    weights: WeightedIndex<f64>,
+    /// The default key distribution for this workload.
     pub popularity: Popularity,
 }
 
@@ -44,8 +44,8 @@ impl Workload {
         self.shares[kind as usize] > 0.0
     }
 
-    pub(crate) fn draw(&self, rng: &mut impl Rng) -> Kind {
-        Kind::ALL[self.draw.sample(rng)]
+    pub(crate) fn sample(&self, rng: &mut impl Rng) -> Kind {
+        Kind::ALL[self.weights.sample(rng)]
     }
 }
 
@@ -71,10 +71,10 @@ impl FromStr for Workload {
         let mut shares = [0.0; Kind::ALL.len()];
         for part in ycsb_mix(&name).unwrap_or(&name).split(',') {
             let (kind, share) = part.split_once('=').unwrap_or((part, "1"));
-            let kind = Kind::ALL.into_iter().find(|it| it.name() == kind.trim()).ok_or_else(|| {
+            let kind = Kind::ALL.into_iter().find(|candidate| candidate.name() == kind.trim()).ok_or_else(|| {
                 let kinds = Kind::ALL.map(Kind::name).join(", ");
                 format!(
-                    "there is no workload {part:?}: a to f, or shares such as read=90,update=10 of {kinds}"
+                    "unknown workload {part:?}: use a to f, or a mix of {kinds} such as read=90,update=10"
                 )
             })?;
             let share: f64 = share.trim().parse().map_err(|_| format!("{share:?} is not a share"))?;
@@ -83,8 +83,8 @@ impl FromStr for Workload {
             }
             shares[kind as usize] = share;
         }
-        let draw = WeightedIndex::new(shares).map_err(|error| format!("shares {text:?}: {error}"))?;
-        Ok(Self { shares, draw, popularity })
+        let weights = WeightedIndex::new(shares).map_err(|error| format!("shares {text:?}: {error}"))?;
+        Ok(Self { shares, weights, popularity })
     }
 }
 
@@ -94,7 +94,7 @@ impl fmt::Display for Workload {
         let parts = Kind::ALL.into_iter().zip(self.shares).filter(|(_, share)| *share > 0.0);
         let parts: Vec<_> =
             parts.map(|(kind, share)| format!("{:.3} % {}", share / all * 100.0, kind.name())).collect();
-        // This prints 50.000 as 50.
+        // Print 50.000 as 50.
         write!(f, "{}", parts.join(", ").replace(".000", ""))
     }
 }
@@ -122,10 +122,10 @@ mod tests {
     }
 
     #[test]
-    fn operations_are_drawn_according_to_their_shares() {
+    fn operations_are_sampled_according_to_their_shares() {
         let workload: Workload = "read=3, update=1".parse().expect("a workload");
         let mut rng = SmallRng::seed_from_u64(1);
-        let reads = (0..10_000).filter(|_| workload.draw(&mut rng) == Kind::Read).count();
+        let reads = (0..10_000).filter(|_| workload.sample(&mut rng) == Kind::Read).count();
         assert!((7_300..7_700).contains(&reads), "{reads}");
         assert!(workload.has(Kind::Update) && !workload.has(Kind::Insert));
     }
@@ -133,8 +133,8 @@ mod tests {
     #[test]
     fn invalid_workloads_are_refused_with_a_reason() {
         for (bad, why) in [
-            ("g", "there is no workload \"g\""),
-            ("", "there is no workload \"\""),
+            ("g", "unknown workload \"g\""),
+            ("", "unknown workload \"\""),
             ("read=x", "\"x\" is not a share"),
             ("read=-1", "shares"),
             ("read=0", "shares"),

@@ -1,4 +1,4 @@
-//! Tests short runs against a mock node. The report must match the requests that the node received.
+//! Short runs against a mock node. The report must match the requests that the node received.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -15,7 +15,7 @@ use cartwheel_riak::pb::message::{
 };
 use prost::Message;
 
-/// The number of requests that the node received, by message code, and its keys with their number of writes.
+/// What the node received: request counts by message code, and write counts by key.
 #[derive(Default)]
 struct Traffic {
     requests: BTreeMap<u8, u64>,
@@ -37,7 +37,7 @@ struct Mock {
 }
 
 impl Mock {
-    /// The node runs until the test process ends.
+    /// Starts a node that runs until the test process exits.
     fn start(mode: MockMode) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = listener.local_addr().expect("an address");
@@ -57,7 +57,7 @@ impl Mock {
     }
 
     fn request_count(&self, code: u8) -> u64 {
-        self.traffic.lock().expect("no answer panics").requests.get(&code).copied().unwrap_or(0)
+        self.traffic.lock().expect("the mock does not panic").requests.get(&code).copied().unwrap_or(0)
     }
 }
 
@@ -68,7 +68,7 @@ fn serve(mut stream: TcpStream, traffic: &Mutex<Traffic>, mode: MockMode) {
         incoming.extend_from_slice(&buffer[..bytes]);
         let mut out = BytesMut::new();
         while let Some(frame) = frame::take(&mut incoming, 1 << 20).expect("a frame") {
-            if !respond(frame, &mut traffic.lock().expect("no answer panics"), mode, &mut out) {
+            if !respond(frame, &mut traffic.lock().expect("the mock does not panic"), mode, &mut out) {
                 return;
             }
         }
@@ -140,7 +140,7 @@ fn report(mock: &Mock, plan: &Plan) -> Report {
 }
 
 fn operations(report: &Report, kind: Kind) -> u64 {
-    report.kinds.iter().filter(|it| it.kind == kind).map(|it| it.operations).sum()
+    report.kinds.iter().filter(|row| row.kind == kind).map(|row| row.operations).sum()
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn the_report_counts_the_requests_that_were_sent() {
     assert_eq!(mock.request_count(code::GET_REQ), reads + modifies);
     assert_eq!(mock.request_count(code::PUT_REQ), 50 + updates + inserts + modifies);
     assert_eq!(mock.request_count(code::INDEX_REQ), scans);
-    let traffic = mock.traffic.lock().expect("no answer panics");
+    let traffic = mock.traffic.lock().expect("the mock does not panic");
     assert_eq!((traffic.keys.len() as u64, traffic.blind_puts), (50 + inserts, 0));
 }
 
@@ -196,7 +196,7 @@ fn existing_records_are_not_loaded_again() {
     let report = report(&mock, &plan);
     assert_eq!(report.load.map(|load| load.records), Some(50));
     assert_eq!(mock.request_count(code::PUT_REQ), 50 + 100 + 100);
-    assert_eq!(mock.traffic.lock().expect("no answer panics").blind_puts, 0);
+    assert_eq!(mock.traffic.lock().expect("the mock does not panic").blind_puts, 0);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Defines the table that stands a published result beside ours.
+//! A table that compares published results with ours.
 
 use std::ops::RangeInclusive;
 
@@ -7,16 +7,16 @@ use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
 
-/// In JSON, each section and each result is a field.
+/// A comparison with one publication. In JSON, each section and each result is a top-level field.
 #[derive(Debug, Default)]
 pub struct Comparison {
     pub name: &'static str,
-    /// The publication, and the part of it.
+    /// The citation, including the figure or section.
     pub source: String,
     pub sections: Vec<Section>,
-    /// Scripts find the main numbers here.
+    /// The headline numbers, for scripts.
     pub results: Map<String, Value>,
-    /// Sentences about the method.
+    /// Notes on the method.
     pub notes: Vec<&'static str>,
     pub figure: Figure,
 }
@@ -29,11 +29,11 @@ pub struct Section {
     pub rows: Vec<Row>,
 }
 
-/// The way in which a number was made.
+/// How a number was obtained.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Source {
-    /// The protocol core of the production node has made it.
+    /// Measured on the production protocol core.
     #[default]
     Core,
     MonteCarlo,
@@ -51,9 +51,9 @@ pub struct Row {
     pub source: Source,
     pub check: Option<f64>,
     pub check_source: Option<Source>,
-    /// Ours minus the published number, or else minus the check.
+    /// Our number minus the published one, or minus the check if none is published.
     pub difference: Option<f64>,
-    /// The lowest and the highest difference that is allowed.
+    /// The lowest and highest allowed difference.
     pub tolerance: Option<[f64; 2]>,
     pub is_within: Option<bool>,
     /// The known reason why the number is outside its tolerance.
@@ -99,7 +99,7 @@ impl Source {
 impl Row {
     /// `parameters` must be an object.
     pub(crate) fn new(what: String, parameters: Value, ours: f64, decimals: usize) -> Self {
-        let Value::Object(parameters) = parameters else { unreachable!("the parameters have names") };
+        let Value::Object(parameters) = parameters else { unreachable!("the parameters are a JSON object") };
         Self { what, parameters, ours, decimals, ..Self::default() }
     }
 
@@ -129,7 +129,7 @@ impl Row {
         Self { tolerance: is_within.map(|_| [low, high]), is_within, ..self }
     }
 
-    /// Gives the reason for a number outside its tolerance, if the reason `applies`.
+    /// Attaches `why` if the number is outside its tolerance and the reason `applies`.
     pub(crate) fn explained(self, applies: bool, why: &'static str) -> Self {
         Self { why: self.why.or((applies && self.is_within == Some(false)).then_some(why)), ..self }
     }

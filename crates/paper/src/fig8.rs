@@ -1,7 +1,6 @@
-//! Reproduces figure 8 of the Dynamo paper: how evenly three ways to partition the keys spread the load.
+//! Figure 8 of the Dynamo paper: how evenly three partitioning strategies spread the load.
 //!
-//! The efficiency of a ring is the mean load of a node divided by the highest. The load of a node is the share of the key space of
-//! which it is one of the N homes.
+//! The efficiency of a ring is the mean node load divided by the highest. A node's load is the share of the key space for which it is one of the N homes.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +12,7 @@ use serde_json::json;
 
 use crate::{Comparison, Lab, Row, Section, Source};
 
-/// The limit for the tokens of all nodes together, and for the partitions.
+/// The limit on the total number of tokens, and on the number of partitions.
 const TOKENS_MAX: u32 = 1_000_000;
 const NODES_MAX: u32 = 1_000;
 
@@ -30,7 +29,7 @@ pub struct Parameters {
     /// S, the number of nodes.
     pub nodes: u32,
     pub n: u8,
-    /// T, the number of tokens of each node. `None` stands for all ten values of the figure.
+    /// T, the number of tokens per node, or `None` for all ten values in the figure.
     pub tokens: Option<u32>,
     /// Q, the number of partitions in strategy 2. Strategy 3 has S times T.
     pub partitions: u32,
@@ -98,7 +97,7 @@ fn mean_efficiency(parameters: Parameters, strategy: usize, tokens: u32, draws: 
     let work = (nodes * tokens + if strategy == 2 { partitions } else { 0 }) * u32::from(n);
     let rings = (30_000_000 / work).clamp(30, 20_000);
     let efficiency = |_| {
-        // The owners of random tokens stand in random order, whatever the positions of the tokens are.
+        // With random tokens, the order of owners is a random permutation, independent of the token positions.
         let mut owners: Vec<usize> =
             (0..(nodes * tokens) as usize).map(|token| token % nodes as usize).collect();
         (1..owners.len()).rev().for_each(|last| owners.swap(last, draws.index(last + 1)));
@@ -114,7 +113,7 @@ fn shares(strategy: usize, tokens: usize, partitions: u32, draws: &mut Draws) ->
     if strategy == 3 {
         return vec![1.0 / tokens as f64; tokens];
     }
-    // The gaps between random points on a circle are exponential numbers, divided by their sum.
+    // The gaps between random points on a circle are exponential variates, normalized by their sum.
     let gaps: Vec<f64> = (0..tokens).map(|_| -libm::log(draws.unit())).collect();
     let circle = gaps.iter().sum::<f64>();
     let partitions = f64::from(partitions);
@@ -131,7 +130,7 @@ fn shares(strategy: usize, tokens: usize, partitions: u32, draws: &mut Draws) ->
     gaps.iter().map(ends_in).collect()
 }
 
-/// Each share goes to the first `n` distinct owners from its token on.
+/// Returns each node's load. A share goes to the first `n` distinct owners clockwise from its token.
 fn loads(owners: &[usize], shares: &[f64], nodes: usize, n: usize) -> Vec<f64> {
     let mut loads = vec![0.0; nodes];
     let mut counted_for = vec![usize::MAX; nodes];
@@ -143,7 +142,7 @@ fn loads(owners: &[usize], shares: &[f64], nodes: usize, n: usize) -> Vec<f64> {
     loads
 }
 
-/// Cartwheel's partitions are a power of two, so this takes the one that is nearest to S times T.
+/// Measures Cartwheel's own ring. Its partition count must be a power of two, so this uses the one nearest to S times T.
 fn claim(Parameters { nodes, n, .. }: Parameters, tokens: u32) -> Row {
     let partitions =
         (nodes * tokens * 2 / 3 + 1).next_power_of_two().clamp(Ring::PARTITIONS_MIN, Ring::PARTITIONS_MAX);
@@ -194,7 +193,7 @@ mod tests {
         assert_eq!(comparison.rows().filter(|row| row.is_within == Some(true)).count(), 3, "{comparison:?}");
     }
 
-    /// With one token each and one home, the highest load of two nodes is uniform between a half and the whole.
+    /// With one token per node and N = 1, the higher load of two nodes is uniform between 0.5 and 1.
     #[test]
     fn two_nodes_have_the_efficiency_of_the_closed_form() {
         let parameters = Parameters { nodes: 2, n: 1, tokens: Some(1), partitions: 1 };

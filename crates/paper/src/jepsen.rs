@@ -1,5 +1,4 @@
-//! Reproduces the four runs of "Call me maybe: Riak" (Kingsbury, 2013). Five clients add 2,000 numbers to a set under one key. Each
-//! add reads the set, and writes it back.
+//! The four runs of "Call me maybe: Riak" (Kingsbury, 2013). Five clients add 2,000 numbers to a set under one key, each by read-modify-write.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -18,7 +17,7 @@ const PUBLISHED_CLIENTS: u32 = 5;
 const CLIENTS_MAX: u32 = 100;
 /// Each number is the mean of this many runs.
 const SEEDS: usize = 8;
-/// An add takes about this long. With a lock, each has twice as much time.
+/// The approximate duration of an add. With a lock, adds are spaced twice this far apart.
 const ADD_MS: u64 = 10;
 const HEALED_MS: u64 = 60_000;
 
@@ -28,11 +27,11 @@ struct Run {
     is_partitioned: bool,
     has_lock: bool,
     is_primary: bool,
-    /// The published numbers of acknowledged adds, of the lost ones among them, and of survivors that were not acknowledged.
+    /// The published counts: acknowledged adds, acknowledged but lost adds, and unacknowledged survivors.
     published: [u32; 3],
-    /// The shares of lost adds that count as the same result.
+    /// The range of loss rates that counts as reproducing the result.
     accepted: RangeInclusive<f64>,
-    /// This explains a result only if the adds of one side have failed, or with a lock, if only those are lost.
+    /// Applies only if one side's adds failed or, with a lock, if only one side's adds were lost.
     why_fewer_are_lost: &'static str,
 }
 
@@ -54,14 +53,14 @@ const RUNS: [Run; 4] = [
         name: "partition, lock",
         has_lock: true,
         published: [1_985, 1_815, 6],
-        why_fewer_are_lost: "Both sides add, and the later value wins. So the adds of one side are lost, which are two or three fifths. Riak lost more than the partition explains",
+        why_fewer_are_lost: "Both sides add, and the later value wins. So one side's adds are lost, two or three fifths of all. Riak lost more than the partition explains",
         ..PARTITIONED
     },
     Run {
         name: "partition, PR, PW",
         is_primary: true,
         published: [1_971, 1_807, 6],
-        why_fewer_are_lost: "Riak acknowledged the adds of both sides. Here only the side with a majority of the homes adds, and its clients lose only their races",
+        why_fewer_are_lost: "Riak acknowledged the adds of both sides. Here only the side with a majority of the primary replicas can add, and its adds are lost only to races",
         ..PARTITIONED
     },
     Run {
@@ -73,7 +72,7 @@ const RUNS: [Run; 4] = [
     },
 ];
 
-/// `clients` is `None` for the published number.
+/// Runs the comparison. `clients` defaults to the published number.
 pub fn compare(clients: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String> {
     let clients = clients.unwrap_or(PUBLISHED_CLIENTS);
     if !(1..=CLIENTS_MAX).contains(&clients) {
@@ -86,7 +85,7 @@ pub fn compare(clients: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String>
     let mut others = Vec::new();
     for (number, (run, counts)) in (1..).zip(RUNS.iter().zip(counts.chunks(SEEDS))) {
         let [acked, lost, found] =
-            [0, 1, 2].map(|at| counts.iter().map(|it| it[at] as f64).sum::<f64>() / SEEDS as f64);
+            [0, 1, 2].map(|column| counts.iter().map(|count| count[column] as f64).sum::<f64>() / SEEDS as f64);
         let published = (clients == PUBLISHED_CLIENTS).then(|| run.published.map(f64::from));
         let row = |what: &str, ours, decimals| {
             Row::new(
@@ -98,9 +97,9 @@ pub fn compare(clients: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String>
         };
         let mut loss = row("lost", lost / acked, 3).published(published.map(|[acked, lost, _]| lost / acked));
         if run.settings == LWW && !run.has_lock {
-            // In the partition, only the clients of one side can read.
+            // During the partition, only the clients on one side can read.
             let racing = if run.is_partitioned {
-                (0..clients).filter(|it| it % NODES >= 2).count() as u32
+                (0..clients).filter(|client| client % NODES >= 2).count() as u32
             } else {
                 clients
             };
@@ -113,28 +112,28 @@ pub fn compare(clients: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String>
             loss = loss.between(run.accepted.clone()).explained(is_explained, run.why_fewer_are_lost);
         }
         losses.push(loss);
-        others.push(row("acknowledged", acked, 0).published(published.map(|it| it[0])));
-        others.push(row("survived without acknowledgement", found, 1).published(published.map(|it| it[2])));
+        others.push(row("acknowledged", acked, 0).published(published.map(|counts| counts[0])));
+        others.push(row("survived without acknowledgement", found, 1).published(published.map(|counts| counts[2])));
     }
     Ok(Comparison {
         name: "jepsen-riak",
         source: "Kingsbury, \"Call me maybe: Riak\", 2013".into(),
         figure: figure(&losses),
         sections: vec![
-            Section { key: "rows", heading: "share of the acknowledged adds that is lost", rows: losses },
+            Section { key: "rows", heading: "fraction of acknowledged adds lost", rows: losses },
             Section { key: "counts", heading: "adds, of 2,000", rows: others },
         ],
         notes: vec![
-            "The first three runs use last-write-wins, and the fourth unites siblings, with R = W = 1.",
+            "The first three runs use last-write-wins, and the fourth merges siblings, with R = W = 1.",
             "The partition cuts n1 and n2 off after 4 % of the adds. Each number is the mean of eight seeds.",
-            "No latencies were published. Here a client is 20 times as far away as a node; if it is as near, the first run loses 0.64.",
+            "No latencies were published. Here client latency is 20 times that between nodes; if they are equal, the first run loses 0.64.",
             "The numbers of adds depend on timeouts and on Riak's failure detector, so they have no tolerance.",
         ],
         ..Comparison::default()
     })
 }
 
-/// A write takes effect half an add after its read, so the last value descends from one in c / 2 + 1 writes.
+/// Returns the expected loss rate when `clients` race. A write takes effect half an add after its read, so the final value descends from one in `clients / 2 + 1` writes.
 fn lost_in_race(clients: u32) -> f64 {
     if clients < 2 { 0.0 } else { 1.0 - 1.0 / (f64::from(clients) / 2.0 + 1.0) }
 }
@@ -172,8 +171,7 @@ impl Run {
     }
 }
 
-/// Returns the numbers of acknowledged adds, of the lost ones among them, and of survivors that were not acknowledged. An add survives
-/// if the last read returns it, or a write whose client had read it.
+/// Counts acknowledged adds, acknowledged but lost adds, and unacknowledged survivors. An add survives if the last read returns it or a write that descends from it.
 fn count(scenario: &Scenario, seed: u64) -> [usize; 3] {
     let mut last_reads = BTreeMap::new();
     let mut parents = BTreeMap::new();

@@ -1,7 +1,6 @@
-//! Reproduces published results about Dynamo-like stores, and compares them with the printed numbers.
+//! Reproductions of published results about Dynamo-like stores.
 //!
-//! Wherever the protocol core can make a number, it does, and a closed form or a Monte Carlo model stands beside it as a check.
-//! `docs/lab/papers.md` has the sources, and the errors in them.
+//! Wherever possible, a number is measured on the protocol core and checked against a closed form or a Monte Carlo model. `docs/lab/papers.md` lists the sources and their errata.
 
 mod comparison;
 pub mod fig8;
@@ -16,12 +15,12 @@ use cartwheel_sim::streams::{Draws, mix};
 
 pub use comparison::{Comparison, Row, Section, Source};
 
-/// The results depend only on the seed, not on the number of threads.
+/// The settings for running a comparison. Results depend only on the seed, not on the number of threads.
 #[derive(Clone, Copy)]
 pub struct Lab<'a> {
     pub seed: u64,
     pub threads: usize,
-    /// This gets the name of the present step, the number of its finished parts, and that of all its parts.
+    /// Called with the current step's name, its finished parts, and its total parts.
     pub progress: &'a (dyn Fn(&str, usize, usize) + Sync),
 }
 
@@ -30,11 +29,11 @@ impl Lab<'_> {
     fn in_parallel<T: Send>(&self, step: &str, parts: usize, work: impl Fn(usize) -> T + Sync) -> Vec<T> {
         let next = Mutex::new(0..parts);
         let done = Mutex::new(Vec::new());
-        let take = || next.lock().expect("no thread panics with the lock").next();
+        let take = || next.lock().expect("no thread panics while holding the lock").next();
         let worker = || {
             while let Some(part) = take() {
                 let result = work(part);
-                let mut done = done.lock().expect("no thread panics with the lock");
+                let mut done = done.lock().expect("no thread panics while holding the lock");
                 done.push((part, result));
                 (self.progress)(step, done.len(), parts);
             }
@@ -45,7 +44,7 @@ impl Lab<'_> {
         done.into_iter().map(|(_, result)| result).collect()
     }
 
-    /// Each combination of `labels` has random numbers of its own.
+    /// Returns an independent random stream for each combination of `labels`.
     fn draws(&self, labels: &[usize]) -> Draws {
         Draws::from(labels.iter().fold(self.seed, |seed, label| mix(seed, *label as u64)))
     }

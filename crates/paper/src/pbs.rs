@@ -1,5 +1,4 @@
-//! Reproduces "Probabilistically Bounded Staleness" (Bailis et al., VLDB 2012): how long requests take, and how soon after its
-//! acknowledgement a write is visible, if R + W <= N.
+//! "Probabilistically Bounded Staleness" (Bailis et al., VLDB 2012): request latencies, and how soon after its acknowledgement a write becomes visible when R + W <= N.
 
 mod cluster;
 mod published;
@@ -15,20 +14,20 @@ use crate::{Comparison, Lab, Row, Section, Source};
 
 const SOURCE: &str = "Bailis et al., \"Probabilistically Bounded Staleness\", VLDB 2012";
 
-/// The tolerances are meant for this number of trials.
+/// The number of trials that the tolerances assume.
 pub const TRIALS: usize = 1_000_000;
 const TRIALS_MAX: usize = 20_000_000;
 
 const NOTES: [&str; 3] = [
-    "The core runs each put and get on a simulated network. As in the paper, its coordinators are no replicas, and nothing repairs.",
-    "The check is the paper's model WARS, with four times as many trials, and other random numbers.",
+    "The core runs each put and get on a simulated network. As in the paper, its coordinators are not replicas, and there is no repair.",
+    "The check is the paper's WARS model, with four times as many trials and different random numbers.",
     "The authors report the first time at which 99.9 % of 50,000 fresh trials are consistent. That is lower than the true quantile.",
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Latencies {
     Published(PublishedLatencies),
-    /// The rates per millisecond of exponential latencies.
+    /// Exponential latencies, given as rates per millisecond.
     Exponential {
         write: f64,
         others: f64,
@@ -62,7 +61,7 @@ impl Latencies {
         }
     }
 
-    /// Returns the distance between the times that the authors have tried, or else a thousandth of the mean time of a write.
+    /// Returns the step between the times that the authors tried, or for exponential latencies a hundredth of the mean write latency.
     fn grid_ms(self) -> f64 {
         match self {
             Self::Published(PublishedLatencies::LnkdSsd) => 0.01,
@@ -75,7 +74,7 @@ impl Latencies {
 
 impl Model {
     fn check(self, trials: usize) -> Result<(), String> {
-        // The coordinator of the puts is a further home.
+        // The put coordinator is an additional home.
         let limits = [("-n", self.n, 31), ("-r", self.r, self.n), ("-w", self.w, self.n)];
         if let Some((name, value, max)) =
             limits.into_iter().find(|(_, value, max)| !(1..=*max).contains(value))
@@ -103,7 +102,7 @@ impl Model {
     }
 }
 
-/// The trials of one model, by the core and by the check.
+/// One model's trials, run on the core and on the Monte Carlo check.
 struct Experiment {
     model: Model,
     core: Trials,
@@ -140,7 +139,7 @@ impl Experiment {
     }
 }
 
-/// `times_ms` are the times after the acknowledgement for which the result gives the probability of a consistent read.
+/// Evaluates one model, including the probability of a consistent read at each of `times_ms` after the acknowledgement.
 pub fn compare(model: Model, times_ms: &[f64], trials: usize, lab: Lab<'_>) -> Result<Comparison, String> {
     model.check(trials)?;
     if let Some(ms) = times_ms.iter().find(|ms| !(0.0..=1e9).contains(*ms)) {

@@ -1,10 +1,10 @@
-//! Runs scenarios whose visits a study lists itself.
+//! Helpers for scenarios with explicitly scripted visits.
 
 use cartwheel_sim::OperationRow;
 use cartwheel_sim::internal::{Observers, Scenario};
 use cartwheel_sim::scenario::{RequestSpec, Span, VisitAction, VisitSpec};
 
-/// `tables` is the part of a scenario file after its times.
+/// Builds a scenario from the TOML `tables` that follow the top-level keys.
 pub fn scenario(name: &str, duration: Span, tables: &str) -> Scenario {
     let text = format!("name = '{name}'\nabout = ''\nduration = '{duration}'\nsettle = '60s'\n{tables}");
     Scenario::parse(name, &text).unwrap_or_else(|error| unreachable!("{error}"))
@@ -14,7 +14,7 @@ pub fn request(node: u32) -> RequestSpec {
     RequestSpec { node, strict: false, primary: false, crash: None }
 }
 
-/// Returns a visit of the first key.
+/// Returns a visit to the first key.
 pub fn visit(at_ms: u64, client: u32, does: VisitAction, request: RequestSpec) -> VisitSpec {
     let read = Some(request);
     let write = Some(request);

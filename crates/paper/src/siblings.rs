@@ -1,5 +1,4 @@
-//! Reproduces the two runs on Riak that the README of "Dotted Version Vectors" describes: 101 writes leave 101 siblings if they share
-//! one version vector, and two if each has a dot.
+//! The two Riak runs from the README of "Dotted Version Vectors": 101 writes leave 101 siblings if they share one version vector, and two if each has a dot.
 
 use cartwheel_core::flaw::Flaw;
 use cartwheel_plot::{Figure, Panel, Series, Style};
@@ -14,12 +13,11 @@ const PUBLISHED_WRITES: u32 = 101;
 const WRITES_MAX: u32 = 1_000;
 const STEP_MS: u64 = 100;
 
-/// The first client always writes with the context of its last read, and then reads. Each run has the way in which the second one
-/// writes.
+/// Each run's name, and how the second client writes in it. The first client always writes with the context of its last read, and then reads.
 const RUNS: [(&str, VisitAction); 2] =
     [("one client never reads", VisitAction::AddBlindly), ("both clients read", VisitAction::Update)];
 
-/// `writes` is `None` for the published number.
+/// Runs the comparison. `writes` defaults to the published number.
 pub fn compare(writes: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String> {
     let writes = writes.unwrap_or(PUBLISHED_WRITES);
     if !(1..=WRITES_MAX).contains(&writes) {
@@ -56,7 +54,7 @@ pub fn compare(writes: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String> 
         source: "Gonçalves et al., README of \"Dotted Version Vectors\", \"Real World with Riak\"".into(),
         sections: vec![Section { key: "rows", heading: "siblings after the last write", rows }],
         notes: vec![
-            "Version vectors without dots are the planted bug `vectors-without-dots`, as Riak had them before 2.0.",
+            "Version vectors without dots are the planted bug `vectors-without-dots`, which behaves like Riak before 2.0.",
         ],
         figure: Figure { title: "Two clients write one key by turns".into(), panels: vec![panel] },
         ..Comparison::default()
@@ -73,7 +71,7 @@ fn siblings_after_each_write(writes: u32, second: VisitAction, has_dots: bool, s
         let client = write % 2 + 1;
         let does = if client == 1 { VisitAction::Update } else { second };
         scenario.visit.push(visit(at_ms, client, does, request(1)));
-        // A client that writes blindly does not use what it has read.
+        // A client that writes blindly ignores the result of this read.
         scenario.visit.push(visit(at_ms + STEP_MS, client, VisitAction::Read, request(1)));
     }
     let mut counts = Vec::new();

@@ -1,4 +1,4 @@
-//! Chooses the range of an axis, and its ticks.
+//! Axis ranges and ticks.
 
 use std::convert::identity;
 use std::ops::Range;
@@ -23,19 +23,19 @@ impl Axis {
             Scale::Logarithmic => Self::logarithmic(&Vec::from_iter(values.filter(|value| *value > 0.0))),
             Scale::Nines => Self::nines(values.fold(1.0, f64::max)),
             Scale::Names(names) => {
-                let ticks = names.iter().zip(0..).map(|(name, at)| (f64::from(at), name.clone())).collect();
+                let ticks = names.iter().zip(0..).map(|(name, index)| (f64::from(index), name.clone())).collect();
                 Self { scale: identity, from: -0.5, to: names.len() as f64 - 0.5, ticks }
             }
         }
     }
 
-    /// Puts the ticks at `values` instead, if they are few and not too close to each other.
+    /// Moves the ticks to `values`, unless they would be too close together.
     pub fn with_ticks_at(mut self, mut values: Vec<f64>) -> Self {
         values.sort_by(f64::total_cmp);
         values.dedup();
         let have_room = values.is_sorted_by(|one, next| self.fraction(*next) - self.fraction(*one) >= 0.08);
         if have_room && values.iter().all(|value| value.is_finite()) {
-            // A linear axis then needs no room for 0.
+            // A linear axis then does not have to include 0.
             if let ([first, .., last], 0.0) = (&values[..], self.from) {
                 self.from = first - (last - first) * 0.05;
             }
@@ -50,7 +50,7 @@ impl Axis {
         let to = max + (max - from) * 0.05;
         let decade = 10_f64.powf((max - from).log10().floor());
         let step =
-            [0.2, 0.5, 1.0, 2.0].into_iter().map(|it| it * decade).find(|step| (max - from) / step <= 6.0);
+            [0.2, 0.5, 1.0, 2.0].into_iter().map(|factor| factor * decade).find(|step| (max - from) / step <= 6.0);
         let step = step.unwrap_or(max);
         let ticks = (0..=7).map(|number| ((from / step).ceil() + f64::from(number)) * step);
         Self { scale: identity, from, to, ticks: ticks.filter(|tick| *tick <= to).map(labelled).collect() }
@@ -73,7 +73,7 @@ impl Axis {
             scale: identity,
             from: 0.0,
             to,
-            ticks: ticks.map(|(at, name)| (at, format!("{name} %"))).collect(),
+            ticks: ticks.map(|(nines, name)| (nines, format!("{name} %"))).collect(),
         }
     }
 
@@ -118,7 +118,7 @@ fn extremes(values: &[f64]) -> Option<(f64, f64)> {
 fn labelled(value: f64) -> (f64, String) {
     let units = [(1e9, 1e9, " G"), (1e6, 1e6, " M"), (1e5, 1e3, " k")];
     let (_, unit, suffix) = units.into_iter().find(|(from, ..)| value >= *from).unwrap_or((0.0, 1.0, ""));
-    // Rounding to six digits removes the errors of sums such as 0.1 + 0.2.
+    // Rounding to six digits hides floating-point error, as in 0.1 + 0.2.
     let rounded: f64 = format!("{:.5e}", value / unit).parse().unwrap_or(value);
     (value, format!("{rounded}{suffix}"))
 }

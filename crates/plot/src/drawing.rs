@@ -1,4 +1,4 @@
-//! Lays a figure out, and draws it.
+//! Figure layout and rendering.
 
 use std::fmt;
 
@@ -15,12 +15,12 @@ const LEFT_OF_PERCENTILES: i32 = 104;
 const RIGHT_OF_CHART: i32 = 30;
 const CHART_WIDTH: i32 = WIDTH - LEFT_OF_CHART - RIGHT_OF_CHART;
 const LINE_HEIGHT: i32 = 22;
-/// The width of the longest usual letters. The viewer chooses the font, so texts cannot be measured.
+/// The width of a wide letter. Text cannot be measured, because the viewer chooses the font.
 const LETTER_WIDTH: i32 = 9;
-/// A line with more points has no dots.
+/// Lines with more points than this get no markers.
 const DOTS_MAX: usize = 24;
 
-/// Each colour comes with the one that replaces it on a dark page.
+/// Colours are (light mode, dark mode) pairs.
 const PAGE: (u32, u32) = (0xff_ffff, 0x0d_1117);
 const TEXT: (u32, u32) = (0x24_292f, 0xe6_edf3);
 const GRID: (u32, u32) = (0xd8_dee4, 0x30_363d);
@@ -62,7 +62,7 @@ impl fmt::Display for Figure {
 }
 
 impl Figure {
-    /// Returns each name once, with its place.
+    /// Returns one legend entry per distinct name, with its position.
     fn legend(&self) -> Vec<(&Series, (i32, i32))> {
         let mut entries: Vec<(&Series, (i32, i32))> = Vec::new();
         let mut x = MARGIN;
@@ -111,7 +111,7 @@ impl Figure {
 
 impl Panel {
     fn axes(&self) -> (Axis, Axis) {
-        let points = || self.series.iter().filter(|it| it.style != Style::Band).flat_map(|it| &it.points);
+        let points = || self.series.iter().filter(|series| series.style != Style::Band).flat_map(|series| &series.points);
         let mut x = Axis::new(&self.x, points().map(|point| point.x));
         if matches!(self.x, Scale::Linear | Scale::Logarithmic) {
             x = x.with_ticks_at(points().map(|point| point.x).collect());
@@ -119,7 +119,7 @@ impl Panel {
         (x, Axis::new(&self.y, points().flat_map(|point| [point.y - point.margin, point.y + point.margin])))
     }
 
-    /// Returns how far the points of a series stand to the right of their values.
+    /// Returns the horizontal offset of a series, which keeps dots in one category from overlapping.
     fn shift(&self, index: usize) -> f64 {
         let count = self.series.len() as f64;
         match (&self.x, self.series[index].style) {
@@ -176,8 +176,8 @@ impl Panel {
                         chart.draw_series(LineSeries::new(line, pen.filled()).point_size(dot_size))?
                     }
                     Style::Dashed => chart.draw_series(DashedLineSeries::new(line, 6, 4, pen))?,
-                    Style::Rings => chart.draw_series(line.map(|at| Circle::new(at, 6, pen)))?,
-                    Style::Dots => chart.draw_series(line.map(|at| Circle::new(at, 5, pen.filled())))?,
+                    Style::Rings => chart.draw_series(line.map(|centre| Circle::new(centre, 6, pen)))?,
+                    Style::Dots => chart.draw_series(line.map(|centre| Circle::new(centre, 5, pen.filled())))?,
                     Style::Band => continue,
                 };
                 let bar = |&Point { x, y, margin }: &Point| {
@@ -205,13 +205,13 @@ fn font(size: u32, style: FontStyle) -> TextStyle<'static> {
 
 /// Returns a font of `size`, or a smaller one if `text` would be wider than `width`.
 fn fitted(text: &str, width: i32, size: u32, style: FontStyle) -> TextStyle<'static> {
-    // A letter of an average sentence is about this wide, for each unit of the font's size.
+    // The average letter width in ordinary text, relative to the font size.
     let letter_width = if matches!(style, FontStyle::Bold) { 0.48 } else { 0.42 };
     let fitting = f64::from(width) / (letter_width * text.chars().count() as f64);
     font((fitting as u32).clamp(8, size), style)
 }
 
-/// The library escapes the signs of XML, but XML cannot hold control characters at all.
+/// Replaces control characters, which XML cannot contain. `plotters` escapes everything else.
 pub fn plain(text: &str) -> String {
     text.replace(char::is_control, " ")
 }

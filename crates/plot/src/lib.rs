@@ -1,12 +1,12 @@
-//! Draws figures as SVG with the library `plotters`. They are legible at half a page, on light and on dark backgrounds.
+//! SVG figures, drawn with `plotters`. They are legible at half-page width, on both light and dark backgrounds.
 
 mod axis;
 mod drawing;
 
-/// The number of colours. Further series use them again.
+/// The size of the palette. Colours repeat after this many series.
 pub const COLOURS: usize = 8;
 
-/// The panels stand one below the other, and share a legend. `to_string` returns the SVG.
+/// Vertically stacked panels with a shared legend. `to_string` returns the SVG.
 #[derive(Clone, Debug, Default)]
 pub struct Figure {
     pub title: String,
@@ -25,20 +25,20 @@ pub struct Panel {
 
 #[derive(Clone, Debug, Default)]
 pub enum Scale {
-    /// The axis begins at 0, unless all values are far from it and close to each other.
+    /// Starts at 0, unless the values are clustered far from it.
     #[default]
     Linear,
-    /// Values that are not above 0 stand at the beginning of the axis.
+    /// Zero and negative values are clamped to the start of the axis.
     Logarithmic,
-    /// The values are numbers of nines, and the labels percentiles: 2 is 99 %.
+    /// Values are numbers of nines, labelled as percentiles: 2 is 99%.
     Nines,
-    /// The values are indexes of these names.
+    /// Values are indexes into these names.
     Names(Vec<String>),
 }
 
 #[derive(Clone, Debug, Default)]
 pub struct Series {
-    /// A series without a name is not in the legend.
+    /// The legend entry, or empty for none.
     pub name: String,
     pub colour: usize,
     pub style: Style,
@@ -47,14 +47,14 @@ pub struct Series {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Style {
-    /// A line with few points also has a dot at each.
+    /// A solid line, with markers if it has few points.
     #[default]
     Line,
     Dashed,
     Rings,
-    /// Dots without a line. On an axis of names, those of several series stand side by side.
+    /// Dots without a line. On a [`Scale::Names`] axis, those of different series are placed side by side.
     Dots,
-    /// The series shades the whole height of the panel, from its first point to its last.
+    /// Shades the full height of the panel, from the first point to the last.
     Band,
 }
 
@@ -63,7 +63,7 @@ pub struct Point {
     pub x: f64,
     /// NaN leaves a gap.
     pub y: f64,
-    /// An error bar reaches this far up and down.
+    /// Half the height of the error bar.
     pub margin: f64,
 }
 
@@ -87,8 +87,8 @@ mod tests {
     fn any_values_give_a_valid_figure_and_names_stay_text() {
         let values: [&[f64]; 6] =
             [&[], &[0.0], &[f64::NAN], &[1e300, 1e-300], &[5.0, 5.0], &[-1.0, f64::INFINITY]];
-        for (values, scale) in values.iter().flat_map(|it| [(it, Scale::Linear), (it, Scale::Logarithmic)]) {
-            let series = vec![Series::new("<b>\u{1}&", 9, Style::Line, values.iter().map(|it| (*it, *it)))];
+        for (values, scale) in values.iter().flat_map(|set| [(set, Scale::Linear), (set, Scale::Logarithmic)]) {
+            let series = vec![Series::new("<b>\u{1}&", 9, Style::Line, values.iter().map(|value| (*value, *value)))];
             let panels = vec![Panel { x: scale.clone(), y: scale, series, ..Panel::default() }];
             let svg = Figure { title: "</title><script>".into(), panels }.to_string();
             assert!(

@@ -1,4 +1,4 @@
-//! Runs the simulator's clients against real nodes, each in a task of its own.
+//! The simulator's clients, running against real nodes with one task each.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -18,9 +18,9 @@ use crate::OnOperation;
 use crate::http::{self, Outcome};
 use crate::places::Places;
 
-/// A client waits this much longer than the timeout of its request, as in the simulator.
+/// How long a client waits beyond its request's timeout, as in the simulator.
 const RESPONSE_TIME: Duration = Duration::from_millis(100);
-/// The timers of the runtime can be late by this much. That is more than a request takes.
+/// How late Tokio's timers can fire, which is longer than a request takes.
 const TIMER_ERROR: Duration = Duration::from_millis(2);
 
 #[derive(Clone)]
@@ -30,7 +30,7 @@ pub struct ClientTasks {
     cluster: Arc<ClusterSpec>,
     places: Arc<Places>,
     started_at: Instant,
-    /// No visit arrives at this time or later.
+    /// No visit starts at or after this time.
     end_ns: u64,
     on_operation: OnOperation,
 }
@@ -41,7 +41,7 @@ pub struct State {
     /// The tags of the versions that each write has created. A write with several tags was applied more than once.
     pub tags: BTreeMap<WriteId, BTreeSet<String>>,
     pub unexpected: Vec<String>,
-    /// The node, counted from 1, and the time at which it was asked, of each request that succeeded.
+    /// The node (counted from 1) and send time of each successful request.
     pub successes: Vec<(u32, u64)>,
     written: BTreeSet<Key>,
 }
@@ -59,9 +59,8 @@ impl State {
         }
     }
 
-    /// Checks whether a write was applied more than once because its client repeated it. The second version may then
-    /// appear after the first one was replaced.
-    pub fn was_repeated_and_applied_twice(&self, write: WriteId) -> bool {
+    /// Returns whether a write was applied more than once because its client retried it. The second version may then appear after the first was replaced.
+    pub fn was_retried_and_applied_twice(&self, write: WriteId) -> bool {
         self.clients.truth().is_write_repeated(write)
             && self.tags.get(&write).is_some_and(|tags| tags.len() > 1)
     }
@@ -70,7 +69,7 @@ impl State {
 const UNEXPECTED_MAX: usize = 20;
 
 impl ClientTasks {
-    /// The time of the run begins now.
+    /// Creates the clients, and starts the run's clock.
     pub fn new(
         scenario: &Scenario,
         seed: u64,
@@ -108,7 +107,7 @@ impl ClientTasks {
 
     pub fn start(&self) -> JoinSet<()> {
         let clients = &mut self.state().clients;
-        // The clients take the first rows of a file of requests in the order of their numbers.
+        // Clients take the first rows of a request file in client order.
         (0..clients.clients())
             .map(|client| self.clone().run_client(client, clients.think(client, 0)))
             .collect()
@@ -118,7 +117,7 @@ impl ClientTasks {
         u64::try_from(self.started_at.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
-    /// Returns at the time `ns` of the run.
+    /// Sleeps until `ns` after the start of the run.
     pub async fn sleep_until(&self, ns: u64) {
         let due = self.started_at + Duration::from_nanos(ns);
         let left = move || due.saturating_duration_since(Instant::now());
@@ -130,7 +129,7 @@ impl ClientTasks {
         }
     }
 
-    /// A visit counts from the time at which it is due, so the rows of an open loop have the times of the simulator's.
+    /// Runs one client. A visit counts from its due time, so open-loop rows have the same times as in the simulator.
     async fn run_client(self, client: usize, mut next: NextStep) {
         let mut now_ns = 0_u64;
         loop {
@@ -157,7 +156,7 @@ impl ClientTasks {
         }
     }
 
-    /// Describes a write that has failed. It returns `None` for a read, and if the node was down.
+    /// Describes a failed write. Returns `None` for a read, or if the node was down.
     fn failure(&self, ask: &OutgoingRequest, outcome: &Outcome) -> Option<Failure> {
         let ClientOp::Put { options, .. } = &ask.op else { return None };
         let error = outcome.error.clone()?;
@@ -178,14 +177,14 @@ impl ClientTasks {
         Some(Failure { error, limit, timeout_ns, w, pw, members, ..Failure::default() })
     }
 
-    /// Makes one attempt. It returns the time at which that has ended, and the next step of the client.
+    /// Makes one attempt. Returns its end time and the client's next step.
     async fn send(&self, client: usize, ask: OutgoingRequest) -> (u64, NextStep) {
         if let ClientOp::Put { .. } = ask.op {
             self.state().written.insert(ask.key.clone());
         }
         let sent_ns = self.now_ns();
-        let patience = ask.timeout.unwrap_or(self.cluster.request_timeout).duration() + RESPONSE_TIME;
-        let exchange = http::send(self.nodes[ask.node], &ask, patience);
+        let time_limit = ask.timeout.unwrap_or(self.cluster.request_timeout).duration() + RESPONSE_TIME;
+        let exchange = http::send(self.nodes[ask.node], &ask, time_limit);
         let crash = async {
             match ask.crash_after.map(Span::duration) {
                 Some(after) => sleep(after).await,
@@ -193,7 +192,7 @@ impl ClientTasks {
             }
         };
         tokio::select! {
-            outcome = self.places.carry((client, ask.node), patience, exchange) => {
+            outcome = self.places.carry((client, ask.node), time_limit, exchange) => {
                 self.on_outcome(client, &ask, sent_ns, outcome.unwrap_or_else(Outcome::timed_out))
             }
             () = crash => {
@@ -212,7 +211,7 @@ impl ClientTasks {
         outcome: Outcome,
     ) -> (u64, NextStep) {
         let mut state = self.state();
-        // The lock is taken first, so that the rows are in the order of their ends.
+        // Read the clock under the lock, so that rows are ordered by end time.
         let now_ns = self.now_ns();
         if let Some(Ok(_)) = outcome.result {
             state.successes.push((ask.node as u32 + 1, sent_ns));

@@ -1,5 +1,4 @@
-//! Collects the nodes' counters over all their boots. The counters are read from time to time, because a killed node
-//! cannot report them any more.
+//! The nodes' counters, summed across restarts. They are polled, because a killed node cannot report them.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -17,8 +16,7 @@ const READ_TIMEOUT: Duration = Duration::from_millis(500);
 
 type BootId = (String, String, u64);
 
-/// The counters by boot and name. Events between the last request and the end of a killed node are missing, so the real
-/// numbers can be higher.
+/// The counters by boot and name. These are lower bounds, because events between the last poll and a kill are missed.
 #[derive(Clone, Debug, Default)]
 pub struct CounterCollector(Arc<Mutex<BTreeMap<BootId, BTreeMap<String, u64>>>>);
 

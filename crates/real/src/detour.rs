@@ -1,9 +1,6 @@
-//! Makes links slow, late or lossy, by sending their packets through this process.
+//! Packet delay and loss, injected by routing a link's packets through this process.
 //!
-//! The sender gets a false hardware address for the receiver. The address belongs to a TAP device on the bridge of the
-//! nodes. This process reads the packets from the device, delays or drops them, and forwards the rest to the real
-//! receiver. This works on every kernel with TAP devices, and each direction of a link can have its own faults.
-//! `tc netem` would need a module and filters that many kernels do not have.
+//! The sender gets a fake MAC address for the receiver, which belongs to a TAP device on the nodes' bridge. This process reads packets from the device, delays or drops them, and forwards them to the real receiver. That works on any kernel with TAP devices, and allows different faults in each direction. `tc netem` would need a module and filters that many kernels lack.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -19,7 +16,7 @@ use crate::network::{DETOUR_HARDWARE, NET, hardware};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct PacketDelay {
     delay: Duration,
-    /// Later packets on the same link may arrive first.
+    /// Whether later packets on the same link may arrive first.
     can_be_overtaken: bool,
 }
 
@@ -62,7 +59,7 @@ pub struct Detour {
 }
 
 const FRAME_BYTES_MAX: usize = 2048;
-/// Further frames are lost, as in a full queue.
+/// Frames beyond this limit are dropped, as by a full queue.
 const DELAYED_FRAMES_MAX: usize = 100_000;
 
 impl Detour {
@@ -102,8 +99,7 @@ impl Detour {
     }
 }
 
-/// Addresses a frame to its real receiver. The address of the sender is replaced by [`DETOUR_HARDWARE`], so that the
-/// bridge does not expect the sender behind this device.
+/// Addresses a frame to its real receiver. The source address becomes [`DETOUR_HARDWARE`], so that the bridge does not learn the sender's address on this device.
 fn readdress(frame: &[u8], to: u32) -> Vec<u8> {
     [&hardware(to), &DETOUR_HARDWARE, &frame[12..]].concat()
 }

@@ -1,4 +1,4 @@
-//! Injects faults into real nodes, and ends them again. The faults come from the scenario and from its nemesis.
+//! Injects the faults of a scenario and its nemesis into real nodes, and heals them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use crate::test_cluster::TestCluster;
 
 const CHECK_INTERVAL_NS: u64 = 200_000_000;
 const OPERATOR_INTERVAL_NS: u64 = 500_000_000;
-/// A fault waits at most this long for the counters of the node that it stops.
+/// How long a fault waits for the counters of the node that it is about to stop.
 const LAST_READING_MAX: Duration = Duration::from_millis(20);
 
 #[derive(Debug)]
@@ -34,8 +34,7 @@ enum Action {
     RunOperator,
 }
 
-/// Returns the listed faults, and those that the nemesis draws. Its draws depend on which nodes are up, so only a simulated run
-/// can tell them.
+/// Returns the scenario's explicit faults and those of its nemesis. The nemesis's choices depend on which nodes are up, so finding them takes a simulated run.
 pub fn faults(scenario: &Scenario, seed: u64) -> Vec<Fault> {
     match scenario.nemesis {
         Some(_) => scenario.run_and_spell_out(seed).1.fault,
@@ -48,10 +47,10 @@ pub struct Director<'a> {
     pub test_cluster: TestCluster,
     pub client_tasks: ClientTasks,
     pub operator: Operator,
-    /// The scheduled actions, by their time in nanoseconds since the start, and by a sequence number.
+    /// Pending actions, keyed by nanoseconds since the start and a sequence number.
     schedule: BTreeMap<(u64, u64), Action>,
     actions_scheduled: u64,
-    /// The current action was due at this time. Later ones count from it, so that delays do not add up.
+    /// The due time of the current action. Later actions are scheduled relative to it, so that delays do not accumulate.
     now_ns: u64,
     pub fault_log: FaultLog,
     pub outages: OutageLog,
@@ -102,9 +101,9 @@ impl<'a> Director<'a> {
             self.run_action(action).await?;
         }
         self.client_tasks.sleep_until(duration_ns).await;
-        (self.progress)("faults end, and clients stop");
+        (self.progress)("healing faults and stopping clients");
         self.end_all_faults().await?;
-        // This passes the panic of a client on. Otherwise, a run without any write would be green.
+        // Propagates client panics. Otherwise a run without any writes would pass.
         running_clients.join_all().await;
         collectors.abort_all();
         self.finish().await
@@ -123,7 +122,7 @@ impl<'a> Director<'a> {
         let cluster = &mut self.test_cluster;
         match action {
             Action::InjectFault(fault) => self.inject(&fault).await?,
-            // The node was started again in the meantime, or a later fault lasts longer.
+            // The node has restarted since, or a later fault lasts longer.
             Action::Start { node, starts } | Action::Resume { node, starts }
                 if cluster.nodes[node].starts != starts || cluster.nodes[node].back_at_ns > self.now_ns => {}
             Action::Start { node, .. } if cluster.is_in_use[node] => cluster.start_node(node)?,
@@ -154,7 +153,7 @@ impl<'a> Director<'a> {
         for number in 0..self.test_cluster.nodes.len() {
             let node = &mut self.test_cluster.nodes[number];
             let Some(exit_status) = node.take_exit_status() else { continue };
-            let message = format!("{} ended with {exit_status}: {}", node.name, node.last_log_line());
+            let message = format!("{} exited with {exit_status}: {}", node.name, node.last_log_line());
             self.log(&message);
             self.fault_log.unexpected_exits.push(message);
             self.test_cluster.start_node(number)?;
@@ -170,7 +169,7 @@ impl<'a> Director<'a> {
         let name = fault.name();
         let began_ns = self.client_tasks.now_ns();
         let result = self.try_to_inject(fault).await?;
-        // A restore without a copy is skipped, but has stopped its node.
+        // A restore without a snapshot is skipped, but has still stopped its node.
         if matches!(result, InjectionResult::Injected) || matches!(fault, Fault::RestoreDisk { .. }) {
             let end_ns = match *fault {
                 Fault::DiskFull { lasts, .. } => self.now_ns + lasts.ns(),
@@ -213,8 +212,8 @@ impl<'a> Director<'a> {
                 self.repeat_fault(*lasts, *every, crash)
             }
             Fault::RollingRestart { lasts, every, .. } => self
-                .strike_in_turn(*every, |node| Fault::Restart { at: Span::default(), lasts: *lasts, node }),
-            Fault::PowerCut { lasts, .. } => self.strike_in_turn(Span::default(), |node| Fault::Crash {
+                .inject_in_turn(*every, |node| Fault::Restart { at: Span::default(), lasts: *lasts, node }),
+            Fault::PowerCut { lasts, .. } => self.inject_in_turn(Span::default(), |node| Fault::Crash {
                 at: Span::default(),
                 lasts: *lasts,
                 node,
@@ -249,7 +248,7 @@ impl<'a> Director<'a> {
     async fn restore_disk(&mut self, node: u32, lasts: Span) -> Result<InjectionResult, PlayError> {
         let result = self.crash(node, lasts).await;
         let node = self.node(node);
-        if node.restore_backup().map_err(PlayError::machine("putting a disk back"))? {
+        if node.restore_backup().map_err(PlayError::machine("restoring a disk"))? {
             return Ok(result);
         }
         // Make a copy now, so that the next fault of this kind has one to restore.
@@ -257,7 +256,7 @@ impl<'a> Director<'a> {
         Ok(InjectionResult::Skipped("there was no copy of the disk yet"))
     }
 
-    fn strike_in_turn(&mut self, every: Span, fault: impl Fn(u32) -> Fault) -> InjectionResult {
+    fn inject_in_turn(&mut self, every: Span, fault: impl Fn(u32) -> Fault) -> InjectionResult {
         let members = (1..).zip(self.test_cluster.is_in_use.clone()).filter(|(_, is_in_use)| *is_in_use);
         for (turn, (node, _)) in (0_u64..).zip(members) {
             self.schedule_at(self.now_ns + turn * every.ns(), Action::InjectFault(Box::new(fault(node))));
@@ -265,7 +264,7 @@ impl<'a> Director<'a> {
         InjectionResult::Injected
     }
 
-    /// The pauses of a node add up, as in the simulator.
+    /// Pauses a node. Overlapping pauses add up, as in the simulator.
     fn pause_node(&mut self, number: u32, lasts: Span) -> InjectionResult {
         let node = &mut self.test_cluster.nodes[index(number)];
         if !node.pause() {
@@ -295,7 +294,7 @@ impl<'a> Director<'a> {
         self.schedule_start(node, lasts, was_up)
     }
 
-    /// A node that was down already starts at the later of the two ends, as in the simulator.
+    /// Schedules a restart. A node that was already down restarts when the later of the two faults ends, as in the simulator.
     fn schedule_start(&mut self, number: u32, lasts: Span, was_up: bool) -> InjectionResult {
         let is_in_use = self.test_cluster.is_in_use[index(number)];
         let end_ns = self.now_ns + lasts.ns();
@@ -309,7 +308,7 @@ impl<'a> Director<'a> {
         InjectionResult::Injected
     }
 
-    /// Repeats a fault as often as `every` fits into `lasts`. Each fault lasts for half of `every`.
+    /// Injects a fault once per `every` for `lasts`. Each one lasts half of `every`.
     fn repeat_fault(&mut self, lasts: Span, every: Span, fault: impl Fn(Span) -> Fault) -> InjectionResult {
         for time in 0..lasts.ns().div_ceil(every.ns().max(1)) {
             let fault = fault(Span::from_ns(every.ns() / 2));
@@ -355,7 +354,7 @@ impl<'a> Director<'a> {
                 (self.links(|a, b| from.contains(&a) && to.contains(&b)), LinkFault::Cut, lasts)
             }
             Fault::SlowNode { lasts, node, factor, .. } => {
-                // The real links have almost no latency, so multiply the latency in the scenario instead.
+                // Real links have almost no latency, so scale the scenario's latency instead.
                 let one_way = mean(&self.scenario.network.latency, Streams::new(self.seed));
                 let slow = LinkFault::Slow(one_way.saturating_mul(*factor - 1));
                 (self.links(|from, to| from == *node || to == *node), slow, lasts)
@@ -374,8 +373,7 @@ impl<'a> Director<'a> {
         Ok(InjectionResult::Injected)
     }
 
-    /// Returns the directed links between different nodes for which `filter` returns true. `filter` gets the numbers of
-    /// the scenario, which start at 1. The numbers in the result start at 0.
+    /// Returns the directed links between distinct nodes that match `filter`. The filter gets the scenario's 1-based node numbers, but the result is 0-based.
     fn links(&self, filter: impl Fn(u32, u32) -> bool) -> Vec<Link> {
         let nodes = self.test_cluster.nodes.len() as u32;
         let all = (0..nodes).flat_map(|from| (0..nodes).map(move |to| (from, to)));
@@ -396,12 +394,12 @@ impl<'a> Director<'a> {
                 self.start_spare(*with)?;
                 let dead = !self.node(*node).is_running();
                 if dead {
-                    self.kill_for_ever(*node).await;
+                    self.kill_permanently(*node).await;
                 }
                 Change::Replace { node: name(node), with: name(with), dead }
             }
             Fault::Remove { node, .. } => {
-                self.kill_for_ever(*node).await;
+                self.kill_permanently(*node).await;
                 Change::Remove(name(node))
             }
             _ => return Ok(InjectionResult::NoTarget),
@@ -415,7 +413,7 @@ impl<'a> Director<'a> {
         self.test_cluster.start_node(index(node))
     }
 
-    async fn kill_for_ever(&mut self, node: u32) {
+    async fn kill_permanently(&mut self, node: u32) {
         self.test_cluster.is_in_use[index(node)] = false;
         self.node(node).kill().await;
     }
@@ -438,19 +436,19 @@ impl<'a> Director<'a> {
 
 enum InjectionResult {
     Injected,
-    /// The node of the fault is already down, or the fault names no link.
+    /// The fault's node is already down, or the fault matches no link.
     NoTarget,
     Skipped(&'static str),
 }
 
-/// Converts the number of a node, which starts at 1, into an index.
+/// Converts a 1-based node number into an index.
 fn index(node: u32) -> usize {
     node as usize - 1
 }
 
-const NO_DETOUR: &str = "nodes are not in namespaces of their own, or there are no TAP devices";
+const NO_DETOUR: &str = "requires network namespaces and TAP devices";
 
-/// Averages many samples, because the kinds of latency have no common formula.
+/// Estimates the mean by sampling, because the distributions have no common formula.
 fn mean(latency: &Latency, streams: Streams) -> Duration {
     const DRAWS: u64 = 1_000;
     let mut draws = streams.stream(Component::Luck);
@@ -467,7 +465,7 @@ fn skip_reason(fault: &Fault) -> &'static str {
         Fault::Partition { .. }
         | Fault::PartialPartition { .. }
         | Fault::OneWay { .. }
-        | Fault::Flapping { .. } => "nodes are not in namespaces of their own",
+        | Fault::Flapping { .. } => "requires network namespaces",
         Fault::SetBucketProps { .. }
         | Fault::SetProps { .. }
         | Fault::SetQuorums { .. }
@@ -476,14 +474,14 @@ fn skip_reason(fault: &Fault) -> &'static str {
         Fault::RaiseN { .. } | Fault::Reshare { .. } | Fault::Cancel { .. } => {
             "runs on real nodes do not raise N, change shares or cancel changes"
         }
-        Fault::After { .. } => "nobody outside a node sees its events in time",
+        Fault::After { .. } => "a real node's events cannot be observed in time",
         Fault::StartCopy { .. }
         | Fault::CopyBeside { .. }
         | Fault::CopyStopped { .. }
         | Fault::RollBack { .. }
         | Fault::RestoreCluster { .. } => "runs on real nodes copy disks only for restore_disk",
         Fault::ClockJump { .. } => "libfaketime is not installed",
-        Fault::DiskFull { .. } => "the node has no small disk of its own, which needs root",
+        Fault::DiskFull { .. } => "requires root, to mount a small disk for the node",
         Fault::RestoreDisk { .. }
         | Fault::LyingSync { .. }
         | Fault::DamageDisk { .. }
@@ -491,6 +489,6 @@ fn skip_reason(fault: &Fault) -> &'static str {
         | Fault::ReadErrors { .. }
         | Fault::WriteErrors { .. }
         | Fault::DiskStall { .. } => "the nodes use the machine's real disk",
-        _ => "runs on real nodes do not have this fault",
+        _ => "runs on real nodes do not support this fault",
     }
 }

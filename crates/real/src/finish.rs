@@ -1,4 +1,4 @@
-//! Ends a run: waits until the cluster has nothing left to do, and checks the result.
+//! The end of a run: waiting for the cluster to settle, and checking the result.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,11 +16,10 @@ use crate::report::Report;
 use crate::test_cluster::TestCluster;
 use crate::{PlayError, http, outages};
 
-/// The minimum time for the cluster to finish its work, if the scenario sets a shorter one. On a busy machine it can
-/// take long.
+/// The minimum timeout for the cluster to settle, whatever the scenario says. Settling can be slow on a busy machine.
 const SETTLE_MIN: Duration = Duration::from_secs(120);
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// The number of consecutive checks without a change after which the cluster has finished its work.
+/// The cluster has settled after this many consecutive checks without a change.
 const UNCHANGED_CHECKS: u32 = 4;
 
 impl Director<'_> {
@@ -56,14 +55,14 @@ impl Director<'_> {
             }
             for node in &mut test_cluster.nodes {
                 if let Some(status) = node.take_exit_status() {
-                    return Err(node.failure(format!("ended with {status} after all faults had ceased")));
+                    return Err(node.failure(format!("exited with {status} after all faults were healed")));
                 }
             }
             sleep(CHECK_INTERVAL).await;
         };
-        let end = if unsettled.is_none() { "came to rest" } else { "did not come to rest" };
+        let end = if unsettled.is_none() { "settled" } else { "did not settle" };
         progress(&format!("{end} in {:.1} s", started_at.elapsed().as_secs_f64()));
-        // The siblings that the final reads find are no part of what clients saw.
+        // Read the counters first, so that they exclude siblings found by the final reads.
         for node in test_cluster.nodes.iter().filter(|node| node.is_running()) {
             counters.read(node.http).await;
         }
@@ -78,14 +77,14 @@ impl Director<'_> {
         observations.outages = self.outages.outages(self.scenario, &state.successes);
         observations.delays = outages::delays(self.scenario);
         let judgement = judge_guarantees(&observations);
-        let may_return = |write| state.was_repeated_and_applied_twice(write);
+        let may_return = |write| state.was_retried_and_applied_twice(write);
         let explanations = Explanations { cause: &|_| None, may_return: &may_return };
         let verdict = check_copies(state.clients.history(), copies.as_ref(), &explanations);
         Ok(Report::new(&self, [duration, started_at.elapsed()], &state, unsettled, (judgement, verdict)))
     }
 }
 
-/// Checks what the nodes store. If it was not read, nobody knows whether a write is lost, so the verdict names none.
+/// Checks the stored data. If it was not read, lost writes cannot be detected, so the verdict lists none.
 fn check_copies(history: &History, copies: Option<&Copies>, explanations: &Explanations) -> Verdict {
     match copies {
         Some(copies) => check_history(history, copies, explanations),
@@ -95,14 +94,13 @@ fn check_copies(history: &History, copies: Option<&Copies>, explanations: &Expla
 
 type Repairs = BTreeMap<String, u64>;
 
-/// Returns the numbers of repaired keys if no work is left, as far as the nodes know, and all homes store the same
-/// data. An error names the work that is left.
+/// Returns each node's count of repaired keys if the nodes report no remaining work and all homes store the same data. Otherwise the error describes the remaining work.
 async fn check_settled(test_cluster: &TestCluster, operator: &Operator) -> Result<Repairs, String> {
     if let Some(change) = operator.pending.first() {
-        return Err(format!("{change:?} is still to be done: {}", operator.last_error));
+        return Err(format!("{change:?} is still pending: {}", operator.last_error));
     }
     let Some((_, cluster)) = test_cluster.report().await else {
-        return Err("nobody takes requests".to_owned());
+        return Err("no node is serving".to_owned());
     };
     let mut repairs = Repairs::new();
     let mut roots_by_partition: BTreeMap<u32, BTreeMap<String, Option<String>>> = BTreeMap::new();
@@ -129,12 +127,12 @@ async fn check_settled(test_cluster: &TestCluster, operator: &Operator) -> Resul
 fn is_idle(status: &Status, is_member: bool) -> Result<(), &'static str> {
     let keys: u64 = status.hints.iter().map(|hint| hint.keys).sum();
     let conditions = [
-        ("does not take requests", status.serves || !is_member),
-        ("members or ring still change", status.membership_idle),
+        ("is not serving", status.serves || !is_member),
+        ("membership or ring is still changing", status.membership_idle),
         ("has hints to deliver", status.hints_idle && keys == 0),
-        ("still runs anti-entropy", status.anti_entropy_idle),
+        ("is still running anti-entropy", status.anti_entropy_idle),
         ("has data to fetch", status.fetches == 0 && status.recovering == 0),
-        ("hands records over", status.handoff_open == 0),
+        ("is handing off records", status.handoff_open == 0),
         ("suspects others", status.suspected.is_empty()),
         ("considers others down", status.down.is_empty()),
     ];
@@ -152,12 +150,12 @@ fn check_homes(
             homes.ok_or_else(|| format!("{} does not report the homes of partitions", cluster.node))?;
         if let Some((node, _)) = roots_by_partition.iter().find(|(node, _)| !homes.contains(node)) {
             return Err(format!(
-                "{node} holds something of partition {partition}, whose homes are {homes:?}"
+                "{node} holds data of partition {partition}, whose homes are {homes:?}"
             ));
         }
         let roots: Vec<_> = homes.iter().map(|home| roots_by_partition.get(home)).collect();
         if roots.contains(&Some(&None)) {
-            return Err(format!("a home of partition {partition} builds its hash tree"));
+            return Err(format!("a home of partition {partition} is building its Merkle tree"));
         }
         if roots.iter().any(|root| *root != roots[0]) {
             return Err(format!("partition {partition} differs between its homes {homes:?}"));
@@ -166,7 +164,7 @@ fn check_homes(
     Ok(())
 }
 
-/// All homes store the same data, so reading from one node is enough.
+/// Reads every written key. All homes agree by now, so one node is enough.
 async fn read_written_keys(
     test_cluster: &TestCluster,
     client_tasks: &ClientTasks,
@@ -195,7 +193,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn writes_are_not_called_lost_if_nothing_was_read() {
+    fn writes_are_not_reported_lost_if_nothing_was_read() {
         let mut history = History::default();
         history.record(Operation {
             id: WriteId(1),

@@ -1,4 +1,4 @@
-//! Sends the requests of the simulator's clients over Riak's HTTP API, and converts the responses.
+//! Sends the simulated clients' requests over Riak's HTTP API, and converts the responses.
 
 mod errors;
 
@@ -25,13 +25,13 @@ use tokio::time::timeout;
 
 const VCLOCK: &str = "x-riak-vclock";
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-/// This is longer than the timeouts of the node itself.
+/// Longer than the node's own timeouts.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 const BODY_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Debug)]
 pub struct Outcome {
-    /// `None`: the connection broke before the response.
+    /// `None` if the connection broke before the response.
     pub result: Option<Result<Answer, ClientError>>,
     pub may_have_arrived: bool,
     /// The versions that the node returned, each with its tag, which identifies its dot.
@@ -43,7 +43,7 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    /// The client has given up, and the node may still carry out the request.
+    /// The client timed out, but the node may still apply the request.
     pub fn timed_out() -> Self {
         Self { result: Some(Err(errors::UNKNOWN)), ..Self::without_result(true) }
     }
@@ -53,8 +53,8 @@ impl Outcome {
     }
 }
 
-/// This never fails: after a timeout or a broken connection, the outcome says whether the request may have arrived.
-pub async fn send(node: SocketAddr, ask: &OutgoingRequest, patience: Duration) -> Outcome {
+/// Sends one request. After a timeout or a broken connection, the outcome says whether the request may have arrived.
+pub async fn send(node: SocketAddr, ask: &OutgoingRequest, time_limit: Duration) -> Outcome {
     let Ok(Ok(stream)) = timeout(CONNECT_TIMEOUT, TcpStream::connect(node)).await else {
         return Outcome::without_result(false);
     };
@@ -65,10 +65,10 @@ pub async fn send(node: SocketAddr, ask: &OutgoingRequest, patience: Duration) -
         }
     };
     let exchange = async { Connection::new(stream).await?.send(request, BODY_BYTES_MAX).await };
-    match timeout(patience, exchange).await {
+    match timeout(time_limit, exchange).await {
         Ok(Ok(response)) => parse_response(ask, &response),
         Ok(Err(_)) => Outcome::without_result(true),
-        Err(_) => Outcome { error: Some(format!("no response within {patience:?}")), ..Outcome::timed_out() },
+        Err(_) => Outcome { error: Some(format!("no response within {time_limit:?}")), ..Outcome::timed_out() },
     }
 }
 
@@ -80,8 +80,7 @@ pub async fn get_json<T: serde::de::DeserializeOwned>(node: SocketAddr, path: &s
     serde_json::from_slice(response.body()).map_err(io::Error::other)
 }
 
-/// Reads all versions of a key from all its homes. The function also returns the writes that created them, each with its
-/// tag.
+/// Reads all versions of a key from all its homes. Also returns the write and the tag of each version.
 pub async fn read_all(node: SocketAddr, key: &Key) -> io::Result<(Answer, Vec<(WriteId, String)>)> {
     let op = ClientOp::Get(ReadOptions { r: Quorum::All, sloppy: false, ..ReadOptions::default() });
     let request = RequestId(0);
@@ -163,14 +162,13 @@ fn parse_response(ask: &OutgoingRequest, response: &Response<Bytes>) -> Outcome 
         204 if !is_get => {
             done(Ok(Answer { siblings: Siblings::default(), seen: None, dot: None, by: Vec::new() }))
         }
-        // Status 409 means that the key has too many siblings.
+        // 409 means that the key has too many siblings.
         503 | 500 | 409 => failed(),
         _ => Outcome { unexpected: Some(text()), ..failed() },
     }
 }
 
-/// Converts a response with versions. HTTP responses do not contain the dots of versions, so a value gets one that stands for
-/// its tag, and a tombstone one by its place in the response.
+/// Converts a response that contains versions. HTTP responses do not include dots, so they are synthesized: from the tag for a value, and from the position in the response for a tombstone.
 fn parse_versions(response: &Response<Bytes>) -> Result<(Answer, Vec<(WriteId, String)>), String> {
     let mut siblings = Vec::new();
     let mut tags = Vec::new();

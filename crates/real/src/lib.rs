@@ -1,18 +1,12 @@
-//! Plays scenarios on real nodes: the cluster, the clients and the faults of a scenario file, without the simulator.
+//! Runs a scenario's cluster, clients and faults on real nodes instead of the simulator.
 //!
-//! - Each node is a process of the shipped binary, with its own configuration file and disk (`node`). It has the scenario's
-//!   settings and ring (`settings`). What real nodes cannot do is refused or reported (`support`).
-//! - As root on Linux, each node also has its own network namespace. Each link can then be cut, slowed down, or made to
-//!   lose packets, separately in each direction (`network`, `link_faults`, `detour`).
-//! - The clients are the simulator's, with the same record of all writes. They send their requests over HTTP
-//!   (`clients`, `http`).
-//! - The faults are those of the simulated run with the same seed (`director`). Faults that are not possible on a real
-//!   machine are skipped and counted.
-//! - At the end all faults stop, and the run waits until the nodes have nothing left to do. All homes of a partition
-//!   must then store the same data. The judges of the simulator's runs also rule on this one (`finish`, `outages`).
+//! - Each node is a process of the shipped binary, with its own configuration file and disk (`node`), and the scenario's settings and ring (`settings`). Anything that real nodes cannot do is rejected or reported (`support`).
+//! - As root on Linux, each node also gets its own network namespace. Each direction of each link can then be cut, slowed down, or made lossy (`network`, `link_faults`, `detour`).
+//! - The clients are the simulator's, and record the same history. They send their requests over HTTP (`clients`, `http`).
+//! - The faults are those of the simulated run with the same seed (`director`). Faults that are impossible on a real machine are skipped and counted.
+//! - At the end, all faults are healed and the run waits for the nodes to settle. All homes of a partition must then store the same data, and the simulator's checkers verify the guarantees (`finish`, `outages`).
 //!
-//! A run cannot be repeated exactly, because the operating system schedules the processes. The same seed always gives
-//! the same clients and the same faults.
+//! Runs are not deterministic, because the operating system schedules the processes, but the same seed always gives the same clients and faults.
 
 mod clients;
 mod counter_collector;
@@ -47,7 +41,7 @@ pub use process_group::ProcessGroup;
 pub use report::{ClientFigures, Report, SkippedFaults};
 pub use support::check;
 
-/// Gets the row of each request when it ends. The clients wait meanwhile.
+/// Called with each request's row when it completes. Blocks all clients while it runs.
 pub type OnOperation = Arc<dyn Fn(&OperationRow<'_>) + Send + Sync>;
 
 #[derive(Clone, Debug)]
@@ -55,23 +49,23 @@ pub struct Options {
     /// The directory for the configurations, logs and data of the nodes. It must be empty or not exist yet.
     pub dir: PathBuf,
     pub binary: PathBuf,
-    /// The binary with which the nodes start for the first time, to test an upgrade. Every later start uses `binary`.
+    /// The binary for the nodes' first start, to test an upgrade. Every later start uses `binary`.
     pub before: Option<PathBuf>,
     pub network: NetworkKind,
-    /// The report gets all requests and responses.
+    /// Whether the report includes all requests and responses.
     pub keeps_transcript: bool,
 }
 
-/// After this error, no process is left running.
+/// A run that could not be completed. No process is left running.
 #[derive(Debug, thiserror::Error)]
 pub enum PlayError {
     #[error("{key}: {what}")]
     Unplayable { key: &'static str, what: String },
     #[error("{what}: {source}")]
     Machine { what: String, source: io::Error },
-    #[error("interrupted; all nodes were ended")]
+    #[error("interrupted; all nodes were stopped")]
     Interrupted,
-    #[error("{node} {what}; the end of its log ({log}): {words}", log = log.display())]
+    #[error("{node} {what}; last line of its log ({log}): {words}", log = log.display())]
     Node { node: String, what: String, log: PathBuf, words: String },
 }
 
@@ -82,8 +76,7 @@ impl PlayError {
     }
 }
 
-/// Blocks until the scenario has ended and the cluster has nothing left to do. `progress` is
-/// called with a line of text for each event. Mistakes of the nodes appear in the report, and do not cause an error.
+/// Runs a scenario, and blocks until it has ended and the cluster has settled. `progress` is called with a line of text for each event. Incorrect node behaviour appears in the report, not as an error.
 pub fn play(
     scenario: &Scenario,
     seed: u64,
@@ -94,8 +87,7 @@ pub fn play(
     check(scenario)?;
     let faults = director::faults(scenario, seed);
     let nodes = scenario.cluster.nodes + scenario.cluster.spares;
-    // Create the network before the runtime, so that the threads of the runtime are in the same network namespace as
-    // this one.
+    // Create the network before the runtime, so that the runtime's threads inherit this thread's network namespace.
     let mut network = network::Network::create(options.network, nodes)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
@@ -103,9 +95,9 @@ pub fn play(
         .build()
         .map_err(PlayError::machine("starting threads"))?;
     let report = runtime.block_on(async {
-        // On a signal, drop everything here, which also ends the nodes.
+        // A signal drops everything in this block, which also kills the nodes.
         let mut terminate =
-            signal(SignalKind::terminate()).map_err(PlayError::machine("listening to signals"))?;
+            signal(SignalKind::terminate()).map_err(PlayError::machine("installing a signal handler"))?;
         network.open_detour(Streams::new(seed).stream(Component::Luck))?;
         let places = places::Places::create(scenario, &mut network)?;
         let result = async {

@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// `Slow` keeps the order of packets. `Late` delays some packets by `by` on average, and others can overtake them.
+/// A fault on one link. `Slow` preserves packet order. `Late` delays some packets by a mean of `by`, so that others can overtake them.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum LinkFault {
     Cut,
@@ -11,7 +11,7 @@ pub enum LinkFault {
     Lossy { per_million: u32 },
 }
 
-/// A directed link: the numbers of the sender and of the receiver. They start at 0.
+/// A directed link: the 0-based numbers of the sender and the receiver.
 pub type Link = (u32, u32);
 
 #[derive(Clone, Debug, Default)]
@@ -27,8 +27,8 @@ impl LinkFaults {
         let mut faults = self.lock();
         for link in links {
             let Some(link_faults) = faults.get_mut(link) else { continue };
-            if let Some(at) = link_faults.iter().position(|one| *one == fault) {
-                link_faults.remove(at);
+            if let Some(index) = link_faults.iter().position(|one| *one == fault) {
+                link_faults.remove(index);
             }
             if link_faults.is_empty() {
                 faults.remove(link);

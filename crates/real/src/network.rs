@@ -1,9 +1,6 @@
-//! Creates the network between the nodes: either the loopback interface, or a network namespace for each node,
-//! connected by a bridge.
+//! The network between the nodes: either the loopback interface, or one network namespace per node, connected by a bridge.
 //!
-//! To cut a link in one direction, the sender gets a hardware address for the receiver that nobody uses. Its packets
-//! are lost without an error, as on a broken cable. This needs no firewall and no additional kernel module. The packets
-//! of links with other faults go through this process (`detour`).
+//! To cut a link in one direction, the sender gets an unused MAC address for the receiver, so its packets are silently lost, as on a broken cable. This needs no firewall and no extra kernel module. Links with other faults are routed through this process (`detour`).
 //!
 //! Only Linux has network namespaces. On other systems, all nodes use the loopback interface.
 
@@ -21,12 +18,11 @@ use crate::link_faults::{Link, LinkFault, LinkFaults};
 /// The ports of a node that has its own IP address.
 const HTTP_PORT: u16 = 8098;
 const PEER_PORT: u16 = 8099;
-/// The range for free ports on the loopback interface. It is below the range for outgoing connections.
+/// Where to look for free loopback ports. This is below the ephemeral port range.
 const PORTS: std::ops::Range<u16> = 14_000..18_000;
-/// Packets to this hardware address are lost, which cuts a link.
+/// Packets to this MAC address are lost, which cuts a link.
 const UNUSED_HARDWARE: [u8; 6] = [0x02, 0x77, 0xff, 0xff, 0xff, 0xff];
-/// The hardware address for packets that go through this process. It is reachable through the TAP device, which itself
-/// has the address of the bridge.
+/// The MAC address for packets that are routed through this process. It is reachable through the TAP device, which itself has the bridge's address.
 pub const DETOUR_HARDWARE: [u8; 6] = [0x02, 0x77, 0xfe, 0, 0, 0];
 /// The first three bytes of the nodes' IP addresses.
 pub const NET: [u8; 3] = [10, 77, 0];
@@ -35,7 +31,7 @@ pub const NET: [u8; 3] = [10, 77, 0];
 pub enum NetworkKind {
     /// All nodes use 127.0.0.1. Links cannot be cut.
     Loopback,
-    /// Each node has its own network namespace. This needs root and the command `ip` (iproute2).
+    /// Each node has its own network namespace. Requires root and `ip` (iproute2).
     Namespaces,
 }
 
@@ -45,7 +41,7 @@ impl NetworkKind {
         if ip(None, &format!("netns add {name}\n")).is_err() {
             return Self::Loopback;
         }
-        // Try every part of a network, because the kernel may not support all of them.
+        // Try each kind of device, because the kernel may not support all of them.
         let parts = "link add br0 type bridge\nlink add v0 type veth peer name v1\nlink set v0 master br0\n";
         let result = ip(Some(&name), parts);
         // If this fails, the next run deletes the namespace.
@@ -54,7 +50,7 @@ impl NetworkKind {
     }
 }
 
-/// Dropping the network deletes its namespaces.
+/// The nodes' network. Dropping it deletes its namespaces.
 #[derive(Debug)]
 pub struct Network {
     kind: NetworkKind,
@@ -65,19 +61,19 @@ pub struct Network {
 }
 
 impl Network {
-    /// Afterwards, the calling thread is in the new network.
+    /// Creates the network, and moves the calling thread into it.
     pub fn create(kind: NetworkKind, nodes: u32) -> Result<Self, PlayError> {
         let mut network = Self { kind, nodes, first_port: 0, faults: LinkFaults::default(), detour: None };
         match kind {
             NetworkKind::Loopback => network.first_port = free_ports(nodes)?,
             NetworkKind::Namespaces => {
-                network.create_namespaces().map_err(PlayError::machine("making namespaces"))?;
+                network.create_namespaces().map_err(PlayError::machine("creating namespaces"))?;
             }
         }
         Ok(network)
     }
 
-    /// Returns the addresses of `node` for clients and for peers. The numbers of nodes start at 0.
+    /// Returns the client and peer addresses of the 0-based `node`.
     pub fn addresses(&self, node: u32) -> (SocketAddr, SocketAddr) {
         match self.kind {
             NetworkKind::Namespaces => {
@@ -104,8 +100,7 @@ impl Network {
         self.detour.is_some()
     }
 
-    /// Starts to forward packets through this process, if the machine has TAP devices. Call this in the runtime, from
-    /// the thread that created the network.
+    /// Starts forwarding packets through this process, if the machine has TAP devices. Must be called inside the runtime, from the thread that created the network.
     #[cfg(target_os = "linux")]
     pub fn open_detour(&mut self, random: Stream) -> Result<(), PlayError> {
         if self.kind == NetworkKind::Loopback {
@@ -121,7 +116,7 @@ impl Network {
         Ok(())
     }
 
-    /// Does nothing, because other systems have no such devices.
+    /// Does nothing, because this needs Linux's TAP devices.
     #[cfg(not(target_os = "linux"))]
     pub fn open_detour(&mut self, _: Stream) -> Result<(), PlayError> {
         Ok(())
@@ -140,7 +135,7 @@ impl Network {
         set_neighbours(&links, |(_, to)| hardware(to))
     }
 
-    /// Changes the faults of `links`, and updates the hardware addresses at their senders where necessary.
+    /// Changes the faults of `links`, and updates their senders' neighbour tables where necessary.
     fn change(&mut self, links: &[Link], change: impl FnOnce(&LinkFaults)) -> io::Result<()> {
         let target = |faults: &LinkFaults, link: Link| match faults.of(link) {
             none if none.is_empty() => hardware(link.1),
@@ -155,8 +150,7 @@ impl Network {
         set_neighbours(&changed, |link| target(&self.faults, link))
     }
 
-    /// Creates a namespace with a bridge, and a namespace for each node with a cable to the bridge. Then it moves this
-    /// thread into the namespace of the bridge.
+    /// Creates a namespace with a bridge, and one namespace per node with a veth pair to the bridge. Then moves this thread into the bridge's namespace.
     fn create_namespaces(&self) -> io::Result<()> {
         delete_stale_namespaces();
         let hub = namespace("hub");
@@ -194,7 +188,7 @@ impl Drop for Network {
         self.detour.take().inspect(AbortHandle::abort);
         if self.kind == NetworkKind::Namespaces {
             for name in (0..self.nodes).map(node_namespace).chain([namespace("hub")]) {
-                // If the namespace was never created, this fails, which does not matter.
+                // Fails harmlessly if the namespace was never created.
                 _ = ip(None, &format!("netns del {name}\n"));
             }
         }
@@ -287,7 +281,7 @@ fn ip(namespace: Option<&str>, commands: &str) -> io::Result<()> {
 /// Finds a range with two free ports for each node, and returns its first port.
 fn free_ports(nodes: u32) -> Result<u16, PlayError> {
     let count = 2 * nodes as u16;
-    // Runs in other processes should start their search at another port.
+    // Concurrent runs should start searching at different ports.
     let start = (std::process::id() % 97) as u16 * 40;
     let is_free = |first: &u16| {
         (*first..first + count).all(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok())

@@ -1,4 +1,4 @@
-//! Manages the files of a node, and its process while it runs.
+//! A node's files and process.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -21,9 +21,9 @@ const FAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Machine {
-    /// The node has a small disk of its own, so that a fault can fill it.
+    /// Whether the node has its own small disk, which a fault can fill.
     pub small_disk: bool,
-    /// The offset of the node's wall clock, in milliseconds. `None`: the clock cannot be set.
+    /// The offset of the node's wall clock in milliseconds, or `None` if the clock cannot be set.
     pub clock_ms: Option<i64>,
 }
 
@@ -39,12 +39,12 @@ pub struct Node {
     pub http: SocketAddr,
     pub starts: u32,
     pub is_paused: bool,
-    /// The latest fault that has stopped or paused the node ends at this time of the run.
+    /// The end time of the latest fault that stopped or paused the node.
     pub back_at_ns: u64,
     dir: PathBuf,
     namespace: Option<String>,
     pub machine: Machine,
-    /// The id of the [`ProcessGroup`](crate::ProcessGroup) of all nodes.
+    /// The ID of the [`ProcessGroup`](crate::ProcessGroup) that all nodes share.
     process_group: i32,
     child: Option<Child>,
 }
@@ -58,7 +58,7 @@ impl Node {
         process_group: i32,
     ) -> Result<Self, PlayError> {
         let failed = |what: &str| PlayError::machine(format!("{}: {what}", dir.display()));
-        fs::create_dir_all(dir.join("disk")).map_err(failed("making it"))?;
+        fs::create_dir_all(dir.join("disk")).map_err(failed("creating the directory"))?;
         settings::write(config, &dir.join("node.toml")).map_err(failed("writing node.toml"))?;
         let mut node = Self {
             name: config.node.clone(),
@@ -78,7 +78,7 @@ impl Node {
                 .arg(node.dir.join("disk"))
                 .stderr(Stdio::null())
                 .status();
-            // Without the permission to mount, the node has no small disk. The report then lists the skipped faults.
+            // Without permission to mount, the node gets no small disk, and the report lists the skipped faults.
             node.machine.small_disk = mounted.is_ok_and(|status| status.success());
         }
         if let Some(ms) = machine.clock_ms {
@@ -133,13 +133,13 @@ impl Node {
 
     pub async fn kill(&mut self) -> bool {
         let Some(mut child) = self.child.take() else { return false };
-        // If the process has just ended, this fails, which does not matter.
+        // Fails harmlessly if the process has just exited.
         _ = child.kill().await;
         self.is_paused = false;
         true
     }
 
-    /// Stops the process with SIGTERM, or kills it if that takes too long. The function returns whether it was running.
+    /// Stops the process with SIGTERM, or kills it if that takes too long. Returns whether it was running.
     pub async fn stop(&mut self) -> bool {
         self.signal(Signal::CONT);
         self.signal(Signal::TERM);
@@ -165,7 +165,7 @@ impl Node {
     fn signal(&self, signal: Signal) {
         let id = self.child.as_ref().and_then(Child::id).and_then(|id| i32::try_from(id).ok());
         if let Some(pid) = id.and_then(Pid::from_raw) {
-            // If the process has just ended, this fails, which does not matter.
+            // Fails harmlessly if the process has just exited.
             _ = kill_process(pid, signal);
         }
     }
@@ -212,7 +212,7 @@ impl Node {
     }
 
     pub fn free_disk(&self) {
-        // If the disk was not filled, this fails, which does not matter.
+        // Fails harmlessly if the disk was not filled.
         _ = fs::remove_file(self.filler());
     }
 
@@ -258,7 +258,7 @@ impl Node {
 impl Drop for Node {
     fn drop(&mut self) {
         if self.machine.small_disk {
-            // The process must end before its disk is unmounted. `kill_on_drop` would be too late.
+            // The process must exit before its disk is unmounted. `kill_on_drop` would be too late.
             if let Some(child) = &mut self.child {
                 _ = child.start_kill();
                 while matches!(child.try_wait(), Ok(None)) {

@@ -1,4 +1,4 @@
-//! Changes the members of the cluster with the same command that people use, and repeats it until it succeeds.
+//! Membership changes, made with the same commands that an operator uses and retried until they succeed.
 
 use std::process::{Output, Stdio};
 

@@ -1,4 +1,4 @@
-//! Records when nodes and links were out of order, for the judge of the guarantee that writes succeed.
+//! A log of node and link outages, for checking the guarantee that writes succeed.
 
 use std::ops::RangeInclusive;
 
@@ -9,22 +9,22 @@ use crate::link_faults::{Link, LinkFault};
 
 /// All nodes share one machine with other work, so a write may take this long without any fault.
 const WRITE_NS: u64 = 2_000_000_000;
-/// A TCP connection waits longer and longer between its attempts, so it can stay silent this long after a fault.
+/// TCP retransmits with exponential backoff, so a connection can stay silent this long after a fault.
 const RECOVERY_NS: u64 = 10_000_000_000;
 
-/// Nodes are counted from 1 here.
+/// The outages of a run. Node numbers are 1-based here.
 #[derive(Debug, Default)]
 pub struct OutageLog {
     outages: Vec<Outage>,
-    /// The nodes whose fault has ended, each with the time of that end. A node may need long to start.
+    /// Each node whose fault has ended, with the end time. The node may take a while longer to start.
     returns: Vec<(u32, u64)>,
 }
 
 impl OutageLog {
-    /// `fault` was injected during `injection`, and ends at `end_ns`. Faults of links and repeated faults are recorded by their parts.
+    /// Records a fault that was injected during `injection` and ends at `end_ns`. Link faults and repeated faults are recorded through their parts instead.
     pub fn on_fault(&mut self, fault: &Fault, injection: &RangeInclusive<u64>, end_ns: u64) {
         let began_ns = *injection.start();
-        let struck_ns = *injection.end();
+        let injected_ns = *injection.end();
         let mut add =
             |node, period, is_total| self.outages.push(Outage { part: Part::Node(node), period, is_total });
         match *fault {
@@ -36,22 +36,22 @@ impl OutageLog {
             | Fault::Pause { node, .. }
             | Fault::Suspend { node, .. }
             | Fault::DiskFull { node, .. } => {
-                add(node, began_ns..=struck_ns, false);
-                add(node, struck_ns..=end_ns.max(struck_ns), !matches!(fault, Fault::DiskFull { .. }));
-                self.returns.push((node, end_ns.max(struck_ns)));
+                add(node, began_ns..=injected_ns, false);
+                add(node, injected_ns..=end_ns.max(injected_ns), !matches!(fault, Fault::DiskFull { .. }));
+                self.returns.push((node, end_ns.max(injected_ns)));
             }
-            // Nobody outside knows the moment at which such a node begins or ceases to be a member.
+            // The moment at which such a node joins or leaves is not observable from outside.
             Fault::Join { node, .. } | Fault::Leave { node, .. } | Fault::Remove { node, .. } => {
                 add(node, began_ns..=u64::MAX, false);
             }
             Fault::Replace { node, with, .. } => {
-                [node, with].into_iter().for_each(|it| add(it, began_ns..=u64::MAX, false));
+                [node, with].into_iter().for_each(|member| add(member, began_ns..=u64::MAX, false));
             }
             _ => {}
         }
     }
 
-    /// The links fail one after the other, so each may still work during `injection`.
+    /// Records a link fault. Links are changed one at a time, so each may still work during `injection`.
     pub fn on_link_fault(&mut self, links: &[Link], fault: LinkFault, injection: &RangeInclusive<u64>) {
         for part in links.iter().map(part_of) {
             self.outages.push(Outage { part, period: injection.clone(), is_total: false });
@@ -63,32 +63,32 @@ impl OutageLog {
         }
     }
 
-    /// Each link works again from some moment of `removal` on.
+    /// Records that each link recovered at some point during `removal`.
     pub fn on_link_fault_end(&mut self, links: &[Link], fault: LinkFault, removal: &RangeInclusive<u64>) {
         for part in links.iter().map(part_of) {
-            let lasts = |it: &&mut Outage| {
-                (it.part, it.is_total, *it.period.end()) == (part, fault == LinkFault::Cut, u64::MAX)
+            let is_ongoing = |outage: &&mut Outage| {
+                (outage.part, outage.is_total, *outage.period.end()) == (part, fault == LinkFault::Cut, u64::MAX)
             };
-            if let Some(outage) = self.outages.iter_mut().rfind(lasts) {
+            if let Some(outage) = self.outages.iter_mut().rfind(is_ongoing) {
                 outage.period = *outage.period.start()..=*removal.start();
             }
             self.outages.push(Outage { part, period: removal.clone(), is_total: false });
         }
     }
 
-    /// All links work again from some moment of `removal` on.
+    /// Records that all links recovered at some point during `removal`.
     pub fn on_healed_network(&mut self, removal: &RangeInclusive<u64>) {
-        let lasts = |it: &&mut Outage| matches!(it.part, Part::Link(..)) && *it.period.end() == u64::MAX;
-        for outage in self.outages.iter_mut().filter(lasts) {
+        let is_ongoing = |outage: &&mut Outage| matches!(outage.part, Part::Link(..)) && *outage.period.end() == u64::MAX;
+        for outage in self.outages.iter_mut().filter(is_ongoing) {
             outage.period = *outage.period.start()..=*removal.start();
         }
         self.outages.push(Outage { part: Part::Network, period: removal.clone(), is_total: false });
     }
 
-    /// `successes` has the node and the time of each request that succeeded. A node is back with its first success.
+    /// Returns all outages, given the node and time of each successful request. A node counts as recovered from its first success.
     pub fn outages(&self, scenario: &Scenario, successes: &[(u32, u64)]) -> Vec<Outage> {
         let starting = self.returns.iter().map(|&(node, end_ns)| {
-            let later = successes.iter().filter(|(at, ns)| *at == node && *ns > end_ns).map(|(_, ns)| *ns);
+            let later = successes.iter().filter(|(served_by, ns)| *served_by == node && *ns > end_ns).map(|(_, ns)| *ns);
             Outage {
                 part: Part::Node(node),
                 period: end_ns..=later.min().unwrap_or(u64::MAX),
@@ -113,12 +113,11 @@ fn part_of((from, to): &Link) -> Part {
     Part::Link(from + 1, to + 1)
 }
 
-/// Nobody outside sees the queues of a node. So its refusal for overload counts only if, within one timeout of it, some write
-/// has waited as long as a queue must be for that: a fortieth of the timeout.
+/// Removes overload exemptions that lack evidence. A node's queues are not visible from outside, so an overload rejection counts only if, within one timeout of it, some write took as long as an overloaded queue would make it wait: a fortieth of the timeout.
 pub fn drop_unproven_overloads(keys: &mut [KeyHistory]) {
     let attempts = keys.iter().flat_map(|key| &key.writes).flat_map(|write| &write.attempts);
     let waits: Vec<_> =
-        attempts.map(|it| (it.began_ns, it.ended_ns)).filter(|(_, ns)| *ns < u64::MAX).collect();
+        attempts.map(|attempt| (attempt.began_ns, attempt.ended_ns)).filter(|(_, ns)| *ns < u64::MAX).collect();
     for attempt in keys.iter_mut().flat_map(|key| &mut key.writes).flat_map(|write| &mut write.attempts) {
         let Some(failure) = &mut attempt.failure else { continue };
         let at_ns = attempt.began_ns;
@@ -169,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_for_overload_counts_only_close_to_a_slow_write() {
+    fn an_overload_rejection_counts_only_close_to_a_slow_write() {
         use cartwheel_check::{Attempt, Change, Failure, Outcome, Write, WriteId};
         let failure = Failure { limit: Some(Exemption::Overloaded), timeout_ns: 1_000, ..Failure::default() };
         let attempt = |(began_ns, ended_ns)| Attempt {

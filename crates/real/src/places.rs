@@ -1,4 +1,4 @@
-//! Gives real nodes and clients the distances between their zones, and cuts clients off with their side of a partition.
+//! Latencies between zones for real nodes and clients. During a partition, clients are cut off along with their side.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ pub struct Places {
     faults: LinkFaults,
 }
 
-/// Refuses the latencies that packets cannot be given: those by kind of message, and those that vary.
+/// Rejects latencies that cannot be applied to real packets: those per kind of message, and those that vary.
 pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
     let network = &scenario.network;
     let by_kind = [
@@ -32,11 +32,11 @@ pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
         return Err(PlayError::Unplayable { key, what });
     }
     let routes =
-        scenario.zone.iter().flat_map(|zone| zone.latency_to.values()).map(|it| ("zone.latency_to", it));
-    let mut distances = network.between_zones.iter().map(|it| ("network.between_zones", it)).chain(routes);
+        scenario.zone.iter().flat_map(|zone| zone.latency_to.values()).map(|latency| ("zone.latency_to", latency));
+    let mut distances = network.between_zones.iter().map(|latency| ("network.between_zones", latency)).chain(routes);
     match distances.find(|(_, latency)| !matches!(latency, Latency::Fixed { .. })) {
         Some((key, _)) => {
-            Err(PlayError::Unplayable { key, what: "it varies; allowed on real nodes: `fixed`".to_owned() })
+            Err(PlayError::Unplayable { key, what: "the latency varies; allowed on real nodes: `fixed`".to_owned() })
         }
         None => Ok(()),
     }
@@ -67,12 +67,11 @@ impl Places {
         Ok(Self { sites, faults: network.faults.clone() })
     }
 
-    /// Carries a request of a client to a node, and its response back. If one of them is lost, the function returns `None` after
-    /// `patience`.
+    /// Runs `exchange` with the network delays between a client and a node. Returns `None` after `time_limit` if the request or the response is lost.
     pub async fn carry<T>(
         &self,
         (client, node): (usize, usize),
-        patience: Duration,
+        time_limit: Duration,
         exchange: impl Future<Output = T>,
     ) -> Option<T> {
         let Some(neighbour) = self.sites.zone_of_client(client).map(|_| self.sites.neighbour(client)) else {
@@ -88,7 +87,7 @@ impl Places {
             }
         };
         let [there, back] = self.sites.round_trip(client, node).map(fixed);
-        let end = Instant::now() + patience;
+        let end = Instant::now() + time_limit;
         if !is_cut(neighbour, Some(node)) {
             travel(there).await;
             let response = exchange.await;

@@ -1,12 +1,12 @@
-//! Ends the nodes if the process that has started them is killed.
+//! Cleanup of the nodes when their parent process is killed.
 
 use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 
-/// A group of processes that end at the latest with this process, even if it is killed with SIGKILL, and even if they
-/// are paused. A shell leads the group, and waits until its standard input closes. The operating system closes it when
-/// this process ends for any reason. The shell then kills the whole group.
+/// A process group that does not outlive this process, even if this process gets SIGKILL or the group's members are paused.
+///
+/// The group's leader is a shell that waits for its standard input to close, which happens when this process exits for any reason. The shell then kills the whole group.
 #[derive(Debug)]
 pub struct ProcessGroup {
     leader: Child,
@@ -32,7 +32,7 @@ impl ProcessGroup {
 impl Drop for ProcessGroup {
     fn drop(&mut self) {
         drop(self.leader.stdin.take());
-        // The shell ends by its own signal, so the exit status has no meaning.
+        // The shell kills itself, so its exit status is meaningless.
         _ = self.leader.wait();
     }
 }

@@ -41,42 +41,40 @@ impl FaultLog {
 
 #[derive(Debug, Serialize)]
 pub struct Report {
-    /// In JSON, these are the fields `guarantees` and `exemptions`.
+    /// Flattened into the JSON fields `guarantees` and `exemptions`.
     #[serde(flatten)]
     pub judgement: Judgement,
-    /// The program that played the scenario. The nodes may have run another one.
+    /// The build that ran the scenario. The nodes may have run a different one.
     pub build: &'static str,
-    /// One sentence for each kind of fault that was due, but did not strike.
+    /// One sentence for each kind of fault that was due but not injected.
     pub missed_faults: Vec<String>,
     pub scenario: String,
     pub seed: u64,
     pub nodes: u32,
     pub lasted_ms: u64,
-    /// The time that the cluster needed after the run to finish its work, in milliseconds.
+    /// How long the cluster took to settle after the run, in milliseconds.
     pub rested_ms: u64,
     pub faults: BTreeMap<&'static str, u64>,
     pub left_out: BTreeMap<&'static str, SkippedFaults>,
-    /// The keys of the scenario that have had no effect, each with the reason.
+    /// The scenario keys that had no effect, each with the reason.
     pub ignored: Ignored,
     pub gets: Requests,
     pub puts: Requests,
-    /// In JSON, its fields stand beside those of the report.
     #[serde(flatten)]
     pub clients: ClientFigures,
-    /// The counters of the clients, and the sums of the nodes' counters over all their boots. These can be too low, because
-    /// a killed node loses what it has counted since the last reading.
+    /// The clients' counters, and the nodes' counters summed across restarts. The latter can be too low, because a killed node loses what it counted since the last poll.
     pub counters: BTreeMap<String, u64>,
     pub ended: Vec<String>,
     pub unsettled: Option<String>,
     pub odd: Vec<String>,
     pub unmet: Vec<String>,
-    /// The reason why the clients could not play their whole file of requests.
+    /// Why the clients could not replay their whole request file.
     pub file_error: Option<String>,
     pub verdict: Verdict,
-    /// Without requests, this is NaN, and `null` in JSON.
+    /// NaN (`null` in JSON) if there were no requests.
     pub availability: f64,
     pub is_available: bool,
-    /// The ruling on linearizability, if the scenario asks for one.
+    /// The linearizability verdict, if the scenario asks for one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub linearizable: Option<Ruling>,
     #[serde(skip)]
@@ -85,7 +83,7 @@ pub struct Report {
     pub transcript: Option<Transcript>,
 }
 
-/// The fields are those of [`Measurements`] that clients can see.
+/// The subset of [`Measurements`] that clients can observe.
 #[derive(Debug, Serialize)]
 pub struct ClientFigures {
     pub visits: u64,
@@ -200,11 +198,11 @@ impl Report {
         let clients = &self.clients;
         let missed = count(Counter::MissedVisits);
         let ClientFigures { visits, visits_succeeded, .. } = clients;
-        writeln!(f, "visits        {visits_succeeded} of {visits} succeeded, {missed} never began")?;
+        writeln!(f, "visits        {visits_succeeded} of {visits} succeeded, {missed} never started")?;
         if let Some(left @ 1..) = clients.requests_after_duration {
             writeln!(
                 f,
-                "              {left} requests of the file were not played, because `duration` ends before them"
+                "              {left} requests in the file were not replayed, because `duration` ends before them"
             )?;
         }
         writeln!(f, "availability  {}", percent(self.availability))?;
@@ -244,7 +242,7 @@ impl Report {
                 writeln!(f, "{name:13} {what}")?;
             }
             if found.len() > SHOWN_MAX {
-                writeln!(f, "              ... and {} more (--json names them)", found.len() - SHOWN_MAX)?;
+                writeln!(f, "              ... and {} more (--json lists all)", found.len() - SHOWN_MAX)?;
             }
         }
         if let Some(ruling) = &self.linearizable {
@@ -262,8 +260,7 @@ impl Report {
     }
 }
 
-/// Returns the expected events that did not happen often enough, as far as they are faults or the nodes count them. It adds the
-/// others to `ignored`.
+/// Returns the expected events that did not happen often enough. Only faults and events that the nodes count can be checked, so the others are added to `ignored`.
 fn find_unmet(
     scenario: &Scenario,
     fault_log: &FaultLog,
@@ -274,7 +271,7 @@ fn find_unmet(
     for (counter, wanted) in &scenario.expect.happened {
         let name = counter.name();
         let fault = FAULTS.iter().find(|(counted, _)| *counted == name).map(|(_, fault)| *fault);
-        // A skipped fault cannot happen often enough. The report lists it anyway.
+        // Do not expect a fault that was skipped. The report already lists it.
         let count = match fault {
             Some(fault) if fault_log.left_out.contains_key(fault) => None,
             Some(fault) => fault_log.faults.get(fault).or(Some(&0)),
@@ -325,7 +322,7 @@ impl fmt::Display for Report {
         write!(f, "{}", self.judgement)?;
         let duration = seconds(self.lasted_ms);
         let settle_time = seconds(self.rested_ms);
-        let end = if self.unsettled.is_none() { "came to rest" } else { "did not come to rest" };
+        let end = if self.unsettled.is_none() { "settled" } else { "did not settle" };
         writeln!(f, "lasted        {duration}, then {end} in {settle_time}")?;
         self.write_clients(f)?;
         let counted = |name: &str, times: &u64| format!("{times} {}", name.replace('_', " "));
@@ -349,9 +346,9 @@ impl fmt::Display for Report {
         let verdict = if self.is_green() { "green" } else { "RED" };
         let lost = self.verdict.lost.len();
         let summary = match (&self.unsettled, lost) {
-            (Some(_), _) => format!("{acked} writes were acknowledged, and the cluster did not come to rest"),
+            (Some(_), _) => format!("{acked} writes were acknowledged, and the cluster did not settle"),
             (None, 0) if acked == 0 => "no write was acknowledged".to_owned(),
-            (None, 0) => format!("all {acked} acknowledged writes are there, all homes agree"),
+            (None, 0) => format!("all {acked} acknowledged writes are present, all homes agree"),
             (None, _) => format!("{lost} of {acked} acknowledged writes were lost"),
         };
         write!(f, "verdict       {verdict}: {summary}")?;

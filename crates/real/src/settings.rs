@@ -1,8 +1,6 @@
-//! Gives real nodes the settings and the ring that the nodes of the simulator have.
+//! Configures real nodes with the same settings and ring as simulated ones.
 //!
-//! The founders get the scenario's first ring as `first_homes`. Later rings come from the claim, which breaks ties by the order of
-//! the nodes' ids. A simulated id is the node's number, and a real one is the hash of its name. So if the members can change, the
-//! nodes get names whose hashes are in the order of their numbers.
+//! The founding members get the scenario's first ring as `first_homes`. Later rings come from the claim, which breaks ties by node ID. A simulated ID is the node's number, but a real one is the hash of its name. So if the membership can change, nodes get names whose hashes sort in the order of their numbers.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -19,16 +17,16 @@ use crate::node::Node;
 use crate::support::{Ignored, NODES_MAX};
 use crate::{Options, PlayError};
 
-/// The addresses of a node for clients and for peers.
+/// A node's client and peer addresses.
 type Addresses = (SocketAddr, SocketAddr);
 
 type AddSettings = fn(&Scenario, &mut ConfigFile);
 
-/// Earlier releases refuse these settings. Each has its name in reports, and a function that adds it.
+/// Settings that earlier releases reject, each with its name in reports and a function that adds it.
 const NEWER_SETTINGS: [(&str, AddSettings); 2] =
     [("the first ring", add_first_ring), ("cluster.background_*", add_background_work)];
 
-/// Returns the configuration of each node. `addresses` counts the nodes from 0.
+/// Returns the configuration of each node. `addresses` takes a 0-based node number.
 pub fn of(scenario: &Scenario, addresses: impl Fn(u32) -> Addresses) -> Vec<ConfigFile> {
     let mut files = of_all_releases(scenario, addresses);
     for (_, add) in NEWER_SETTINGS {
@@ -37,7 +35,7 @@ pub fn of(scenario: &Scenario, addresses: impl Fn(u32) -> Addresses) -> Vec<Conf
     files
 }
 
-/// Works like [`of`], but leaves out the settings that a binary of the run refuses, and adds them to `ignored`.
+/// Like [`of`], but omits settings that one of the run's binaries rejects, and adds them to `ignored`.
 pub fn for_binaries(
     scenario: &Scenario,
     addresses: impl Fn(u32) -> Addresses,
@@ -51,7 +49,7 @@ pub fn for_binaries(
         if is_accepted(&trial, options).map_err(PlayError::machine("checking the settings of the nodes"))? {
             files.iter_mut().for_each(|file| add(scenario, file));
         } else {
-            ignored.insert(name.to_owned(), "the binary of the nodes has no setting for it");
+            ignored.insert(name.to_owned(), "the nodes' binary does not support this setting");
         }
     }
     Ok(files)
@@ -72,9 +70,9 @@ fn is_accepted(config: &ConfigFile, options: &Options) -> io::Result<bool> {
     let path = options.dir.join("trial.toml");
     fs::create_dir_all(&options.dir)?;
     write(config, &path)?;
-    // A binary that cannot run at all fails later, with the name of its node.
+    // A binary that cannot run at all is reported later, with the name of its node.
     let is_accepted = options.before.iter().chain([&options.binary]).all(|binary| {
-        Command::new(binary).args(["config", "check"]).arg(&path).output().is_ok_and(|it| it.status.success())
+        Command::new(binary).args(["config", "check"]).arg(&path).output().is_ok_and(|output| output.status.success())
     });
     fs::remove_file(path).map(|()| is_accepted)
 }
@@ -83,7 +81,7 @@ pub fn can_members_change(scenario: &Scenario) -> bool {
     let departs = |fault: &Fault| matches!(fault, Fault::Leave { .. } | Fault::Remove { .. });
     scenario.cluster.spares > 0
         || scenario.fault.iter().any(departs)
-        || scenario.nemesis.is_some_and(|it| it.leave > 0 || it.replace > 0)
+        || scenario.nemesis.is_some_and(|nemesis| nemesis.leave > 0 || nemesis.replace > 0)
 }
 
 fn names(scenario: &Scenario) -> Vec<String> {
@@ -92,7 +90,7 @@ fn names(scenario: &Scenario) -> Vec<String> {
     numbers.map(|number| if can_change { ordered_name(number) } else { format!("n{number}") }).collect()
 }
 
-/// Each number has its own range of ids.
+/// Returns a name whose ID falls in the range reserved for `number`.
 fn ordered_name(number: u32) -> String {
     let width = u64::MAX / u64::from(NODES_MAX) + 1;
     let fits = |name: &String| NodeId::from_name(name).0 / width + 1 == u64::from(number);
@@ -128,7 +126,7 @@ fn with_cluster(scenario: &Scenario, file: ConfigFile) -> ConfigFile {
         n: cluster.n,
         r: QuorumSetting(cluster.r.0),
         w: QuorumSetting(cluster.w.0),
-        // Earlier releases do not know these two.
+        // Earlier releases do not support these two.
         read_policy: is_hedged.then_some(ReadPolicySetting::Hedged),
         hedge_after_ms: is_hedged.then_some(ms(cluster.hedge_after)),
         request_timeout_ms: Some(ms(cluster.request_timeout)),
@@ -199,7 +197,7 @@ mod tests {
             let view = |ring: &Ring, ids: Vec<NodeId>| {
                 let partitions = ring.partitions();
                 let n = scenario.cluster.n;
-                let list = |it| numbers(ring.partition_preference_list(Partition(it), n).nodes(), &ids);
+                let list = |partition| numbers(ring.partition_preference_list(Partition(partition), n).nodes(), &ids);
                 let claimants = ids.iter().zip(scenario.shares()).map(|(id, share)| share.claimant(*id));
                 let joined = claim_homes(ring.homes(), &Vec::from_iter(claimants), partitions, n);
                 (Vec::from_iter((0..partitions).map(list)), numbers(&joined, &ids))

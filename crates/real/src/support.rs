@@ -1,4 +1,4 @@
-//! Tells what real nodes cannot do with a scenario. They refuse it, or the report names the keys that had no effect.
+//! Scenario features that real nodes do not support. These are either rejected, or reported as having no effect.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -13,11 +13,10 @@ use crate::{PlayError, places, settings};
 pub const NODES_MAX: u32 = 32;
 pub const UNCHECKED: &str = "only the simulator checks it";
 
-/// The reason why each key has had no effect.
+/// The keys that had no effect, each with the reason.
 pub type Ignored = BTreeMap<String, &'static str>;
 
-/// The sections of which real nodes play only some keys: the section, these keys, and the reason for all others. So a new key is
-/// reported until it is listed here.
+/// Partly supported sections: the section, its supported keys, and the reason why all others are ignored. A new key is reported as ignored until it is listed here.
 const PLAYED: [(&str, &str, &str); 5] = [
     (
         "cluster",
@@ -33,7 +32,7 @@ const PLAYED: [(&str, &str, &str); 5] = [
     ("expect", "availability_min happened nonlinearizable_keys_max", UNCHECKED),
 ];
 
-/// Returns an error if real nodes cannot play the scenario.
+/// Returns an error if the scenario cannot run on real nodes.
 pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
     let unplayable = |key, what: String| Err(PlayError::Unplayable { key, what });
     let nodes = scenario.cluster.nodes + scenario.cluster.spares;
@@ -43,7 +42,7 @@ pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
     }
     let has_data_types = matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
     let refusals = [
-        (scenario.has_leader(), "cluster.replication", "only the simulator has the design with a leader"),
+        (scenario.has_leader(), "cluster.replication", "only the simulator supports leader-based replication"),
         (scenario.expiry.is_some(), "expiry", "real runs do not support expiry; leave it out"),
         (scenario.listing.is_some(), "listing", "real runs do not support listings; leave it out"),
         (
@@ -59,24 +58,24 @@ pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
         (
             scenario.custom_read_policy.is_some(),
             "custom_read_policy",
-            "only the simulator can run a policy of your own",
+            "only the simulator can run a custom policy",
         ),
         (
             matches!(scenario.cluster.read_policy, ReadPolicySpec::Own(_)),
             "cluster.read_policy",
-            "only the simulator can run a policy of your own",
+            "only the simulator can run a custom policy",
         ),
     ];
     if let Some((_, key, what)) = refusals.into_iter().find(|(applies, ..)| *applies) {
         return unplayable(key, what.to_owned());
     }
     if let Err(why) = Settings::new(settings::of(scenario, any_addresses).swap_remove(0)) {
-        return unplayable("cluster", format!("real nodes refuse these settings: {why}"));
+        return unplayable("cluster", format!("real nodes reject these settings: {why}"));
     }
     places::check(scenario)
 }
 
-/// Returns addresses for a configuration that is only checked.
+/// Returns placeholder addresses for a configuration that is only validated.
 pub fn any_addresses(node: u32) -> (SocketAddr, SocketAddr) {
     [1, 2].map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port + 2 * node as u16))).into()
 }
@@ -87,7 +86,7 @@ pub fn ignored_keys(scenario: &Scenario) -> Ignored {
     let mut ignored = Ignored::new();
     for (section, played, why) in PLAYED {
         let keys = file.get(section).and_then(toml::Value::as_table).into_iter().flat_map(toml::Table::keys);
-        let others = keys.filter(|key| !played.split(' ').any(|it| it == *key));
+        let others = keys.filter(|key| !played.split(' ').any(|name| name == *key));
         ignored.extend(others.map(|key| (format!("{section}.{key}"), why)));
     }
     let workload = &scenario.further.workload;
@@ -101,10 +100,10 @@ pub fn ignored_keys(scenario: &Scenario) -> Ignored {
         (
             workload.conditional_every > Some(0),
             "workload.conditional_every",
-            "the clients send no conditions",
+            "the clients do not send conditional requests",
         ),
         (
-            workload.ledger_every.is_some_and(|it| !it.is_zero()),
+            workload.ledger_every.is_some_and(|every| !every.is_zero()),
             "workload.ledger_every",
             "only the simulator has the ledger",
         ),
@@ -125,14 +124,14 @@ pub mod tests {
     }
 
     #[test]
-    fn a_refusal_names_its_key() {
+    fn an_error_names_its_key() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../sim-scenarios/datatypes/set.toml");
         for (scenario, start) in [
             (Scenario::load(path.as_ref()).expect("a scenario"), "workload.data_types: "),
             (scenario("cluster = { nodes = 3, replication = 'leader' }"), "cluster.replication: "),
             (
                 scenario("cluster = { nodes = 3, past_entries_max = 5000 }"),
-                "cluster: real nodes refuse these settings: past_entries_max",
+                "cluster: real nodes reject these settings: past_entries_max",
             ),
         ] {
             let why = check(&scenario).expect_err("refused").to_string();
@@ -141,7 +140,7 @@ pub mod tests {
     }
 
     #[test]
-    fn keys_without_an_effect_are_named() {
+    fn keys_without_an_effect_are_reported() {
         let ignored = |sections| Vec::from_iter(ignored_keys(&scenario(sections)).into_keys());
         assert_eq!(ignored("cluster = { nodes = 3, w = 3, hints = true }\nnetwork.loss = 0.1"), [""; 0]);
         assert_eq!(

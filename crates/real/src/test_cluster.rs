@@ -11,18 +11,17 @@ use crate::node::{Machine, Node};
 use crate::support::{self, Ignored};
 use crate::{Options, PlayError, ProcessGroup, http, settings};
 
-/// The maximum time for a node to accept requests after its start. The machine may be busy.
+/// How long a node may take to start serving. Generous, because the machine may be busy.
 pub const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub struct TestCluster {
     pub nodes: Vec<Node>,
     pub network: Network,
     pub binary: PathBuf,
-    /// A flag for each node, which is set if the node should be running. A spare node is in use after its first start.
-    /// A node that was killed and must not return is no longer in use.
+    /// For each node, whether it should be running. Set when a spare first starts, and cleared when a node is killed permanently.
     pub is_in_use: Vec<bool>,
     pub ignored: Ignored,
-    /// This field is declared last, so that the nodes can end before it kills them.
+    /// Declared last, so that the nodes are dropped before it kills their processes.
     _process_group: ProcessGroup,
 }
 
@@ -35,7 +34,7 @@ impl TestCluster {
     ) -> Result<Self, PlayError> {
         let dir = &options.dir;
         if dir.read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
-            let source = std::io::Error::other("not empty; name another with --dir, or remove it");
+            let source = std::io::Error::other("not empty; choose another with --dir, or remove it");
             return Err(PlayError::Machine { what: dir.display().to_string(), source });
         }
         let process_group = ProcessGroup::new().map_err(PlayError::machine("starting sh"))?;
@@ -74,10 +73,10 @@ impl TestCluster {
                 return Ok(());
             }
             if let Some(status) = node.take_exit_status() {
-                return Err(node.failure(format!("ended with {status}")));
+                return Err(node.failure(format!("exited with {status}")));
             }
             if Instant::now() >= end {
-                return Err(node.failure("takes no requests"));
+                return Err(node.failure("did not start serving"));
             }
             sleep(Duration::from_millis(20)).await;
         }
@@ -103,16 +102,16 @@ impl TestCluster {
     }
 }
 
-/// Returns the features that the machine of node `number` needs for the faults of the scenario. The numbers start at 1.
+/// Returns the machine features that the 1-based node `number` needs for the scenario's faults.
 fn machine(scenario: &Scenario, seed: u64, number: u32) -> Machine {
     let nemesis_uses =
-        |weight: fn(&NemesisSpec) -> u32| scenario.nemesis.as_ref().is_some_and(|it| weight(it) > 0);
+        |weight: fn(&NemesisSpec) -> u32| scenario.nemesis.as_ref().is_some_and(|nemesis| weight(nemesis) > 0);
     let fills = |fault: &Fault| matches!(fault, Fault::DiskFull { node, .. } if *node == number);
     let jumps = |fault: &Fault| matches!(fault, Fault::ClockJump { .. });
-    let small_disk = nemesis_uses(|it| it.disk_full) || scenario.fault.iter().any(fills);
+    let small_disk = nemesis_uses(|nemesis| nemesis.disk_full) || scenario.fault.iter().any(fills);
     let offset_max = scenario.clock.offset_max;
     let has_clock = Machine::can_set_clocks()
-        && (!offset_max.is_zero() || nemesis_uses(|it| it.clock_jump) || scenario.fault.iter().any(jumps));
+        && (!offset_max.is_zero() || nemesis_uses(|nemesis| nemesis.clock_jump) || scenario.fault.iter().any(jumps));
     let clock_ms = has_clock.then(|| {
         let mut draws = Streams::new(seed).stream(Component::Clock { node: number - 1 });
         let offset_max_us = offset_max.ns() / 1_000;

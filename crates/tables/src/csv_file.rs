@@ -1,4 +1,4 @@
-//! The format is that of RFC 4180, with a header line.
+//! CSV files, as in RFC 4180, with a header line.
 
 mod reader;
 mod utf8_stream;
@@ -27,17 +27,17 @@ impl Writer {
     }
 }
 
-/// A spreadsheet takes a cell for text if it begins with an apostrophe.
+/// Guards against formula injection with a leading apostrophe, which makes spreadsheets treat a cell as text.
 fn guarded(text: String) -> String {
     if needs_guard(&text) { format!("'{text}") } else { text }
 }
 
-/// Returns a text of a cell as it was before it was written.
+/// Removes the formula guard that the writer added, if any.
 pub fn unguarded(text: &str) -> &str {
     text.strip_prefix('\'').filter(|rest| needs_guard(rest)).unwrap_or(text)
 }
 
-/// This is true for a formula, and for a text that looks like a guarded one.
+/// Returns `true` for a formula, and for text that looks like a guarded formula.
 fn needs_guard(text: &str) -> bool {
     let start = text.trim_start_matches(|letter: char| letter == '\'' || letter.is_whitespace());
     start.starts_with(['=', '+', '-', '@']) && text.parse::<f64>().is_err()

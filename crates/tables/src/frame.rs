@@ -45,12 +45,12 @@ impl Kind {
     }
 }
 
-/// Counts above the maximum of the column type are replaced with the maximum.
+/// Converts a count into a cell, saturating at `i64::MAX`.
 pub fn count(count: u64) -> Cell {
     i64::try_from(count).unwrap_or(i64::MAX).into()
 }
 
-/// Floating-point numbers keep their decimal point and full precision.
+/// Formats a cell. Floats keep their decimal point and full precision.
 pub fn text(cell: &Cell) -> String {
     match cell {
         Cell::Null => String::new(),

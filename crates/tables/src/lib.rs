@@ -1,6 +1,6 @@
-//! Writes tables as CSV and Parquet, and reads them as other programs and people save them.
+//! Writes tables as CSV and Parquet, and reads the variants that other programs and people produce.
 //!
-//! [`Rows`] is the only reader, and holds one row at a time. [`requests`] gives its rows the meaning of requests.
+//! [`Rows`] is the only reader, and holds one row at a time. [`requests`] interprets its rows as requests.
 
 pub mod csv_file;
 pub mod frame;

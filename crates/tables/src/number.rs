@@ -1,24 +1,24 @@
-//! Reads numbers exactly, with a decimal point or comma, separators of thousands, and an exponent.
+//! Exact parsing of numbers with a decimal point or comma, thousands separators, and an exponent.
 
 use crate::Value;
 
-/// A spreadsheet shows whole numbers from this size on with an exponent, and saves only the digits that it shows.
+/// Spreadsheets show integers of at least this size in scientific notation, and save only the digits shown.
 const ROUNDED_MIN: i128 = 100_000_000_000;
 
-/// A floating-point number holds every whole number up to this size.
+/// An `f64` represents every integer up to this size exactly.
 pub const EXACT_FLOAT_MAX: f64 = (1_u64 << 53) as f64;
 
-/// The way in which a file marks decimals. `1,200` and `1.200` have no meaning without it.
+/// A file's decimal mark. `1,200` and `1.200` are ambiguous without it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Notation {
     Point,
     Comma,
-    /// No number shows the notation, but commas separate the cells.
+    /// No number reveals the notation, but the cells are separated by commas.
     ProbablyPoint,
     Unknown,
 }
 
-/// The number is `digits` times ten to the power of `exponent`.
+/// The number `digits * 10^exponent`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Decimal {
     digits: i128,
@@ -29,27 +29,27 @@ pub struct Decimal {
 pub enum NumberError {
     NoNumber,
     Ambiguous,
-    /// The text is a number only with the decimal mark that the file does not use elsewhere.
+    /// The number uses a different decimal mark from the rest of the file.
     OtherNotation,
     Rounded,
 }
 
 impl NumberError {
-    /// `allowed` describes the values of the column.
+    /// Returns the error message. `allowed` describes the column's valid values.
     pub fn problem(self, allowed: &str) -> String {
         match self {
             Self::NoNumber => format!("allowed: {allowed}"),
-            Self::Ambiguous => "its mark can stand before decimals or thousands, and no other number shows which; save the \
-                                file with commas between cells, decimal points, and no separators of thousands"
+            Self::Ambiguous => "the separator could mark decimals or thousands, and no other number shows which; save the \
+                                file with commas between cells, decimal points, and no thousands separators"
                 .into(),
-            Self::OtherNotation => "other numbers have another decimal mark; allowed: either points or commas".into(),
-            Self::Rounded => "a spreadsheet has cut off digits of it; allowed: the number with all its digits".into(),
+            Self::OtherNotation => "other numbers use a different decimal mark; allowed: either points or commas".into(),
+            Self::Rounded => "a spreadsheet has rounded it; allowed: the number with all its digits".into(),
         }
     }
 }
 
 impl Notation {
-    /// Returns the notation if `text` is a number in only one, as `0,5` and `1,200.5` are. A unit may follow the number.
+    /// Returns the notation if `text` is a valid number in only one of them, like `0,5` or `1,200.5`. A unit may follow the number.
     pub(crate) fn shown_by(text: &str) -> Option<Self> {
         let (number, _) = split_unit(text);
         match (Decimal::parse(number, '.'), Decimal::parse(number, ',')) {
@@ -62,7 +62,7 @@ impl Notation {
     pub fn read(self, value: Value<'_>) -> Result<Decimal, NumberError> {
         match value {
             Value::Int(digits) => Ok(Decimal { digits, exponent: 0 }),
-            // The shortest digits are those that the writer meant: 0.1, and not 0.1000000000000000055.
+            // The shortest representation is what the writer meant: 0.1, not 0.1000000000000000055.
             Value::Float(float) => Decimal::parse(&format!("{float:e}"), '.').ok_or(NumberError::NoNumber),
             Value::Text(text) => {
                 let number = self.read_text(text.trim())?;
@@ -104,8 +104,8 @@ impl Decimal {
         let are_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
         let has_thousands = || {
             let mut groups = whole.split([',', '.', '\'', '\u{2019}', ' ', '\u{a0}', '\u{202f}']);
-            let is_first = |it: &str| (1..=3).contains(&it.len()) && are_digits(it) && !it.starts_with('0');
-            groups.next().is_some_and(is_first) && groups.all(|it| it.len() == 3 && are_digits(it))
+            let is_first = |group: &str| (1..=3).contains(&group.len()) && are_digits(group) && !group.starts_with('0');
+            groups.next().is_some_and(is_first) && groups.all(|group| group.len() == 3 && are_digits(group))
         };
         if whole.len() + decimals.len() == 0
             || !are_digits(decimals)
@@ -119,7 +119,7 @@ impl Decimal {
         Some(Self { digits: sign * digits, exponent: exponent - i32::try_from(decimals.len()).ok()? })
     }
 
-    /// Returns the product, rounded to a whole number, or `None` if it is too large.
+    /// Returns the product rounded to an integer, or `None` on overflow.
     pub fn times(self, factor: i128) -> Option<i128> {
         let product = self.digits.checked_mul(factor)?;
         let power = 10_i128.checked_pow(self.exponent.unsigned_abs());
@@ -129,7 +129,7 @@ impl Decimal {
         power.map_or(Some(0), |power| Some(product.checked_add(product.signum() * power / 2)? / power))
     }
 
-    /// Returns `None` if the number has a fraction.
+    /// Returns the number as an integer, or `None` if it has a fractional part.
     pub fn whole(self) -> Option<i128> {
         let power = 10_i128.checked_pow(self.exponent.min(0).unsigned_abs())?;
         self.times(1).filter(|_| self.digits % power == 0)

@@ -1,5 +1,4 @@
-//! All columns can contain nulls, and are compressed with Snappy. The metadata of the table is stored as key-value
-//! metadata of the file.
+//! Parquet files. All written columns are nullable and Snappy-compressed, and table metadata is stored as the file's key-value metadata.
 
 mod arrow_schema;
 mod column;
@@ -22,7 +21,7 @@ use parquet::schema::types::{Type, TypePtr};
 pub(crate) use self::reader::Reader;
 use crate::frame::{Cell, Column, Kind, Metadata};
 
-/// The number is fixed, so that the same rows always give the same file. Only one group is in memory.
+/// Fixed, so that the same rows always produce the same file. Only one group is buffered at a time.
 const ROW_GROUP_ROWS: usize = 16_384;
 
 pub struct Writer {

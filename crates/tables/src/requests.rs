@@ -1,4 +1,4 @@
-//! Reads a file of requests, as `docs/lab/request-files.md` describes it.
+//! Request files, as described in `docs/lab/request-files.md`.
 
 mod header;
 mod time;
@@ -11,10 +11,10 @@ use crate::number::{EXACT_FLOAT_MAX, Notation, NumberError, split_unit};
 use crate::rows::excerpt;
 use crate::{Rows, Value};
 
-/// The simulator sorts rows that come up to this many rows late, so the earliest time is among the first ones.
+/// The simulator reorders rows that are up to this many rows late, so the earliest time is within this many rows of the start.
 const DISORDER_ROWS_MAX: usize = 10_000;
 
-/// The simulator has the same limit. It is checked here too, because the first rows are all kept in memory.
+/// The simulator's limit, also checked here because the first rows are all kept in memory.
 const KEY_BYTES_MAX: usize = 30_000;
 
 const VERBS: [(&str, Verb); 10] = [
@@ -49,10 +49,10 @@ pub struct Request {
 }
 
 impl Request {
-    /// Returns what the user should be told if a program may have changed the key.
+    /// Returns a warning if another program may have altered the key.
     pub fn doubt(&self) -> Option<String> {
-        let is_whole = |digits: &str| digits.bytes().all(|byte| byte.is_ascii_digit());
-        let trace = if self.key.strip_suffix(".0").is_some_and(is_whole) {
+        let is_integer = |digits: &str| digits.bytes().all(|byte| byte.is_ascii_digit());
+        let trace = if self.key.strip_suffix(".0").is_some_and(is_integer) {
             "`.0`"
         } else if self.key.contains('\u{a0}') {
             "no-break space"
@@ -68,10 +68,10 @@ impl Request {
     }
 }
 
-/// Yields the requests in the order of the file. It does not check that their times rise.
+/// An iterator over the requests in file order. It does not check that their times increase.
 pub struct Requests {
     parser: Parser,
-    /// These rows were read to find the start of the run.
+    /// The rows that were read ahead to find the start of the run.
     first_rows: std::vec::IntoIter<Request>,
     origin_ns: i128,
 }
@@ -80,7 +80,7 @@ struct Parser {
     rows: Rows,
     header: Header,
     notation: Notation,
-    /// The first row sets the clock.
+    /// Determined by the first row.
     clock: Option<Clock>,
 }
 
@@ -93,19 +93,19 @@ impl Requests {
         }
         let earliest_ns = first_rows.iter().map(|(ns, _)| *ns).min();
         let origin_ns =
-            earliest_ns.filter(|_| parser.clock.as_ref().is_some_and(|it| it.is_absolute)).unwrap_or(0);
+            earliest_ns.filter(|_| parser.clock.as_ref().is_some_and(|clock| clock.is_absolute)).unwrap_or(0);
         let first_rows =
             Vec::from_iter(first_rows.into_iter().filter_map(|row| counted_from(origin_ns, row)));
         Ok(Self { parser, first_rows: first_rows.into_iter(), origin_ns })
     }
 
-    /// Returns what the user must be told about the unit of the times.
+    /// Returns a warning if the time unit had to be guessed.
     pub fn assumption(&self) -> Option<String> {
         let Parser { rows, header, clock, .. } = &self.parser;
         let unit = clock.as_ref()?.assumed_unit()?;
         let column = &rows.names()[header.time.column];
         Some(format!(
-            "`{column}` is read as {unit} since 1970; if that is wrong, put the unit into the name of the column"
+            "`{column}` is read as {unit} since 1970; if that is wrong, add the unit to the column's name"
         ))
     }
 
@@ -127,7 +127,7 @@ impl Iterator for Requests {
     }
 }
 
-/// Returns `None` if the request is before the origin.
+/// Makes the request's time relative to `origin_ns`. Returns `None` if it is before the origin.
 fn counted_from(origin_ns: i128, (ns, request): (i128, Request)) -> Option<Request> {
     Some(Request { at_ns: u64::try_from(ns - origin_ns).ok()?, ..request })
 }
@@ -136,12 +136,12 @@ impl Parser {
     fn open(path: &Path) -> Result<Self, String> {
         let mut rows = Rows::open(path, header::is_known)?;
         let header = Header::find(rows.names()).map_err(|error| format!("{}: {error}", path.display()))?;
-        let numbers = Vec::from_iter([header.time].into_iter().chain(header.size).map(|it| it.column));
+        let numbers = Vec::from_iter([header.time].into_iter().chain(header.size).map(|field| field.column));
         rows.select(&[&numbers[..], &[header.key, header.kind]].concat())?;
         Ok(Self { notation: rows.notation(&numbers), rows, header, clock: None })
     }
 
-    /// Returns the time of the present row on the clock of the file, and its request without a time.
+    /// Parses the current row. Returns its time on the file's clock, and its request with `at_ns` unset.
     fn request(&mut self) -> Result<(i128, Request), String> {
         let Self { rows, header, notation, clock } = self;
         let time = time::read(rows.value(header.time.column), header.time.unit, *notation);
@@ -169,12 +169,12 @@ impl Parser {
 
 fn key(rows: &Rows, column: usize) -> Result<String, &'static str> {
     match rows.value(column) {
-        Value::Text(text) if text.len() > KEY_BYTES_MAX => Err("it is too long; allowed: 1 to 30000 bytes"),
+        Value::Text(text) if text.len() > KEY_BYTES_MAX => Err("too long; allowed: 1 to 30000 bytes"),
         Value::Text(text) if rows.is_csv() && text.trim_matches(' ').len() != text.len() => {
-            Err("the spaces around it may or may not be a part of the key; allowed: a key without them")
+            Err("the spaces around it may or may not be part of the key; allowed: a key without them")
         }
         Value::Text(text) if rows.is_csv() && is_rounded(text) => Err(
-            "a spreadsheet has cut off digits of it; allowed: the key with all its digits, from a column of text",
+            "a spreadsheet has rounded it; allowed: the key with all its digits, from a text column",
         ),
         Value::Text(text) if !text.is_empty() => Ok(text.to_owned()),
         Value::Int(number) => Ok(number.to_string()),

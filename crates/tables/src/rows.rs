@@ -1,4 +1,4 @@
-//! Reads the rows of a file one at a time, whatever its format is.
+//! A row-by-row reader for CSV and Parquet files.
 
 use std::fmt::{self, Display};
 use std::fs::File;
@@ -9,14 +9,14 @@ use crate::frame::{Kind, Metadata};
 use crate::number::Notation;
 use crate::{csv_file, parquet_file};
 
-/// The number of rows in which a CSV file must show whether it has decimal points or commas.
+/// How many CSV rows are examined to detect the decimal mark.
 const NOTATION_ROWS_MAX: usize = 1_000;
 
-/// Programs write these words for a missing number.
+/// Common spellings of a missing number.
 const MISSING: [&str; 12] =
     ["", "NA", "N/A", "n/a", "#N/A", "<NA>", "NaN", "nan", "null", "NULL", "None", "\\N"];
 
-/// A cell as the file has it. All cells of a CSV file are text, or null if they are empty.
+/// A raw cell. CSV cells are always text, or null if empty.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Value<'a> {
     Null,
@@ -30,14 +30,14 @@ pub enum Value<'a> {
     Duration(i128),
 }
 
-/// The line of a CSV file on which a row begins, or the number of a row of a Parquet file. Both count from 1.
+/// A row's position, counted from 1: its first line in a CSV file, or its number in a Parquet file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
     Line(u64),
     Row(u64),
 }
 
-/// Each error is one line that begins with the path of the file.
+/// A reader for one file. Each error is a single line that starts with the file's path.
 pub struct Rows {
     path: PathBuf,
     source: Source,
@@ -49,7 +49,7 @@ enum Source {
 }
 
 impl Rows {
-    /// The header of a CSV file is the row, among its first ones, with the most names that `is_expected` accepts.
+    /// Opens a file. For CSV, the header is whichever of the first rows has the most names that `is_expected` accepts.
     pub fn open(path: &Path, is_expected: fn(&str) -> bool) -> Result<Self, String> {
         let source = Source::open(path, is_expected);
         let source = source.map_err(|error| format!("{}: cannot read it: {error}", path.display()))?;
@@ -63,7 +63,7 @@ impl Rows {
         }
     }
 
-    /// Returns the entries that Cartwheel has written.
+    /// Returns the metadata entries written by Cartwheel.
     pub fn metadata(&self) -> Metadata {
         match &self.source {
             Source::Csv(_) => Metadata::new(),
@@ -71,7 +71,7 @@ impl Rows {
         }
     }
 
-    /// Returns `None` if the file gives the column no type, or one that no table of Cartwheel has.
+    /// Returns the column's type, or `None` if it has none or one that Cartwheel's tables do not use.
     pub fn kind(&self, column: usize) -> Option<Kind> {
         match &self.source {
             Source::Csv(_) => None,
@@ -79,17 +79,17 @@ impl Rows {
         }
     }
 
-    /// Names the columns whose values will be needed. The others can have any type. Call this before the first row.
+    /// Selects the columns to read. The others can have any type. Call this before the first row.
     pub fn select(&mut self, columns: &[usize]) -> Result<(), String> {
         let Source::Parquet(parquet) = &mut self.source else { return Ok(()) };
         parquet.select(columns).map_err(|error| format!("{}: {error}", self.path.display()))
     }
 
-    /// Finds out how the first rows write the numbers in `columns`. Call this before the first row.
+    /// Detects the decimal mark from the first rows of `columns`. Call this before the first row.
     pub fn notation(&self, columns: &[usize]) -> Notation {
         let Source::Csv(csv) = &self.source else { return Notation::Point };
         let unknown = if csv.separator == b',' { Notation::ProbablyPoint } else { Notation::Unknown };
-        // Errors are reported when the rows are read in earnest.
+        // Errors are ignored here, and reported when the rows are actually read.
         let Ok(mut ahead) = csv.reopen(&self.path) else { return unknown };
         let rows = (0..NOTATION_ROWS_MAX).map_while(|_| {
             ahead.advance().ok().filter(|has_row| *has_row)?;
@@ -133,7 +133,7 @@ impl Rows {
         matches!(self.source, Source::Csv(_))
     }
 
-    /// Returns the message for a wrong cell of the present row.
+    /// Returns the error message for an invalid cell in the current row.
     pub fn wrong(&self, column: usize, problem: &str) -> String {
         self.place().wrong(&self.path, &self.names()[column], self.value(column), problem)
     }
@@ -142,19 +142,19 @@ impl Rows {
 impl Source {
     fn open(path: &Path, is_expected: fn(&str) -> bool) -> Result<Self, Box<dyn std::error::Error>> {
         if !std::fs::metadata(path)?.is_file() {
-            return Err("it is not a regular file".into());
+            return Err("not a regular file".into());
         }
         let mut file = File::open(path)?;
         let mut start = Vec::new();
         file.by_ref().take(4).read_to_end(&mut start)?;
         file.rewind()?;
-        let has_extension = |name| path.extension().is_some_and(|it| it.eq_ignore_ascii_case(name));
+        let has_extension = |name| path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case(name));
         match &start[..] {
             b"PK\x03\x04" | b"\xd0\xcf\x11\xe0" if !has_extension("zip") => {
-                Err("it is a workbook of a spreadsheet; save its sheet as \"CSV UTF-8\"".into())
+                Err("it is a spreadsheet workbook; save the sheet as \"CSV UTF-8\"".into())
             }
             b"PK\x03\x04" | b"\x28\xb5\x2f\xfd" | b"\xfd7zX" | [0x1f, 0x8b, ..] => {
-                Err("it is compressed; unpack it first".into())
+                Err("the file is compressed; unpack it first".into())
             }
             start if start == b"PAR1" || has_extension("parquet") => {
                 Ok(Self::Parquet(Box::new(parquet_file::Reader::new(file)?)))
@@ -204,7 +204,7 @@ impl Place {
         }
     }
 
-    /// Returns the message for a wrong cell. `problem` says what is allowed.
+    /// Returns the error message for an invalid cell. `problem` says what is allowed.
     pub fn wrong(self, path: &Path, column: &str, value: Value<'_>, problem: &str) -> String {
         let value = if value == Value::Null { "empty".into() } else { format!("`{}`", excerpt(&value)) };
         format!("{}: {}: {value}; {problem}", self.within(path), excerpt(&column))

@@ -79,10 +79,10 @@ fn bad_input_is_refused_before_the_run() {
     let nowhere = Path::new("/no/such/directory/bench.svg").display().to_string();
     for (args, why) in [
         (&[][..], "TARGET"),
-        (&["127.0.0.1:1"], "begins neither with pb:// nor with http://"),
-        (&[&unreachable], "no node answers"),
+        (&["127.0.0.1:1"], "must start with pb:// or http://"),
+        (&[&unreachable], "no node responds"),
         (&[&unreachable, "--svg", &nowhere], "cannot write a file at this path"),
-        (&[&unreachable, "--workload", "g"], "there is no workload \"g\""),
+        (&[&unreachable, "--workload", "g"], "unknown workload \"g\""),
         (&[&unreachable, "--rate", "0"], "expected 0.001 to"),
         (&[&unreachable, "--duration", "0s"], "must be greater than zero"),
         (&[&unreachable, "--bucket", "a/b"], "letters, digits"),

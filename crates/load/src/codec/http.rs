@@ -58,20 +58,20 @@ fn write_head(codec: &Codec, request: &Request, out: &mut BytesMut) -> std::fmt:
 pub fn decode(request: &Request, incoming: &mut BytesMut) -> Result<Option<Response>, String> {
     let mut fields = [httparse::EMPTY_HEADER; FIELDS_MAX];
     let mut head = httparse::Response::new(&mut fields);
-    let parsed = head.parse(incoming).map_err(|error| format!("no HTTP: {error}"))?;
+    let parsed = head.parse(incoming).map_err(|error| format!("invalid HTTP: {error}"))?;
     let httparse::Status::Complete(head_bytes) = parsed else { return Ok(None) };
     let field =
-        |name: &str| head.headers.iter().find(|it| it.name.eq_ignore_ascii_case(name)).map(|it| it.value);
+        |name: &str| head.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name)).map(|header| header.value);
     let status = head.code.unwrap_or(0);
     let rest = &incoming[head_bytes..];
     let body_bytes = if matches!(request, Request::Head { .. }) || matches!(status, 204 | 304) {
         Some(0)
-    } else if field("transfer-encoding").is_some_and(|it| it.eq_ignore_ascii_case(b"chunked")) {
+    } else if field("transfer-encoding").is_some_and(|value| value.eq_ignore_ascii_case(b"chunked")) {
         chunks_end(rest)?
     } else {
-        let length = field("content-length").ok_or("an answer that does not say how long it is")?;
-        let length = std::str::from_utf8(length).ok().and_then(|it| it.parse().ok());
-        Some(length.filter(|it| *it <= RESPONSE_BYTES_MAX).ok_or("an answer without a sensible length")?)
+        let length = field("content-length").ok_or("response has no Content-Length")?;
+        let length = std::str::from_utf8(length).ok().and_then(|text| text.parse().ok());
+        Some(length.filter(|bytes| *bytes <= RESPONSE_BYTES_MAX).ok_or("response has an invalid Content-Length")?)
     };
     let Some(body) = body_bytes.and_then(|bytes| rest.get(..bytes)) else { return Ok(None) };
     let context = field("x-riak-vclock").map(Bytes::copy_from_slice);
@@ -86,18 +86,18 @@ pub fn decode(request: &Request, incoming: &mut BytesMut) -> Result<Option<Respo
 
 /// Returns the size of all chunks in bytes, or `None` if they are not complete yet.
 fn chunks_end(body: &[u8]) -> Result<Option<usize>, String> {
-    let mut at = 0;
+    let mut offset = 0;
     loop {
-        let size = httparse::parse_chunk_size(&body[at..]).map_err(|_| "a chunk without a size")?;
+        let size = httparse::parse_chunk_size(&body[offset..]).map_err(|_| "invalid chunk size")?;
         let httparse::Status::Complete((head, size)) = size else { return Ok(None) };
-        let size = usize::try_from(size).ok().filter(|it| *it <= RESPONSE_BYTES_MAX);
-        let size = size.ok_or("a chunk that is too long")?;
-        at += head + size + b"\r\n".len();
-        if at > body.len() {
+        let size = usize::try_from(size).ok().filter(|size| *size <= RESPONSE_BYTES_MAX);
+        let size = size.ok_or("chunk is too long")?;
+        offset += head + size + b"\r\n".len();
+        if offset > body.len() {
             return Ok(None);
         }
         if size == 0 {
-            return Ok(Some(at));
+            return Ok(Some(offset));
         }
     }
 }
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn responses_are_distinguished() {
+    fn decodes_each_kind_of_response() {
         let found = "HTTP/1.1 300 Multiple Choices\r\nX-Riak-Vclock: abc\r\nContent-Length: 3\r\n\r\nxyzHTTP/1.1 next";
         let context = Some(Bytes::from_static(b"abc"));
         assert_eq!(

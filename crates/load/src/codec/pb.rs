@@ -11,7 +11,7 @@ use crate::records::KEYS_END;
 
 pub fn encode(codec: &Codec, request: &Request, out: &mut BytesMut) {
     let bucket = Bytes::copy_from_slice(codec.bucket.as_bytes());
-    let bucket_type = codec.bucket_type.as_ref().map(|it| Bytes::copy_from_slice(it.as_bytes()));
+    let bucket_type = codec.bucket_type.as_ref().map(|name| Bytes::copy_from_slice(name.as_bytes()));
     let timeout = Some(codec.timeout_ms());
     match request.clone() {
         Request::Ping => frame::put_bare(out, code::PING_REQ),
@@ -53,7 +53,7 @@ pub fn encode(codec: &Codec, request: &Request, out: &mut BytesMut) {
 pub fn decode(request: &Request, incoming: &mut BytesMut) -> Result<Option<Response>, String> {
     let taken = frame::take(incoming, RESPONSE_BYTES_MAX).map_err(|error| error.to_string())?;
     let Some(Frame { code, body }) = taken else { return Ok(None) };
-    let unreadable = |error: prost::DecodeError| format!("an answer that cannot be read: {error}");
+    let unreadable = |error: prost::DecodeError| format!("malformed response: {error}");
     let response = match (request, code) {
         (_, code::ERROR_RESP) => {
             let error = RpbErrorResp::decode(body).map_err(unreadable)?;
@@ -71,7 +71,7 @@ pub fn decode(request: &Request, incoming: &mut BytesMut) -> Result<Option<Respo
             let put = RpbPutResp::decode(body).map_err(unreadable)?;
             Response::Done { context: put.vclock, has_siblings: put.content.len() > 1 }
         }
-        (_, code) => return Err(format!("message {code} answers another question")),
+        (_, code) => return Err(format!("unexpected response code {code}")),
     };
     Ok(Some(response))
 }
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn responses_are_distinguished() {
+    fn decodes_each_kind_of_response() {
         let get = Request::Get { key: Bytes::from_static(b"k") };
         let missing = decode_frames(&get, |out| frame::put(out, &RpbGetResp::default()));
         assert_eq!(missing, Ok(Some(Response::Missing)));
@@ -106,7 +106,7 @@ mod tests {
         let refused = decode_frames(&get, |out| frame::put(out, &refusal));
         assert_eq!(refused, Ok(Some(Response::Refused("overload".to_owned()))));
         let other = decode_frames(&get, |out| frame::put_bare(out, code::PING_RESP));
-        assert!(other.is_err_and(|error| error.contains("another question")));
+        assert!(other.is_err_and(|error| error.contains("unexpected response code")));
         assert_eq!(decode_frames(&get, |_| {}), Ok(None));
     }
 }

@@ -1,10 +1,8 @@
-//! Runs the trials of PBS on the protocol core, with a network that delays each message as the trial says.
+//! PBS trials on the protocol core, over a network that applies each trial's message delays.
 //!
-//! The coordinators of the paper are no replicas, but Cartwheel's puts are coordinated by a home. So the key has N + 1 homes here. The
-//! last one coordinates the puts with a quorum of W + 1, in which its own copy takes no time. Another node coordinates the gets, and
-//! asks only the first N homes. No timer fires after the start, and disks take no time.
+//! The paper's coordinators are not replicas, but Cartwheel's puts are coordinated by a home, so the key has N + 1 homes here. The last one coordinates the puts with a quorum of W + 1, and its local write takes no time. Another node coordinates the gets, and asks only the first N homes. No timer fires after startup, and disks take no time.
 //!
-//! A whole simulation would work too, but its oracles and its background work make a million trials take too long.
+//! The full simulator would work too, but its oracles and background work are too slow for a million trials.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
@@ -29,7 +27,7 @@ use super::trials::{Delays, Outcome};
 /// No request takes this long.
 const NEVER: Duration = Duration::from_secs(1_000_000);
 
-/// Nodes are counted from 0. The replicas come first, then the writer, then the reader.
+/// The nodes of a trial, indexed from 0: first the replicas, then the writer, then the reader.
 pub struct Cluster {
     model: Model,
     nodes: Vec<Node>,
@@ -38,7 +36,7 @@ pub struct Cluster {
     context: Context,
     now_ns: u64,
     calls: u64,
-    /// The time of each input that is under way, and its index in `inputs`.
+    /// The arrival time of each input in flight, and its index in `inputs`.
     queue: BinaryHeap<Reverse<(u64, usize)>>,
     inputs: Vec<Option<(usize, Input)>>,
     completions: VecDeque<StorageCompletion>,
@@ -69,7 +67,7 @@ impl Cluster {
             let config = config(*node, &founders, &ring);
             let boot = boot(*node);
             cluster.nodes.push(Node::start(config.into(), boot, cluster.now(), &mut cluster.outbox));
-            cluster.carry_out(index, &no_delays);
+            cluster.process_outputs(index, &no_delays);
         }
         for _ in 0..100 {
             cluster.now_ns += 100_000_000;
@@ -77,13 +75,12 @@ impl Cluster {
             while cluster.next_answer(&no_delays).is_some() {}
         }
         assert!(cluster.nodes.iter().all(|node| node.status().serves()), "the nodes have started");
-        // A get that finds nothing would ask the writer too.
+        // Write the key once, because a get that finds nothing would also ask the writer.
         cluster.trial(&no_delays);
         cluster
     }
 
-    /// Writes the key, and reads it at once. It also reads at each time from which the read would meet the write on another replica.
-    /// All reads have the same delays.
+    /// Writes the key and reads it immediately. Also reads at each time at which a read would first see the write on one more replica. All reads use the same delays.
     pub fn trial(&mut self, delays: &[Delays]) -> Outcome {
         let Model { n, r, w, .. } = self.model;
         let writer = usize::from(n);
@@ -93,7 +90,7 @@ impl Cluster {
         let context = self.context.clone();
         let value = Value::Data(Bytes::from_static(b"value"));
         self.request(0, writer, ClientOp::Put { context, value, options });
-        let (_, written) = self.next_answer(delays).expect("the put ends");
+        let (_, written) = self.next_answer(delays).expect("the put completes");
         let acknowledged_ns = self.now_ns;
         let write_ns = self.now_ns - began_ns;
         let first_get = self.calls + 1;
@@ -101,7 +98,7 @@ impl Cluster {
 
         let mut times = vec![0];
         times
-            .extend(delays.iter().map(|it| it.write.saturating_sub(write_ns + it.read)).filter(|ns| *ns > 0));
+            .extend(delays.iter().map(|delay| delay.write.saturating_sub(write_ns + delay.read)).filter(|ns| *ns > 0));
         for after_ns in &times {
             let options = ReadOptions { r: Quorum::Count(r), n: Some(n), ..ReadOptions::default() };
             self.request(*after_ns, reader, ClientOp::Get(options));
@@ -114,7 +111,7 @@ impl Cluster {
                 outcome.visible_ns = outcome.visible_ns.min(after_ns);
             }
         }
-        assert_ne!(outcome.visible_ns, u64::MAX, "the last read meets the write on all replicas");
+        assert_ne!(outcome.visible_ns, u64::MAX, "the last read sees the write on all replicas");
         outcome
     }
 
@@ -142,7 +139,7 @@ impl Cluster {
             let (node, input) = self.inputs[index].take()?;
             let now = self.now();
             self.nodes[node].handle(now, input, &mut self.outbox);
-            if let Some(answer) = self.carry_out(node, delays) {
+            if let Some(answer) = self.process_outputs(node, delays) {
                 return Some(answer);
             }
         }
@@ -150,7 +147,7 @@ impl Cluster {
         None
     }
 
-    fn carry_out(&mut self, node: usize, delays: &[Delays]) -> Option<(CallId, Answer)> {
+    fn process_outputs(&mut self, node: usize, delays: &[Delays]) -> Option<(CallId, Answer)> {
         let mut outbox = std::mem::take(&mut self.outbox);
         let mut answer = None;
         loop {
@@ -176,7 +173,7 @@ impl Cluster {
         answer
     }
 
-    /// Background work gets no results, and so never goes on.
+    /// Ignores the storage requests of background work, which therefore never continues.
     fn execute(&mut self, node: usize, StorageRequest { ticket, op }: StorageRequest) {
         let record = &mut self.records[node];
         match op {

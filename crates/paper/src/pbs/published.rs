@@ -1,4 +1,4 @@
-//! Compares with the numbers that the paper prints: table 4, and the probabilities in its text.
+//! A comparison with the published numbers: table 4, and the probabilities in the paper's text.
 
 use cartwheel_plot::Style;
 use cartwheel_sim::scenario::PublishedLatencies::{self, LnkdDisk, LnkdSsd, Wan, Ymmr};
@@ -7,7 +7,7 @@ use super::trials::Trials;
 use super::{Experiment, Latencies, Model, NOTES, SOURCE, figure};
 use crate::{Comparison, Lab, Row, Section};
 
-/// The R and W of the rows of table 4.
+/// R and W for each row of table 4.
 const QUORUMS: [(u8, u8); 6] = [(1, 1), (1, 2), (2, 1), (2, 2), (3, 1), (1, 3)];
 
 /// For each set of latencies and each row: the 99.9th percentiles of reads and of writes, and the time until 99.9 % of the reads are
@@ -69,7 +69,7 @@ const PROBABILITIES: [(Latencies, &[(f64, &str)]); 6] = [
     (Latencies::Exponential { write: 0.1, others: 1.0 }, &[(0.0, "0.41"), (65.0, "0.999")]),
 ];
 
-/// Returns the relative tolerances of the latency of reads, of that of writes, and of the true t-visibility.
+/// Returns the relative tolerances for read latency, write latency, and true t-visibility.
 fn tolerances(set: PublishedLatencies, r: u8, w: u8) -> [f64; 3] {
     match set {
         LnkdSsd => [0.03, 0.03, 0.03],
@@ -79,7 +79,7 @@ fn tolerances(set: PublishedLatencies, r: u8, w: u8) -> [f64; 3] {
     }
 }
 
-/// Returns the number, and half of its last digit.
+/// Parses a printed number. Returns it with its rounding error, half a unit in the last place.
 fn printed(text: &str) -> (f64, f64) {
     let decimals = text.split_once('.').map_or(0, |(_, decimals)| decimals.len());
     (text.parse().expect("the tables hold numbers"), 0.5 * libm::pow(10.0, -(decimals as f64)))
@@ -130,11 +130,11 @@ pub fn compare_all(trials: usize, lab: Lab<'_>) -> Result<Comparison, String> {
         }
     }
     for rows in [&mut latencies, &mut visibility, &mut probabilities] {
-        let why = "the tolerance is that of a million trials, and this run has fewer";
+        let why = "the tolerance assumes a million trials, and this run has fewer";
         *rows = rows.drain(..).map(|row| row.explained(trials < super::TRIALS, why)).collect();
     }
     let rounding =
-        "The tolerances are fixed shares for a million trials, plus half of the last printed digit.";
+        "The tolerances are fixed fractions for a million trials, plus half of the last printed digit.";
     Ok(Comparison {
         name: "pbs",
         source: format!("{SOURCE}, table 4 and section 5"),
@@ -163,7 +163,7 @@ fn latency(row: Row, published: &str, tolerance: f64, error: f64) -> Row {
     by_chance(row.published(Some(published)).within(published * tolerance + rounding), difference, error)
 }
 
-/// Both numbers are estimates, so their difference has a larger standard error than ours has.
+/// Attributes a difference to sampling error if it is small enough. Both numbers are estimates, so their difference has a larger standard error than ours alone.
 fn by_chance(row: Row, difference: f64, error: f64) -> Row {
     let why = "few trials lie beyond this percentile, and the difference is within three standard errors";
     row.explained(difference.abs() <= 3.0 * std::f64::consts::SQRT_2 * error, why)
@@ -181,12 +181,12 @@ fn probability(row: Row, published: &str) -> Row {
         )
         .explained(
             (0.0..2.0 * rounding + 0.0015).contains(&difference),
-            "the printed digits are ours cut off, not rounded",
+            "the published number matches ours if truncated instead of rounded",
         )
 }
 
 impl Experiment {
-    /// The printed time must be one that the authors' estimator gives in 99 of 100 cases. The true quantile was not published.
+    /// The published time must lie in the 99% interval of the authors' estimator. The true quantile was not published.
     fn visibility(&self, published: f64, tolerance: f64, error: f64) -> [Row; 2] {
         let [low, high] =
             [0.005, 0.995].map(|share| self.core.first_crossing_ms(self.model.latencies.grid_ms(), share));

@@ -1,4 +1,4 @@
-//! Draws the delays of trials, and summarizes their outcomes.
+//! Sampling of trial delays, and summaries of trial outcomes.
 
 use cartwheel_sim::scenario::Latency;
 use cartwheel_sim::streams::Draws;
@@ -26,7 +26,7 @@ pub struct Outcome {
     pub visible_ns: u64,
 }
 
-/// Each list is sorted.
+/// The outcomes of many trials. Each list is sorted.
 pub struct Trials {
     write_ns: Vec<u64>,
     read_ns: Vec<u64>,
@@ -46,8 +46,8 @@ impl Network {
         Self { wars: latencies.wars(), between_sites, delays: vec![Delays::default(); n.into()] }
     }
 
-    /// In a wide-area network, the writer and the reader are each at the site of a random replica.
-    fn draw(&mut self, draws: &mut Draws) -> &[Delays] {
+    /// Samples the delays for one trial. In a WAN, the writer and the reader are each at the site of a random replica.
+    fn sample(&mut self, draws: &mut Draws) -> &[Delays] {
         let sites = [(); 2].map(|()| draws.index(self.delays.len()));
         let distance = self.between_sites.as_ref().map_or(0, |distance| distance.sample(draws));
         for (replica, delays) in self.delays.iter_mut().enumerate() {
@@ -64,13 +64,13 @@ impl Network {
     }
 }
 
-/// Applies the model WARS of section 4.1.
+/// Applies the WARS model of section 4.1.
 fn by_formula(Model { r, w, .. }: Model, delays: &mut [Delays]) -> Outcome {
-    let (_, last, _) = delays.select_nth_unstable_by_key(usize::from(w) - 1, |it| it.write + it.ack);
+    let (_, last, _) = delays.select_nth_unstable_by_key(usize::from(w) - 1, |delay| delay.write + delay.ack);
     let write_ns = last.write + last.ack;
-    let (_, last, _) = delays.select_nth_unstable_by_key(usize::from(r) - 1, |it| it.read + it.response);
+    let (_, last, _) = delays.select_nth_unstable_by_key(usize::from(r) - 1, |delay| delay.read + delay.response);
     let read_ns = last.read + last.response;
-    let visible_ns = delays[..r.into()].iter().map(|it| it.write.saturating_sub(write_ns + it.read)).min();
+    let visible_ns = delays[..r.into()].iter().map(|delay| delay.write.saturating_sub(write_ns + delay.read)).min();
     Outcome { write_ns, read_ns, visible_ns: visible_ns.unwrap_or(0) }
 }
 
@@ -80,7 +80,7 @@ impl Trials {
             let mut network = Network::new(model);
             let mut cluster = Cluster::new(model);
             let mut draws = lab.draws(&[0, part]);
-            (0..count).map(|_| cluster.trial(network.draw(&mut draws))).collect()
+            (0..count).map(|_| cluster.trial(network.sample(&mut draws))).collect()
         })
     }
 
@@ -89,7 +89,7 @@ impl Trials {
             let mut network = Network::new(model);
             let mut draws = lab.draws(&[1, part]);
             let trial = |_| {
-                network.draw(&mut draws);
+                network.sample(&mut draws);
                 by_formula(model, &mut network.delays)
             };
             (0..count).map(trial).collect()
@@ -110,9 +110,9 @@ impl Trials {
             all
         };
         Self {
-            write_ns: sorted(|it| it.write_ns),
-            read_ns: sorted(|it| it.read_ns),
-            visible_ns: sorted(|it| it.visible_ns),
+            write_ns: sorted(|outcome| outcome.write_ns),
+            read_ns: sorted(|outcome| outcome.read_ns),
+            visible_ns: sorted(|outcome| outcome.visible_ns),
         }
     }
 
@@ -127,7 +127,7 @@ impl Trials {
     /// Returns the standard errors of the 99.9th percentiles: of reads, of writes, and of the time until reads are consistent.
     pub fn p999_errors_ms(&self) -> [f64; 3] {
         [&self.read_ns, &self.write_ns, &self.visible_ns].map(|sorted| {
-            // The share of the trials below the true percentile has a binomial distribution.
+            // The number of trials below the true percentile is binomially distributed.
             let error = (0.999 * 0.001 / sorted.len() as f64).sqrt().min(0.0003);
             (quantile_ms(sorted, 0.999 + 3.0 * error) - quantile_ms(sorted, 0.999 - 3.0 * error)) / 6.0
         })
@@ -142,8 +142,7 @@ impl Trials {
         self.visible_ns.partition_point(|ns| *ns as f64 <= ms * 1e6) as f64 / self.visible_ns.len() as f64
     }
 
-    /// The authors run 50,000 trials at each time of a grid, and take the first time at which at most 50 of them are stale. That time
-    /// is random. The function returns the quantile `share` of its distribution.
+    /// Returns the `share` quantile of the authors' estimator. They run 50,000 trials at each time on a grid and take the first time at which at most 50 are stale, which is itself a random variable.
     pub fn first_crossing_ms(&self, grid_ms: f64, share: f64) -> f64 {
         let mut not_yet = 1.0;
         let has_crossed = |ms: &f64| {
@@ -181,7 +180,7 @@ mod tests {
             let mut cluster = Cluster::new(model);
             let mut draws = Draws::from(7);
             for _ in 0..100 {
-                let by_core = cluster.trial(network.draw(&mut draws));
+                let by_core = cluster.trial(network.sample(&mut draws));
                 assert_eq!(by_core, by_formula(model, &mut network.delays), "{model:?}");
             }
         }
@@ -189,7 +188,7 @@ mod tests {
 
     #[test]
     fn the_error_of_a_percentile_is_that_of_its_distribution() {
-        // With an exponential tail, it is the mean over the root of the number of trials beyond the percentile.
+        // For an exponential tail, the error is the mean divided by the square root of the number of trials beyond the percentile.
         let exponential = |rank| (-1e8 * libm::log(1.0 - f64::from(rank) / 1e6)) as u64;
         let sorted: Vec<u64> = (0..1_000_000).map(exponential).collect();
         let trials = Trials { write_ns: sorted.clone(), read_ns: vec![5; 1000], visible_ns: sorted };

@@ -1,14 +1,14 @@
-//! Finds the error of the protocol core for which a failed response stands.
+//! Maps error responses back to the protocol core's errors.
 
 use bytes::Bytes;
 use cartwheel_core::{ClientError, Key, QuorumKind};
 use cartwheel_riak::ErrorCode;
 use http::Response;
 
-/// The request may have been applied partly or not at all, and the checker must allow for both.
+/// An indeterminate failure: the request may or may not have been applied, and the checker must allow for both.
 pub const UNKNOWN: ClientError = ClientError::Timeout { needed: 1, got: 0 };
 
-/// The code of the response gives the kind of the error, and its header `X-Cartwheel-Error` the numbers for the report.
+/// Takes the kind of error from the response's error code, and its numbers from the `X-Cartwheel-Error` header.
 pub fn parse(key: &Key, response: &Response<Bytes>) -> ClientError {
     let header = response.headers().get("x-cartwheel-error");
     let text = header.and_then(|text| text.to_str().ok()).unwrap_or_default();
@@ -51,7 +51,7 @@ mod tests {
         ] {
             assert_eq!(parsed(&cartwheel_riak::http::failed(&error)), error);
         }
-        let other = Response::builder().status(503).body("words of another release".into());
+        let other = Response::builder().status(503).body("text from another release".into());
         assert_eq!(parsed(&other.expect("a response")), UNKNOWN);
     }
 }

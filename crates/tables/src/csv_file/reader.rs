@@ -1,4 +1,4 @@
-//! Finds the separator and the header of a CSV file, and reads the rows below it.
+//! A CSV reader that detects the separator and the header row.
 
 use std::fs::File;
 use std::path::Path;
@@ -9,17 +9,17 @@ use super::utf8_stream::{ROW_BYTES_MAX, Utf8Stream};
 
 const SEPARATORS: [u8; 4] = *b",;\t|";
 
-/// Titles, comments and Excel's line `sep=` can stand above the header.
+/// Titles, comments and Excel's `sep=` line can precede the header.
 const ROWS_ABOVE_HEADER_MAX: usize = 100;
 
 pub struct Reader {
     csv: csv::Reader<Utf8Stream>,
-    /// The record is `None` only while it is being read.
+    /// The current record. `None` only while the next one is being read.
     record: Option<StringRecord>,
     pub separator: u8,
     rows_above_header: usize,
     pub names: Vec<String>,
-    /// The header has a space after each separator, so the spaces around cells are no part of them.
+    /// Whether the header has a space after each separator, in which case spaces around cells are trimmed.
     is_padded: bool,
     pub line: u64,
 }
@@ -42,11 +42,11 @@ impl Reader {
                 }
             }
         }
-        let ((_, rows_above, _), separator) = best.ok_or("it is empty")?;
+        let ((_, rows_above, _), separator) = best.ok_or("the file is empty")?;
         Self::below_header(path, separator, rows_above.0)
     }
 
-    /// Returns another reader of the same file, which stands before the first row.
+    /// Returns another reader for the same file, positioned before the first row.
     pub fn reopen(&self, path: &Path) -> Result<Self, String> {
         Self::below_header(path, self.separator, self.rows_above_header)
     }
@@ -87,12 +87,12 @@ impl Reader {
                 continue;
             }
             if cells > self.names.len()
-                && self.fields().skip(self.names.len()).any(|it| !it.trim().is_empty())
+                && self.fields().skip(self.names.len()).any(|cell| !cell.trim().is_empty())
             {
                 let columns = self.names.len();
                 let separator = char::from(self.separator);
                 return Err(format!(
-                    "the row has {cells} cells, and the header {columns} names; a cell that contains {separator:?} needs quotes"
+                    "the row has {cells} cells, but the header has {columns}; a cell that contains {separator:?} needs quotes"
                 ));
             }
             return Ok(true);
@@ -105,7 +105,7 @@ impl Reader {
         if !self.is_padded {
             return field;
         }
-        // The parser does not see a quote that follows a space.
+        // The parser does not recognize a quote after a space.
         let field = field.trim_matches(' ');
         field.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(field)
     }
@@ -118,7 +118,7 @@ impl Reader {
         self.record.iter().flatten()
     }
 
-    /// Skips records whose cells are all blank.
+    /// Reads the next record that has a non-blank cell.
     fn read_record(&mut self) -> Result<bool, String> {
         loop {
             let mut bytes = self.record.take().map_or_else(ByteRecord::new, StringRecord::into_byte_record);
@@ -126,7 +126,7 @@ impl Reader {
             if !self.csv.read_byte_record(&mut bytes).map_err(|error| error.to_string())? {
                 return Ok(false);
             }
-            // The position of a record is before the empty lines above it, so its line is counted back from its end.
+            // A record's position includes the empty lines before it, so count back from its end instead.
             let inner_line_feeds = bytes.as_slice().iter().filter(|byte| **byte == b'\n').count();
             self.line = self.csv.position().line() - inner_line_feeds as u64;
             if self.csv.get_ref().is_exhausted {
@@ -142,7 +142,7 @@ impl Reader {
     }
 }
 
-/// Excel's plain CSV is in a code page of Windows. Latin-1 is right for most of western Europe, and keeps different texts apart for all.
+/// Decodes UTF-8, falling back to Latin-1. Excel's plain CSV uses a Windows code page. Latin-1 is right for most of western Europe, and keeps distinct strings distinct everywhere else.
 fn decode(bytes: &[u8]) -> String {
     str::from_utf8(bytes).map_or_else(|_| bytes.iter().copied().map(char::from).collect(), str::to_owned)
 }

@@ -1,23 +1,23 @@
-//! Turns a text file into a stream without UTF-16, in which each line ends with a line feed, also the last one.
+//! A stream that converts UTF-16 to UTF-8 and ends every line, including the last, with a line feed.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 
-/// A quote that is never closed would otherwise draw the rest of the file into memory.
+/// Keeps an unclosed quote from pulling the rest of the file into memory.
 pub const ROW_BYTES_MAX: usize = 4 << 20;
 
 type ByteOrder = fn([u8; 2]) -> u16;
 
 pub struct Utf8Stream {
     file: BufReader<File>,
-    /// This is `None` unless the file is in UTF-16.
+    /// `None` unless the file is UTF-16.
     unit_of: Option<ByteOrder>,
     converted: Vec<u8>,
     position: usize,
     follows_carriage_return: bool,
     has_last_line_feed: bool,
     row_bytes: usize,
-    /// The reader has asked for more than there is, or than a row may have.
+    /// Whether the last read hit the end of the file or the row size limit.
     pub is_exhausted: bool,
 }
 

@@ -1,6 +1,4 @@
-//! Finds the columns of durations. Parquet has no such type, so polars and pandas write plain integers, and put the unit into an
-//! Arrow schema in the metadata. That schema is a FlatBuffer (`Message.fbs` and `Schema.fbs` of Arrow). The crates of Arrow would
-//! take longer to compile than all the rest of this crate.
+//! Detection of duration columns. Parquet has no such type, so polars and pandas write plain integers and record the unit in an Arrow schema in the metadata. That schema is a FlatBuffer (Arrow's `Message.fbs` and `Schema.fbs`), parsed by hand because the Arrow crates would take longer to compile than the rest of this crate.
 
 use base64::Engine;
 
@@ -14,7 +12,7 @@ const FIELD_TYPE: usize = 3;
 const DURATION_UNIT: usize = 0;
 const DURATION_TAG: u8 = 18;
 
-/// Returns the nanoseconds that 1 stands for, if `column` has durations.
+/// Returns the unit of `column` in nanoseconds, if it is a duration column.
 pub fn duration_unit_ns(schema: &str, column: usize) -> Option<i128> {
     let bytes = base64::engine::general_purpose::STANDARD.decode(schema).ok()?;
     // A marker and a length can precede the message.
@@ -26,28 +24,28 @@ pub fn duration_unit_ns(schema: &str, column: usize) -> Option<i128> {
         return None;
     }
     let duration = buffer.follow(buffer.member(field, FIELD_TYPE)?)?;
-    // The default, which is not stored, is the millisecond.
-    let unit = buffer.member(duration, DURATION_UNIT).map_or(Some(1), |at| buffer.short(at))?;
+    // The default unit, milliseconds, is not stored.
+    let unit = buffer.member(duration, DURATION_UNIT).map_or(Some(1), |position| buffer.short(position))?;
     [1_000_000_000, 1_000_000, 1_000, 1].get(unit).copied()
 }
 
 struct Buffer<'a>(&'a [u8]);
 
 impl Buffer<'_> {
-    fn bytes<const N: usize>(&self, at: usize) -> Option<[u8; N]> {
-        self.0.get(at..)?.first_chunk().copied()
+    fn bytes<const N: usize>(&self, position: usize) -> Option<[u8; N]> {
+        self.0.get(position..)?.first_chunk().copied()
     }
 
-    fn short(&self, at: usize) -> Option<usize> {
-        Some(u16::from_le_bytes(self.bytes(at)?).into())
+    fn short(&self, position: usize) -> Option<usize> {
+        Some(u16::from_le_bytes(self.bytes(position)?).into())
     }
 
-    /// Returns the position to which the offset at `at` points.
-    fn follow(&self, at: usize) -> Option<usize> {
-        at.checked_add(u32::from_le_bytes(self.bytes(at)?) as usize)
+    /// Follows the offset stored at `position`.
+    fn follow(&self, position: usize) -> Option<usize> {
+        position.checked_add(u32::from_le_bytes(self.bytes(position)?) as usize)
     }
 
-    /// Returns the position of a member of a table, unless it is left out.
+    /// Returns the position of a table's member, or `None` if it is absent.
     fn member(&self, table: usize, index: usize) -> Option<usize> {
         let offsets = table.checked_add_signed(-(i32::from_le_bytes(self.bytes(table)?) as isize))?;
         let entry = Some(4 + 2 * index).filter(|entry| Some(*entry) < self.short(offsets))?;

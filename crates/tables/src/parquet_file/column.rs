@@ -1,4 +1,4 @@
-//! Reads the values of one column of a row group, and gives them the meaning of their logical type.
+//! Reads one column of a row group, and interprets its values according to their logical type.
 
 use parquet::basic::{ConvertedType, LogicalType, TimeUnit, Type};
 use parquet::column::reader::{ColumnReader, ColumnReaderImpl};
@@ -9,7 +9,7 @@ use parquet::schema::types::ColumnDescriptor;
 use crate::Value;
 use crate::frame::Kind;
 
-/// A batch keeps the pages of its values in memory, and copies those that it converts.
+/// Kept small, because a batch keeps its values' pages in memory and copies the values that it converts.
 const BATCH_ROWS: usize = 64;
 const DAY_NS: i128 = 86_400_000_000_000;
 
@@ -37,7 +37,7 @@ pub enum Meaning {
 }
 
 impl Meaning {
-    /// Older writers give only the converted type.
+    /// Determines a column's meaning from its logical type, or from the converted type that older writers use.
     pub fn of(column: &ColumnDescriptor) -> Option<Self> {
         use ConvertedType as Converted;
         let in_ns = |unit: &TimeUnit| match unit {
@@ -48,8 +48,8 @@ impl Meaning {
         Some(match (column.logical_type_ref(), column.converted_type(), column.physical_type()) {
             (Some(LogicalType::Unknown), ..) => Self::Null,
             (Some(LogicalType::Uuid), ..) => Self::Uuid,
-            (Some(LogicalType::Timestamp(it)), ..) => Self::Timestamp { unit_ns: in_ns(&it.unit) },
-            (Some(LogicalType::Time(it)), ..) => Self::Duration { unit_ns: in_ns(&it.unit) },
+            (Some(LogicalType::Timestamp(timestamp)), ..) => Self::Timestamp { unit_ns: in_ns(&timestamp.unit) },
+            (Some(LogicalType::Time(time)), ..) => Self::Duration { unit_ns: in_ns(&time.unit) },
             (_, Converted::TIMESTAMP_MILLIS, _) => Self::Timestamp { unit_ns: 1_000_000 },
             (_, Converted::TIMESTAMP_MICROS, _) => Self::Timestamp { unit_ns: 1_000 },
             (_, Converted::TIME_MILLIS, _) => Self::Duration { unit_ns: 1_000_000 },
@@ -93,10 +93,10 @@ impl Meaning {
             Self::Decimal { .. } => self.of_integer(big_endian(-i128::from(bytes.first() >= Some(&0x80)))),
             Self::Uuid => {
                 let mut text = format!("{:032x}", big_endian(0));
-                [8, 13, 18, 23].into_iter().for_each(|at| text.insert(at, '-'));
+                [8, 13, 18, 23].into_iter().for_each(|index| text.insert(index, '-'));
                 Stored::Text(text)
             }
-            // The escapes keep different binary keys apart.
+            // Escaping keeps distinct binary keys distinct.
             _ => Stored::Text(
                 str::from_utf8(bytes).map_or_else(|_| bytes.escape_ascii().to_string(), str::to_owned),
             ),
@@ -107,7 +107,7 @@ impl Meaning {
 enum Stored {
     Plain(Value<'static>),
     Text(String),
-    /// All rows with the same entry of a dictionary share its bytes.
+    /// Shares its bytes with all rows that use the same dictionary entry.
     Utf8(ByteArray),
 }
 
@@ -115,7 +115,7 @@ pub struct Cursor {
     reader: ColumnReader,
     meaning: Meaning,
     batch: Vec<Stored>,
-    /// The present value is the one before this.
+    /// The index in `batch` after the current value.
     next: usize,
 }
 
@@ -150,26 +150,26 @@ impl Cursor {
         let float =
             |float: f64| Stored::Plain(if float.is_nan() { Value::Null } else { Value::Float(float) });
         match &mut self.reader {
-            ColumnReader::BoolColumnReader(reader) => read(reader, |it| Stored::Plain(Value::Bool(it))),
-            ColumnReader::Int32ColumnReader(reader) => read(reader, |it| meaning.of_integer(it.into())),
-            ColumnReader::Int64ColumnReader(reader) => read(reader, |it| meaning.of_integer(it.into())),
+            ColumnReader::BoolColumnReader(reader) => read(reader, |value| Stored::Plain(Value::Bool(value))),
+            ColumnReader::Int32ColumnReader(reader) => read(reader, |value| meaning.of_integer(value.into())),
+            ColumnReader::Int64ColumnReader(reader) => read(reader, |value| meaning.of_integer(value.into())),
             ColumnReader::Int96ColumnReader(reader) => {
-                read(reader, |it| meaning.of_integer(it.to_nanos().into()))
+                read(reader, |value| meaning.of_integer(value.to_nanos().into()))
             }
-            // By way of its digits, 0.1 stays 0.1.
+            // Convert through decimal digits, so that 0.1 stays 0.1.
             ColumnReader::FloatColumnReader(reader) => {
-                read(reader, |it| float(it.to_string().parse().unwrap_or(f64::NAN)))
+                read(reader, |value| float(value.to_string().parse().unwrap_or(f64::NAN)))
             }
             ColumnReader::DoubleColumnReader(reader) => read(reader, float),
-            ColumnReader::ByteArrayColumnReader(reader) => read(reader, |it| {
-                if meaning == Meaning::Text && it.as_utf8().is_ok() {
-                    Stored::Utf8(it)
+            ColumnReader::ByteArrayColumnReader(reader) => read(reader, |bytes| {
+                if meaning == Meaning::Text && bytes.as_utf8().is_ok() {
+                    Stored::Utf8(bytes)
                 } else {
-                    meaning.of_bytes(it.data())
+                    meaning.of_bytes(bytes.data())
                 }
             }),
             ColumnReader::FixedLenByteArrayColumnReader(reader) => {
-                read(reader, |it| meaning.of_bytes(it.data()))
+                read(reader, |bytes| meaning.of_bytes(bytes.data()))
             }
         }
     }
@@ -183,7 +183,7 @@ fn read<T: DataType>(
     let mut values = Vec::new();
     let (rows, ..) = reader.read_records(BATCH_ROWS, Some(&mut levels), None, &mut values)?;
     let mut values = values.into_iter().map(store);
-    // A column that cannot contain nulls has no levels.
+    // A non-nullable column has no definition levels.
     let present = (0..rows).map(|row| if levels.get(row) == Some(&0) { None } else { values.next() });
     Ok(present.map(|value| value.unwrap_or(Stored::Plain(Value::Null))).collect())
 }

@@ -1,4 +1,4 @@
-//! Contains the ways in which the library `parquet` fails on damaged files: it panics, and recurses as deep as a schema is nested.
+//! Guards against two ways in which the `parquet` crate fails on damaged files: panics, and unbounded recursion on nested schemas.
 
 use std::cell::Cell;
 use std::fs::File;
@@ -9,9 +9,9 @@ use std::sync::Once;
 use parquet::errors::ParquetError;
 use parquet::file::reader::SerializedFileReader;
 
-/// Tables have a few hundred columns, and no schema has more levels than elements.
+/// Bounds the nesting depth, which cannot exceed the number of elements. Real tables have a few hundred columns.
 const SCHEMA_ELEMENTS_MAX: u64 = 2_000;
-/// This is enough for so many levels, also without optimization.
+/// Enough for that depth, even in an unoptimized build.
 const STACK_BYTES: usize = 64 << 20;
 
 thread_local! {
@@ -37,7 +37,7 @@ pub fn catch<T>(read: impl FnOnce() -> Result<T, ParquetError>) -> Result<T, Par
 
 pub fn open(mut file: File) -> Result<SerializedFileReader<File>, ParquetError> {
     if let Some(count) = schema_elements(&mut file).filter(|count| *count > SCHEMA_ELEMENTS_MAX) {
-        let message = format!("its schema has {count} columns and groups; allowed: {SCHEMA_ELEMENTS_MAX}");
+        let message = format!("the schema has {count} columns and groups; allowed: {SCHEMA_ELEMENTS_MAX}");
         return Err(ParquetError::General(message));
     }
     let thread = std::thread::Builder::new()
@@ -46,14 +46,14 @@ pub fn open(mut file: File) -> Result<SerializedFileReader<File>, ParquetError> 
     thread.join().expect("the thread catches its panics")
 }
 
-/// Returns the length of the list that follows the version in the footer. The library reports any other damage of the footer.
+/// Returns the length of the schema list, which follows the version in the footer. Any other damage to the footer is left to the library.
 fn schema_elements(file: &mut File) -> Option<u64> {
     let mut length = [0; 4];
     file.seek(SeekFrom::End(-8)).and_then(|_| file.read_exact(&mut length)).ok()?;
     let mut footer = Vec::new();
     file.seek(SeekFrom::End(-8 - i64::from(u32::from_le_bytes(length)))).ok()?;
     file.take(32).read_to_end(&mut footer).ok()?;
-    // In Thrift's compact protocol, 0x15 begins the integer in field 1, and 0x19 the list in field 2.
+    // In Thrift's compact protocol, 0x15 introduces the integer in field 1, and 0x19 the list in field 2.
     let (_, rest) = varint(footer.strip_prefix(&[0x15])?)?;
     match rest {
         [0x19, 0xf0..=0xff, rest @ ..] => Some(varint(rest)?.0),

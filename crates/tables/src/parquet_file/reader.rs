@@ -1,5 +1,4 @@
-//! Reads the selected columns of a Parquet file side by side. Of each, only one page and its dictionary are in memory, however large
-//! a row group is.
+//! Reads the selected columns of a Parquet file in lockstep. Only one page and the dictionary of each are in memory, however large a row group is.
 
 use std::fs::File;
 
@@ -17,7 +16,7 @@ pub struct Reader {
     file: SerializedFileReader<File>,
     pub names: Vec<String>,
     selected: Vec<Selected>,
-    /// Each column has an entry, which is `None` unless it is selected.
+    /// One entry per column, `None` unless it is selected.
     cursors: Vec<Option<Cursor>>,
     range_index: Option<RangeIndex>,
     next_group: usize,
@@ -27,12 +26,12 @@ pub struct Reader {
 
 struct Selected {
     column: usize,
-    /// The index among the columns that are stored. A nested column has several of them.
+    /// The index among the leaf columns. A nested column has several.
     leaf: usize,
     meaning: Meaning,
 }
 
-/// pandas stores an index with equal steps only in its metadata. It is the last column here.
+/// A pandas `RangeIndex`, which is stored only in the metadata. It is exposed as the last column.
 struct RangeIndex {
     name: String,
     start: i64,
@@ -81,7 +80,7 @@ impl Reader {
                 if let Some(codec @ (CompressionCodec::BROTLI | CompressionCodec::LZO)) = codec {
                     let codec = format!("{codec:?}").to_lowercase();
                     return Err(format!(
-                        "it is compressed with {codec}; allowed: zstd, snappy, gzip, lz4, none"
+                        "the file is compressed with {codec}; allowed: zstd, snappy, gzip, lz4, none"
                     ));
                 }
             }
@@ -90,7 +89,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Skips rows in which all selected columns are null, as pandas makes them of the empty rows of a spreadsheet.
+    /// Moves to the next row. Skips rows in which all selected columns are null, which pandas produces from empty spreadsheet rows.
     pub fn advance(&mut self) -> Result<bool, ParquetError> {
         guard::catch(|| self.next_row())
     }
@@ -122,7 +121,7 @@ impl Reader {
         }
     }
 
-    /// Another program may have removed rows and kept the metadata, so the range must have as many numbers as the file has rows.
+    /// Another program may have removed rows but kept the metadata, so the range's length must match the row count.
     fn find_range_index(&self) -> Option<RangeIndex> {
         let pandas = self.key_values().find(|pair| pair.key == "pandas")?.value.as_ref()?;
         let index =
@@ -132,8 +131,8 @@ impl Reader {
         let stop = index["stop"].as_i64()?;
         let step = index["step"].as_i64()?;
         let rows = stop.abs_diff(start).div_ceil(step.unsigned_abs().max(1));
-        let is_whole = i64::try_from(rows) == Ok(self.file.metadata().file_metadata().num_rows());
-        is_whole.then(|| RangeIndex { name: name.to_owned(), start, step })
+        let covers_all_rows = i64::try_from(rows) == Ok(self.file.metadata().file_metadata().num_rows());
+        covers_all_rows.then(|| RangeIndex { name: name.to_owned(), start, step })
     }
 
     fn begin_group(&mut self) -> Result<(), ParquetError> {
@@ -150,7 +149,7 @@ impl Reader {
         self.file.metadata().file_metadata().key_value_metadata().into_iter().flatten()
     }
 
-    /// Returns `None` for lists, structures and unusual types.
+    /// Returns `None` for lists, structs and unsupported types.
     fn describe(&self, column: usize) -> Option<Selected> {
         let schema = self.file.metadata().file_metadata().schema_descr();
         let leaf = (0..schema.num_columns()).find(|leaf| schema.get_column_root_idx(*leaf) == column)?;

@@ -1,8 +1,8 @@
-//! Finds the columns of a file of requests by their names, and the units in these names.
+//! Identifies the columns of a request file, and their units, by name.
 
 use crate::rows::excerpt;
 
-/// Each unit has its names, and its size in nanoseconds or bytes.
+/// The names of each unit, and its size in nanoseconds or bytes.
 pub type Units = &'static [(&'static [&'static str], i128)];
 
 pub const TIME_UNITS: Units = &[
@@ -22,7 +22,7 @@ pub const SIZE_UNITS: Units = &[
     (&["mib"], 1 << 20),
 ];
 
-/// A column with the first of the names is preferred to those with the others.
+/// The accepted names and units for one column. The first name takes precedence over the others.
 struct Role {
     names: &'static [&'static str],
     units: Units,
@@ -97,7 +97,7 @@ impl Header {
                 let header = excerpt(&names.join(", "));
                 let allowed = role.names.join(", ");
                 format!(
-                    "no column has the {}: the header is `{header}`; allowed names: {allowed}",
+                    "no {} column: the header is `{header}`; allowed names: {allowed}",
                     role.names[0]
                 )
             })
@@ -125,14 +125,13 @@ impl Role {
             let other = &names[other.column];
             let role = self.names[0];
             return Err(format!(
-                "both `{one}` and `{other}` can be the {role}; rename or remove one of these columns"
+                "both `{one}` and `{other}` could be the {role} column; rename or remove one of them"
             ));
         }
         Ok(found.first().map(|(_, found)| *found))
     }
 
-    /// Returns the index of the name that a column has, and the unit behind it. Only letters and digits count, so `time_ms`,
-    /// `timeMs` and `Time (in ms)` are the same.
+    /// Matches a column name, and returns its index in `names` and its unit suffix. Only letters and digits count, so `time_ms`, `timeMs` and `Time (in ms)` are equivalent.
     fn read(&self, column: &str) -> Option<(usize, Option<i128>)> {
         let column = column.to_lowercase().replace(|letter: char| !letter.is_alphanumeric(), "");
         self.names.iter().enumerate().find_map(|(rank, name)| {
@@ -151,6 +150,6 @@ pub fn is_known(name: &str) -> bool {
 pub fn unit_named(units: Units, name: &str) -> Option<i128> {
     units
         .iter()
-        .find(|(names, _)| names.iter().any(|it| it.eq_ignore_ascii_case(name)))
+        .find(|(names, _)| names.iter().any(|known| known.eq_ignore_ascii_case(name)))
         .map(|(_, size)| *size)
 }

@@ -1,4 +1,4 @@
-//! Turns the times of a file into nanoseconds. The first row decides how all are meant.
+//! Converts a file's times into nanoseconds. The first row determines how all of them are interpreted.
 
 use std::ops::Range;
 
@@ -10,12 +10,12 @@ use crate::number::{Decimal, Notation, NumberError, split_unit};
 
 const SECOND_NS: i128 = 1_000_000_000;
 
-/// A later first time is more likely a time of day, an uptime, or a spreadsheet's number of a day, which is at least 25,569.
+/// A larger first time is more likely a time of day, an uptime, or a spreadsheet's date serial number, which is at least 25,569.
 const START_NS_MAX: i128 = 6 * 3_600 * SECOND_NS;
 
 const RUN_NS_MAX: i128 = 366 * 86_400 * SECOND_NS;
 
-/// The years 1990 to 2099. The range is narrow enough for a number to lie in it with only one unit.
+/// The years 1990 to 2099, a range narrow enough that a number falls in it for at most one unit.
 const EPOCH_NS: Range<i128> = 631_152_000 * SECOND_NS..4_102_444_800 * SECOND_NS;
 
 const EPOCH_UNITS: [(&str, i128); 4] =
@@ -42,7 +42,7 @@ pub struct Clock {
     first: Time,
     /// The unit of bare numbers, from `EPOCH_UNITS`.
     unit: (&'static str, i128),
-    /// The times are dates or count from 1970.
+    /// Whether the times are dates or Unix timestamps.
     pub is_absolute: bool,
     /// The times of later rows must lie in this range.
     allowed_ns: Range<i128>,
@@ -55,7 +55,7 @@ impl Clock {
         let unit = epoch_unit.unwrap_or(EPOCH_UNITS[0]);
         let is_absolute = epoch_unit.is_some() || first.has_offset().is_some();
         let allowed_ns = match first.in_ns(unit.1) {
-            // A much earlier time, such as a 0 that stands for an unknown one, must not become the start of the run.
+            // A much earlier time, such as a placeholder 0, must not become the start of the run.
             Some(ns) if is_absolute => ns - START_NS_MAX..ns + RUN_NS_MAX,
             Some(..START_NS_MAX) => 0..RUN_NS_MAX,
             _ => {
@@ -67,7 +67,7 @@ impl Clock {
         Ok(Self { first, unit, is_absolute, allowed_ns })
     }
 
-    /// Returns the unit of bare numbers, unless it is the second.
+    /// Returns the unit of bare numbers, unless it is seconds.
     pub fn assumed_unit(&self) -> Option<&'static str> {
         Some(self.unit.0).filter(|_| self.unit.1 != SECOND_NS)
     }
@@ -80,7 +80,7 @@ impl Clock {
                 Some(false) => "allowed: a date without an offset, as in the first row",
             },
             (_, Some(ns)) if self.allowed_ns.contains(&ns) => return Ok(ns),
-            (_, Some(..0)) if !self.is_absolute => "allowed: a time from 0 on",
+            (_, Some(..0)) if !self.is_absolute => "allowed: a time of 0 or more",
             (_, Some(ns)) if ns < self.allowed_ns.start => TOO_EARLY,
             _ => "allowed: up to a year after the start",
         };
@@ -102,7 +102,7 @@ impl Time {
     }
 }
 
-/// The error says what is allowed.
+/// Parses a time cell. The error says what is allowed.
 pub fn read(value: Value<'_>, column_unit_ns: Option<i128>, notation: Notation) -> Result<Time, String> {
     let number = |value, unit_ns: Option<i128>| {
         let number = notation.read(value)?;
@@ -120,7 +120,7 @@ pub fn read(value: Value<'_>, column_unit_ns: Option<i128>, notation: Notation) 
             (digits, unit) => {
                 let unit_ns = unit_named(TIME_UNITS, unit).ok_or(NumberError::NoNumber);
                 match unit_ns.and_then(|unit_ns| number(Value::Text(digits), Some(unit_ns))) {
-                    Err(NumberError::NoNumber) => of_several_units(text).ok_or(NumberError::NoNumber),
+                    Err(NumberError::NoNumber) => compound_duration(text).ok_or(NumberError::NoNumber),
                     time => time,
                 }
             }
@@ -130,12 +130,12 @@ pub fn read(value: Value<'_>, column_unit_ns: Option<i128>, notation: Notation) 
     time.map_err(|error| error.problem(ALLOWED))
 }
 
-/// Reads `1m 30s`, as scenario files have it.
-fn of_several_units(text: &str) -> Option<Time> {
+/// Parses `1m 30s`, as in scenario files.
+fn compound_duration(text: &str) -> Option<Time> {
     Some(Time::Span { ns: humantime::parse_duration(text).ok()?.as_nanos().try_into().ok()? })
 }
 
-/// Reads `00:01:30.5`, and `0 days 00:01:30.5` as pandas writes it.
+/// Parses `00:01:30.5`, and pandas's `0 days 00:01:30.5`.
 fn stopwatch(text: &str) -> Option<Time> {
     let (days, text) = text.split_once(" days ").unwrap_or(("0", text));
     let time: NaiveTime = text.replace(',', ".").parse().ok().filter(|_| text.matches(':').count() == 2)?;
@@ -143,8 +143,7 @@ fn stopwatch(text: &str) -> Option<Time> {
     Some(Time::Span { ns: day_ns + i128::from((time - NaiveTime::MIN).num_nanoseconds()?) })
 }
 
-/// Reads ISO 8601 with seconds. A date that begins with the day or the month can be either, and a spreadsheet that leaves out the
-/// seconds has lost them.
+/// Parses ISO 8601 with seconds. Dates that start with the day or month are ambiguous, and missing seconds mean that a spreadsheet has dropped them.
 fn date(text: &str) -> Option<Time> {
     let day = text.get(..10)?;
     let time = text.get(11..)?;
@@ -154,7 +153,7 @@ fn date(text: &str) -> Option<Time> {
     let has_offset = time.contains(['+', '-', 'Z', 'z', 'U']);
     let text =
         format!("{}T{}{}", day.replace('/', "-"), time.replace(',', "."), if has_offset { "" } else { "Z" });
-    // The first parser is the fastest. The second also takes `+0100` and `UTC`, and the third `+01`.
+    // The first parser is the fastest. The second also accepts `+0100` and `UTC`, and the third `+01`.
     let date = DateTime::parse_from_rfc3339(&text).or_else(|_| text.parse());
     let date = date.or_else(|_| DateTime::parse_from_str(&text, "%Y-%m-%dT%H:%M:%S%.f%#z")).ok()?;
     let ns = i128::from(date.timestamp()) * SECOND_NS + i128::from(date.timestamp_subsec_nanos());

@@ -1,4 +1,4 @@
-//! Tests that a file of requests gives the same requests however it was saved, or a message with the cause.
+//! A request file must yield the same requests however it was saved, or an error that gives the cause.
 
 use std::path::Path;
 
@@ -15,8 +15,8 @@ fn expected() -> Vec<Row> {
 }
 
 fn read_file(path: &Path) -> Result<Vec<Row>, String> {
-    let row = |it: Request| (it.at_ns, it.key, it.verb, it.size_bytes);
-    let rows = Requests::open(path).and_then(|requests| requests.map(|it| it.map(row)).collect());
+    let row = |request: Request| (request.at_ns, request.key, request.verb, request.size_bytes);
+    let rows = Requests::open(path).and_then(|requests| requests.map(|request| request.map(row)).collect());
     rows.map_err(|error| error.replace(&format!("{}/", path.parent().unwrap().display()), ""))
 }
 
@@ -77,7 +77,7 @@ fn times_can_have_any_usual_form() {
 #[test]
 fn small_times_count_from_the_start_and_dates_from_the_earliest() {
     let seconds = |times| {
-        Vec::from_iter(read(with_times("time", times)).unwrap().iter().map(|it| it.0 / 1_000_000_000))
+        Vec::from_iter(read(with_times("time", times)).unwrap().iter().map(|row| row.0 / 1_000_000_000))
     };
     assert_eq!(seconds(["5", "4", "6"]), [5, 4, 6]);
     assert_eq!(seconds(["1709287205", "1709287204", "1709287206"]), [1, 0, 2]);
@@ -95,7 +95,7 @@ fn keys_stay_as_they_are_in_every_encoding() {
 }
 
 #[test]
-fn a_bad_row_is_named_with_its_line() {
+fn a_bad_row_is_reported_with_its_line() {
     for end in ["\n", "\r\n", "\r"] {
         let text = "A title\n\ntime,key,kind\n0,\"a\nb\",get\n\n\n1,\"a\nb\",scan\n".replace('\n', end);
         let allowed = "get, put, delete, read, write, set, update, insert, del, remove";
@@ -109,11 +109,11 @@ fn a_bad_row_is_named_with_its_line() {
 }
 
 #[test]
-fn what_is_ambiguous_or_damaged_is_refused_with_its_cause() {
+fn ambiguous_or_damaged_input_is_rejected_with_its_cause() {
     let times = |times| with_times("time", times);
     for (text, cause) in [
-        (times(["1.250", "2.125", "3.000"]), "a.csv:2: time: `1.250`; its mark can stand before decimals"),
-        (times(["0,5", "0.75", "1"]), "a.csv:3: time: `0.75`; other numbers have another decimal mark"),
+        (times(["1.250", "2.125", "3.000"]), "a.csv:2: time: `1.250`; the separator could mark decimals"),
+        (times(["0,5", "0.75", "1"]), "a.csv:3: time: `0.75`; other numbers use a different decimal mark"),
         (
             times(["45352.41", "45352.42", "45352.43"]),
             "a.csv:2: time: `45352.41`; the first time is ambiguous",
@@ -124,21 +124,21 @@ fn what_is_ambiguous_or_damaged_is_refused_with_its_cause() {
             times(["1709287200", "0", "1709287202"]),
             "a.csv:3: time: `0`; it is before the times of the first rows",
         ),
-        (times(["1.70929E+12"; 3]), "a spreadsheet has cut off digits"),
-        (times(["0", "-1", "2"]), "a.csv:3: time: `-1`; allowed: a time from 0 on"),
-        (CLEAN.replace(",12,", ",1.23457E+15,"), "a.csv:3: key: `1.23457E+15`; a spreadsheet has cut off"),
+        (times(["1.70929E+12"; 3]), "a spreadsheet has rounded it"),
+        (times(["0", "-1", "2"]), "a.csv:3: time: `-1`; allowed: a time of 0 or more"),
+        (CLEAN.replace(",12,", ",1.23457E+15,"), "a.csv:3: key: `1.23457E+15`; a spreadsheet has rounded it"),
         (CLEAN.replace(",12,", ", 12,"), "a.csv:3: key: ` 12`; the spaces around it"),
         (CLEAN.replace(",12,", ",,"), "a.csv:3: key: empty; allowed: text"),
         (CLEAN.replace("1200", "1.5"), "a.csv:2: size: `1.5`; allowed: a whole number"),
-        (CLEAN.replace("1200", "1,200"), "a.csv:2: the row has 5 cells, and the header 4 names"),
+        (CLEAN.replace("1200", "1,200"), "a.csv:2: the row has 5 cells, but the header has 4"),
         (CLEAN.replace("get,", "get,\""), "a.csv:3: a quote is not closed"),
         (
             CLEAN.replace("key", "user"),
-            "a.csv: no column has the key: the header is `time, user, kind, size`",
+            "a.csv: no key column: the header is `time, user, kind, size`",
         ),
-        (CLEAN.replace("size", "time_ms"), "both `time` and `time_ms` can be the time"),
-        ("PK\u{3}\u{4}".into(), "it is a workbook of a spreadsheet; save its sheet as \"CSV UTF-8\""),
-        (String::new(), "a.csv: cannot read it: it is empty"),
+        (CLEAN.replace("size", "time_ms"), "both `time` and `time_ms` could be the time column"),
+        ("PK\u{3}\u{4}".into(), "it is a spreadsheet workbook; save the sheet as \"CSV UTF-8\""),
+        (String::new(), "a.csv: cannot read it: the file is empty"),
     ] {
         let error = read(&text).unwrap_err();
         assert!(error.contains(cause), "{text}: {error}");
@@ -152,7 +152,7 @@ fn parquet_is_read_as_polars_pandas_and_arrow_write_it() {
     {
         assert_eq!(read_saved(name), Ok(expected()), "{name}");
     }
-    let refused = "brotli.parquet: it is compressed with brotli; allowed: zstd, snappy, gzip, lz4, none";
+    let refused = "brotli.parquet: the file is compressed with brotli; allowed: zstd, snappy, gzip, lz4, none";
     assert_eq!(read_saved("brotli"), Err(refused.into()));
 }
 
@@ -161,9 +161,9 @@ fn no_changed_byte_of_a_parquet_file_causes_a_panic() {
     let intact = include_bytes!("saved/arrow-milliseconds.parquet");
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("a.parquet");
-    let refused = (0..intact.len()).filter(|at| {
+    let refused = (0..intact.len()).filter(|offset| {
         let mut damaged = intact.to_vec();
-        damaged[*at] ^= 0x06;
+        damaged[*offset] ^= 0x06;
         std::fs::write(&path, damaged).unwrap();
         read_file(&path).is_err()
     });
@@ -175,5 +175,5 @@ fn a_deeply_nested_schema_is_refused() {
     let levels = b"\x35\x00\x18\x01g\x15\x02\x00".repeat(20_000);
     let footer = [&b"\x15\x02\x19\xfc\xa2\x9c\x01\x48\x01r\x15\x02\x00"[..], &levels].concat();
     let file = [&b"PAR1"[..], &footer, &(footer.len() as u32).to_le_bytes(), b"PAR1"].concat();
-    assert!(read(file).unwrap_err().ends_with("its schema has 20002 columns and groups; allowed: 2000"));
+    assert!(read(file).unwrap_err().ends_with("the schema has 20002 columns and groups; allowed: 2000"));
 }

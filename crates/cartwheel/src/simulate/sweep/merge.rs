@@ -278,10 +278,10 @@ mod tests {
                 "a:2: trace_digest: `1.23457E+31`; expected 32 hexadecimal",
             ),
             ("run,trace_digest\n0,12345678901234500000000000000000\n", "expected 32 hexadecimal"),
-            ("run,seed\n\n0,1.23457E+15\n", "a:3: seed: `1.23457E+15`; a spreadsheet has cut off digits"),
+            ("run,seed\n\n0,1.23457E+15\n", "a:3: seed: `1.23457E+15`; a spreadsheet has rounded it"),
             (
                 "run;events\n0;1.200\n",
-                "a:2: events: `1.200`; its mark can stand before decimals or thousands",
+                "a:2: events: `1.200`; the separator could mark decimals or thousands",
             ),
             ("run,seed,events\n0,1,5\n1,2", "a:3: the row ends before the last column"),
         ] {

@@ -1,4 +1,4 @@
-"""Writes the files in this folder. Each Parquet file of requests has the rows of `expected` in ../main.rs."""
+"""Writes the files in this folder. Each valid request file has the rows of `expected` in ../main.rs."""
 
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
